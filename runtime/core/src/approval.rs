@@ -1,4 +1,7 @@
-//! Shows suspensions that wait for people, most urgent first.
+//! Describes and orders the *approvals* that are pending, so that people can see what they have to decide.
+//!
+//! An approval is a suspension that waits for people, and a *vote* is a signal that it has received. The list also has
+//! the suspensions that wait for an operator's review. The most urgent comes first.
 
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{BoundWaitpoint, Execution, Signal, Suspension, SuspensionReason, TimeoutBehavior};
@@ -70,7 +73,7 @@ pub const fn waits_for_people(reason: &SuspensionReason) -> bool {
 ///
 /// A review counts as due from its start. Approvals without a deadline come last, oldest first.
 pub fn place(execution: &Execution, suspension: &Suspension) -> SearchCursor {
-    /// Lies beyond every date.
+    /// A time beyond every real date. Adding it to a creation time sorts an approval after all that have a deadline.
     const NEVER_MS: u64 = 1 << 62;
     let at = match suspension.timeout {
         _ if suspension.reason == SuspensionReason::WaitingForOperatorReview => execution.last_transition_at,
@@ -80,7 +83,7 @@ pub fn place(execution: &Execution, suspension: &Suspension) -> SearchCursor {
     SearchCursor(at, execution.id)
 }
 
-/// Returns the number of signals that a suspension lacks, and the waitpoints at which one would count.
+/// Returns the number of signals that a suspension still needs, and the waitpoints at which one would count.
 pub fn lacking(suspension: &Suspension) -> (u32, Vec<&BoundWaitpoint>) {
     let (count, keys) = suspension.progress.lacking(&suspension.condition);
     (count, suspension.waitpoints.iter().filter(|bound| keys.contains(&*bound.waitpoint_key)).collect())

@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::policy::{Backoff, RetryPolicy};
 
-/// The category of a payload that the worker could not decode. It is retried whichever categories the policy lists,
-/// because the handler never ran, and a newer worker may decode the payload.
+/// The failure category for a payload that the worker could not decode. (A Rust handler gets its arguments from
+/// *extractors*, hence the name.) Such a failure is retried whichever categories the policy lists, because the handler
+/// never ran, and a newer worker may decode the payload.
 pub(crate) const UNDECODABLE_PAYLOAD: &str = "extractor_payload_decode";
 
 /// The kind of failure that a worker reports. `transient`, `timeout` and `infra_crash` can be retried.
@@ -16,9 +17,9 @@ pub(crate) const UNDECODABLE_PAYLOAD: &str = "extractor_payload_decode";
 )]
 #[serde(rename_all = "snake_case")]
 pub enum FailureClass {
-    /// Likely to pass.
+    /// A temporary failure, such as a lost connection. A retry is likely to succeed.
     Transient,
-    /// Will happen again.
+    /// A failure that a retry would repeat, such as invalid input.
     Permanent,
     /// The process or machine went away.
     InfraCrash,
@@ -64,7 +65,7 @@ pub fn delay_ms(backoff: &Backoff, retry_count: u32, random: f64) -> u64 {
     }
 }
 
-/// A whole number between 0 and `top`, both included.
+/// Scales `random`, which lies in `[0, 1)`, to a whole number between 0 and `top`, both included.
 fn uniform(top: u64, random: f64) -> u64 {
     // Casting a float saturates, and turns NaN into 0.
     ((random * (top as f64 + 1.0)) as u64).min(top)

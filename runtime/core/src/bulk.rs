@@ -1,4 +1,7 @@
-//! Validates the request for a bulk job (its `Order`), and defines the limits of such jobs. Their records are in
+//! Validates the request for a *bulk job*, which cancels, replays or reprioritises all executions that match a filter.
+//! One mistake can change very many executions, so a doubtful request is rejected.
+//!
+//! The request is called an `Order`. This file also defines the limits of such jobs. Their records are in
 //! [`crate::record::bulk`].
 
 use crate::error::EngineError;
@@ -74,7 +77,8 @@ impl Order {
     }
 }
 
-/// Returns the error for an unknown job. Its text must not change: released dashboards compare the whole error.
+/// Returns the error for an unknown job. Its text must not change, because the dashboards of released versions compare
+/// the whole error.
 pub fn unknown(bulk_id: BulkId) -> EngineError {
     EngineError::invalid_input(format!("bulk_id: there is no job {bulk_id}; the last {KEPT_MAX} are kept"))
 }

@@ -1,4 +1,5 @@
-//! Capabilities: what a worker can do and what an execution asks for.
+//! Defines *capabilities*, which route an execution to the workers that are able to run it. Each is a *token*, a word
+//! that an execution requires and a worker offers.
 //!
 //! A worker may take an execution when it has every required token, compared
 //! byte by byte. An empty requirement fits any worker.
@@ -29,7 +30,7 @@ pub const TIMEOUTS_CAPABILITY: &str = "leasehold.timeouts";
 #[serde(transparent)]
 pub struct CapabilitySet(BTreeSet<String>);
 
-/// Why tokens do not form a set. The names go over the wire.
+/// The reason why a list of tokens is invalid. Errors quote the result of `as_str`, so those words are part of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     NotArray,
@@ -54,10 +55,12 @@ impl Fault {
         }
     }
 
+    /// Returns the error for invalid capabilities that an execution requires.
     fn of_required(self) -> EngineError {
         EngineError::validation(ValidationKind::InvalidCapabilities, format!("required:{}", self.as_str()))
     }
 
+    /// Returns the error for invalid capabilities that a worker offers.
     fn of_offered(self) -> EngineError {
         EngineError::invalid_input(format!("worker capabilities: {}", self.as_str()))
     }
@@ -85,6 +88,7 @@ impl CapabilitySet {
         Self::collect(tokens, is_ascii_separator).map_err(Fault::of_required)
     }
 
+    /// Validates tokens and builds their set. `forbidden` returns true for a character that no token may contain.
     fn collect<'a>(
         tokens: impl Iterator<Item = Result<&'a str, Fault>>,
         forbidden: impl Fn(char) -> bool,
@@ -143,7 +147,7 @@ impl CapabilitySet {
         self.0.is_subset(&offered.0)
     }
 
-    /// The tokens of this set that the other lacks, sorted and comma-joined.
+    /// Returns the tokens of this set that `offered` lacks, sorted and joined by commas.
     pub fn missing_from(&self, offered: &Self) -> String {
         join(self.0.difference(&offered.0))
     }
@@ -153,7 +157,7 @@ impl CapabilitySet {
         join(&self.0)
     }
 
-    /// A short name of the set for logs.
+    /// Returns a short hash of the set, for logs.
     pub fn digest(&self) -> String {
         fnv_digest8(&self.to_csv())
     }

@@ -1,8 +1,8 @@
-//! The one place that turns records and events into bytes and back.
+//! Encodes records and events as the bytes that a store keeps, and decodes them. All stores use this code, so they hold
+//! the same bytes. It is unrelated to an SDK's codec, which encrypts or offloads a user's values.
 //!
-//! A version byte opens every encoding; the rest is bincode with a fixed
-//! configuration and a size limit, since its decoder allocates what a hostile
-//! length asks for.
+//! Every encoding starts with a version byte. The rest is bincode with a fixed configuration and a size limit, because
+//! its decoder would otherwise allocate whatever a damaged length asks for.
 
 pub use crate::encoding::RECORD_BYTES_MAX;
 use crate::encoding::{config, decode_bare};
@@ -79,11 +79,11 @@ pub fn encode<T: Stored>(value: &T) -> Result<Vec<u8>, EngineError> {
     Ok(bytes)
 }
 
-/// Encodes a record behind what `bytes` holds, for those who write many.
+/// Appends the encoding of a record to `bytes`, so that a caller can reuse one buffer for many records.
 ///
 /// # Errors
 ///
-/// As [`encode`]; what was appended until then stays.
+/// Those of [`encode`]. The bytes that were appended before the error stay in the buffer.
 pub fn encode_into<T: Stored>(value: &T, bytes: &mut Vec<u8>) -> Result<(), EngineError> {
     let begin = bytes.len();
     bytes.push(RECORD_VERSION);

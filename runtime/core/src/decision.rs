@@ -1,4 +1,5 @@
-//! Defines the parts of a decision: changes to records, blobs, events and the reply.
+//! Defines the input and the output of a rule. A rule gets a `Context`, and returns a `ChangeSet` for the store or a
+//! `Rejection`. These are plain values, so rules need no I/O and behave the same on every store.
 
 use crate::error::EngineError;
 use crate::event::EventId;
@@ -13,7 +14,7 @@ pub use crate::command::Decision;
 /// The inputs of a command other than records.
 #[derive(Clone, Copy, Debug)]
 pub struct Context {
-    /// Partition time.
+    /// The current time, as the partition's owner gives it to this command.
     pub now: TimestampMs,
     /// A number in `[0, 1)`, for jitter.
     pub random: f64,
@@ -45,7 +46,7 @@ pub struct Change {
     pub new: Option<Record>,
 }
 
-/// Bytes beside a record, written or deleted.
+/// A write or deletion of a *blob*: a payload or a large result, which is stored apart from its execution's record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BlobWrite {
     /// The key of the blob.
@@ -67,10 +68,9 @@ pub struct ChangeSet {
     ///
     /// A store that packs several entries into a row keeps a row that also holds later ones.
     pub trim_log: Option<EventId>,
-    /// Numbers of inbox entries that are dealt with by this commit and leave
-    /// the inbox with it.
+    /// The numbers of the inbox entries that this commit has processed, and that it deletes from the inbox.
     pub inbox: Vec<i64>,
-    /// Commands for other partitions, in order. The partition turns them into intents before it stages the set.
+    /// Commands for other partitions, in order. The partition actor turns them into intents before it stages the set.
     pub sends: Vec<StoredCommand>,
     /// Posts, in order. They become intents too.
     pub posts: Vec<Arc<Post>>,
@@ -90,6 +90,8 @@ impl ChangeSet {
 }
 
 /// Combines the change sets of several decisions into one commit. A record that changes twice is written once.
+///
+/// The merged change has the `old` value of the first change, and the `new` value of the last.
 #[derive(Debug, Default)]
 pub struct Merged {
     set: ChangeSet,
@@ -150,7 +152,7 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    /// A refusal whose staged changes are written.
+    /// Returns a rejection that keeps the rule's staged changes.
     pub fn keeping(error: impl Into<EngineError>) -> Self {
         Self { error: error.into(), keeps_changes: true }
     }

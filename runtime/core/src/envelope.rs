@@ -51,7 +51,8 @@ pub(crate) use {fingerprint::Form, members::differs_only_beside};
 /// The prefix of the progress message with which a worker reports that its codec cannot read or store a value. The
 /// prefix alone means that the fault is over.
 ///
-/// Released SDKs write it. It also carries the `cause` of a request through the released signature of `progress`.
+/// SDKs of earlier versions write this prefix. The server also uses it to pass a request's `cause` through the method
+/// `progress`, whose stable signature has no argument for that.
 pub const WAITS: &str = "it waits for its worker's codec: ";
 
 /// Returns the reason of an error for display, with a placeholder instead of an encrypted one.

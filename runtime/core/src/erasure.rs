@@ -35,13 +35,13 @@ use uuid::Uuid;
 /// The text that takes the place of a reason.
 pub const ERASED: &str = "erased";
 
-/// The tag that shows an erasure in each answer about the execution, and to a search.
+/// The tag by which responses and searches show that an execution was erased.
 pub const ERASED_TAG: (&str, &str) = ("leasehold.erased", "true");
 
-/// Marks an execution from the first step of its erasure on.
+/// Marks an execution whose erasure has begun. An erasure can take several commits.
 #[derive(Encode, Decode)]
 pub(crate) struct Erasure {
-    /// True once its other records and its events are blank too.
+    /// True once the values in its other records and in its events have been removed too.
     pub is_complete: bool,
 }
 
@@ -49,8 +49,8 @@ impl Extension for Erasure {
     const TAG: u16 = Tag::Erasure as u16;
 }
 
-/// The executions that a finished actor message started. Their uuids derive from the lease, so only their partitions
-/// are stored.
+/// The executions that a finished actor message started. Their uuids derive from the lease (see `tell_uuid`), so only
+/// their partitions are stored, in the order of the tells.
 #[derive(Encode, Decode)]
 struct Told {
     lease: LeaseId,
@@ -79,6 +79,7 @@ pub(crate) fn tell_uuid(lease: LeaseId, sender: ExecutionId, index: usize) -> Uu
     digest(&[lease.as_uuid().as_bytes(), sender.uuid().as_bytes(), &(index as u64).to_be_bytes()])
 }
 
+/// Replaces a reason with `ERASED`. An empty reason stays empty.
 fn blank(reason: &mut String) {
     if !reason.is_empty() {
         ERASED.clone_into(reason);
@@ -114,7 +115,7 @@ impl Execution {
         Err(EngineError::invalid_input(detail))
     }
 
-    /// Notes the partition of each tell that it has sent under a lease, in order.
+    /// Records the partition of each tell that this message has sent under a lease, in order.
     pub(crate) fn note_tells(&mut self, lease: LeaseId, partitions: Vec<u16>) -> Result<(), EngineError> {
         self.set_extension(&Told { lease, partitions })
     }
@@ -138,13 +139,14 @@ impl Execution {
         ExecutionId::from_parts(self.id.home().index, uuid)
     }
 
-    /// Removes the values and the reasons that its own record holds.
+    /// Removes the values and the reasons from the execution's own record.
     pub(crate) fn blank(&mut self) {
         self.result = None;
         self.result_encoding = None;
         self.progress.message = None;
         self.clear_codec_fault();
-        // The seed hashes the payload, so it could confirm a guess.
+        // The seed of the steps' idempotency keys is a hash that includes the payload, so it could confirm a guess of
+        // it.
         self.remove_extension::<Seed>();
         blank_any(&mut self.blocking_detail);
         blank_any(&mut self.lease_revoke_reason);
@@ -158,7 +160,7 @@ impl Execution {
 }
 
 impl Attempt {
-    /// Returns it without its reasons.
+    /// Returns a copy of the attempt without its reasons.
     pub(crate) fn blanked(&self) -> Self {
         let mut next = self.clone();
         blank_any(&mut next.failure_reason);
@@ -173,7 +175,7 @@ impl Attempt {
 }
 
 impl StepEntry {
-    /// Returns it without its value and its reason. Its undo keeps only the kind.
+    /// Returns the entry without its value and its reason. Its undo keeps only the kind.
     #[doc(hidden)]
     #[must_use]
     pub fn blanked(&self) -> Self {
@@ -193,6 +195,7 @@ impl StoredStep {
 
     /// Returns the erased record. It keeps what the parent knows about a child in another partition.
     fn blanked(&self, owner: ExecutionId) -> Result<Option<Record>, EngineError> {
+        // The blanked entry has no value, so it fits into one record.
         let first = Self::records(owner, self.shown_blank(), self.before).pop();
         match first.as_ref().and_then(Record::named::<Self>).zip(self.posted()?) {
             Some((step, posted)) => Ok(Some(Arc::new(step.with_posted(&posted)?).into_record())),
@@ -233,7 +236,8 @@ impl Record {
         })
     }
 
-    /// Returns this record of the system partition without its reason, if it has one about these executions.
+    /// Returns a copy of this global record without the reason that it quotes about one of these executions, or `None`
+    /// if it has nothing to remove. Such reasons occur in reports of lost work and in the audit log.
     pub fn without_reason_of(&self, ids: &[ExecutionId]) -> Option<Self> {
         match self {
             Self::Named(NamedRecord::Loss(loss)) if ids.contains(&loss.last.execution_id) => {

@@ -10,7 +10,8 @@ use crate::state::TerminalOutcome;
 use crate::suspension::SignalEffect;
 use crate::time::TimestampMs;
 
-/// The reason of a release that undoes its claim. An attempt that the claim began is withdrawn.
+/// The reason of a lease's release if the task was given back before it started. An attempt that the claim began is
+/// then removed again.
 pub const UNCLAIMED: &str = "unclaimed";
 
 /// A change in the life of a lease.
@@ -101,16 +102,15 @@ pub enum Fact {
         /// `normal` or `skipped_flow_member`.
         replay_type: String,
     },
-    /// A create that an outside writer left in the inbox was refused; no
-    /// execution came of it.
+    /// A submit that an application inserted into the inbox was rejected, so no execution was created.
     CreateRefused {
         /// The error's code.
         code: String,
         /// The error message.
         message: String,
     },
-    /// A signal was accepted and looked at by the open suspension. One that is
-    /// merely kept for later is not logged.
+    /// A signal was accepted and evaluated by the open suspension. A signal that is only buffered for a later
+    /// suspension is not logged.
     SignalDelivered {
         /// The signal.
         signal_id: SignalId,
@@ -142,14 +142,14 @@ impl Fact {
 pub struct Event {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// When, in partition time.
+    /// The time of the change.
     pub at: TimestampMs,
     /// The facts, in the order in which they occurred.
     pub facts: Vec<Fact>,
 }
 
-/// An event's place in its partition's log. Ownership epochs make it unique
-/// even where a store lost its last writes.
+/// The position of an event in its partition's log. It includes the partition's epoch, so that an id is not used twice
+/// even if a store has lost its last writes.
 #[derive(
     Clone,
     Copy,

@@ -1,4 +1,5 @@
-//! Names the format of a store, which bounds what a decision may write.
+//! Defines the version of the data in a store. Nodes of two releases can share a store during an upgrade, so a rule may
+//! write only what the store's current format allows.
 
 /// The format that a store has at present. It only rises.
 ///

@@ -1,4 +1,6 @@
-//! Defines the *hook* of an execution: the task that its policy names as `after_failure`.
+//! Defines the *hook* of an execution: the task that its policy names as `after_failure`. The engine starts that task
+//! once the execution has failed or expired and has settled, so an application can clean up or alert even if the
+//! handler has crashed. `Failure` is the hook's payload.
 
 use crate::error::{EngineError, ValidationKind};
 use crate::ids::{ExecutionId, LaneId};
@@ -31,7 +33,8 @@ pub struct Hook {
     pub policy: Option<Map<String, Value>>,
 }
 
-/// A hook as JSON.
+/// A hook as it is stored with its execution. It is JSON text, because bincode cannot decode the JSON values in a
+/// policy.
 #[derive(bincode::Encode, bincode::Decode)]
 pub(crate) struct StoredHook(String);
 
@@ -39,7 +42,8 @@ impl Extension for StoredHook {
     const TAG: u16 = Tag::StoredHook as u16;
 }
 
-/// The number of replays before the last failure for which the hook was started.
+/// Marks an execution whose hook has started. It holds the execution's replay count at that failure, so that a failure
+/// after another replay starts the hook again.
 #[derive(PartialEq, bincode::Encode, bincode::Decode)]
 pub(crate) struct HookStarted(pub u32);
 
@@ -47,6 +51,7 @@ impl Extension for HookStarted {
     const TAG: u16 = Tag::HookStarted as u16;
 }
 
+/// Returns the error for an invalid `after_failure` option.
 pub(crate) fn refusal(cause: &dyn Display) -> EngineError {
     EngineError::validation(ValidationKind::InvalidPolicyJson, format!("after_failure: {cause}"))
 }
@@ -81,7 +86,8 @@ impl Execution {
         self.extras.get().map_or(Ok(None), Extras::hook)
     }
 
-    /// Returns true if it has a hook, or started one before an adoption removed the option.
+    /// Returns true if the execution has a hook, or started one before its replayed parent spawned it again without
+    /// that option.
     #[doc(hidden)]
     pub fn may_have_hooks(&self) -> bool {
         self.has_extension::<StoredHook>() || self.has_extension::<HookStarted>()
@@ -123,11 +129,13 @@ pub struct Failure {
     pub undos_failed: usize,
 }
 
+/// Writes an id as `fpN-uuid`, which needs no quoting in a URL or a shell.
 fn plain<S: Serializer>(id: &ExecutionId, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&id.plain())
 }
 
 impl Failure {
+    /// Describes a failed or expired execution to its hook.
     pub(crate) fn of(failed: &Execution) -> Result<Self, EngineError> {
         Ok(Self {
             execution_id: failed.id,

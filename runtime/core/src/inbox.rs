@@ -18,7 +18,7 @@ pub const INBOX_VERSION: u8 = 1;
 /// largest tags, texts and policy around it.
 pub const INBOX_BYTES_MAX: usize = PAYLOAD_BYTES_MAX + (1 << 20);
 
-/// The arguments in the order in which they are written.
+/// The stored form of a `CreateExecution`. Fields are encoded by position, so their order is part of the format.
 #[derive(bincode::Encode, bincode::Decode)]
 struct Written {
     execution_id: ExecutionId,
@@ -44,7 +44,7 @@ fn corrupt(field: &str, value: &str) -> EngineError {
     EngineError::corruption("inbox", field, value)
 }
 
-/// Checks a create and writes it down.
+/// Validates a create, and encodes it as an entry of the inbox.
 ///
 /// # Errors
 ///

@@ -1,8 +1,8 @@
-//! Index entries, derived from records.
+//! Derives from an execution's record the values by which a store must be able to find it: its queue, its next timer
+//! and the worker that holds it.
 //!
-//! [`index_entries`] is the only place that says where a record is found.
-//! Stores keep what it returns (as columns or sorted sets) and the checker
-//! compares both, so `index = f(record)` holds by construction.
+//! [`index_entries`] is the only place that computes them, so all stores index alike. A store keeps the result as
+//! columns or sorted sets, and the consistency checker compares those with the record.
 
 use crate::capability::CapabilitySet;
 use crate::ids::{LaneId, WorkerInstanceId};
@@ -10,7 +10,7 @@ use crate::record::Execution;
 use crate::state::{EligibilityState, LifecyclePhase};
 use crate::time::TimestampMs;
 
-/// The one queue an execution stands in.
+/// The queue that an execution is in. It is always in exactly one, which follows from its state.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Queue {
     /// May be claimed; ordered by rank, then id.
@@ -30,7 +30,7 @@ pub enum Queue {
         /// Since when.
         since: TimestampMs,
     },
-    /// Claimed, whatever became of the lease.
+    /// Claimed. It stays in this queue if its lease expires or is revoked, until it is reclaimed.
     Active {
         /// When the stored lease lapses or lapsed; none after a revocation.
         lease_expires_at: Option<TimestampMs>,
@@ -79,7 +79,7 @@ pub enum DueKind {
     AttemptTimeout,
     /// Expire the execution.
     Deadline,
-    /// Forget a grant nobody used.
+    /// Remove a claim grant, which reserves the execution for one worker, because it has expired unused.
     Grant,
     /// A suspension or a pending waitpoint is out of time.
     Waits,
@@ -94,7 +94,7 @@ pub struct IndexEntries {
     pub requirements: CapabilitySet,
     /// Its queue.
     pub queue: Queue,
-    /// The earliest of its timers, where the store has to find it.
+    /// The time of its earliest timer, if the store must index one (see [`stored_due`]).
     pub due_at: Option<TimestampMs>,
     /// The process holding its lease.
     pub held_by: Option<WorkerInstanceId>,
@@ -161,10 +161,11 @@ pub fn next_due(execution: &Execution) -> Option<(TimestampMs, DueKind)> {
         // A retry waits until the timed-out handler has stopped. If that time is unreadable, the timer's command
         // reports it.
         .map(|at| (execution.lingers_until().ok().flatten().map_or(at, |until| until.max(at)), DueKind::Delay));
+    // Some attempt timeouts take effect at the worker's next renewal instead, and so need no timer.
     let timeout_at = execution.attempt_timeout_at().filter(|_| execution.timeout_on_call().is_none());
     let attempt = timeout_at.map(|at| (at, DueKind::AttemptTimeout));
     let deadline = execution.expires_at().map(|at| (at, DueKind::Deadline));
-    // A grant is void only after its last millisecond.
+    // A grant is still valid during its last millisecond.
     let grant = execution.grant.as_ref().map(|grant| (grant.expires_at.plus(1), DueKind::Grant));
     let waits = execution.waits.and_then(|mark| mark.due_at).map(|at| (at, DueKind::Waits));
 

@@ -1,7 +1,7 @@
-//! The rules of Leasehold as pure functions: identifiers, records, the state
-//! vector, policies, commands and decisions.
+//! The rules of Leasehold as pure functions, with the data that they work on: identifiers, records, states, policies,
+//! commands and decisions.
 //!
-//! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
+//! This crate is internal to `leasehold`. Only the items that the stable crates re-export are meant for applications.
 //!
 //! Nothing in this crate awaits, reads a clock, draws a random number or
 //! allocates an identifier. A command, the records it names and the current
@@ -9,7 +9,7 @@
 //! was decided and know no rule of their own.
 //!
 //! The modules form four layers. Each uses only itself and those before it, which `cargo xtask tidy` checks.
-//! A module may re-export an item of a later layer, so that a released path stays.
+//! A module may re-export an item of a later layer, so that the path under which it was released stays valid.
 //!
 //! | Layer | Contents |
 //! |---|---|

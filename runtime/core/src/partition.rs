@@ -1,8 +1,8 @@
 //! Defines partitions, and the hash that assigns a key to one.
 //!
 //! A partition is identified by a *family* and an index. The families hold flows and executions, budgets, quotas, and
-//! the global records of the system partition. The number of partitions in each family is fixed for the life of a
-//! store.
+//! the global records of the system partition. The partitions of all executions are called *flow partitions*, even for
+//! executions without a flow. The number of partitions in each family is fixed for the life of a store.
 //!
 //! A key belongs to the partition given by its CRC-16 modulo that number. A CRC can be steered: the last two bytes of
 //! the input can give it any value. `beside` and `moved` use that to put a uuid into a chosen partition.
@@ -260,7 +260,7 @@ impl Partition {
         Some(Self { family, index: number as u16 })
     }
 
-    /// The tag `{prefix:index}`.
+    /// Returns the partition's name, `{prefix:index}`. The braces make it a hash tag for a Valkey or Redis cluster.
     pub fn hash_tag(self) -> String {
         self.to_string()
     }
@@ -291,7 +291,7 @@ impl fmt::Display for Partition {
 pub struct PartitionKey(String);
 
 impl PartitionKey {
-    /// Takes a text as it came; [`Self::parse`] judges it.
+    /// Wraps a text without checking it. [`Self::parse`] validates it.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
@@ -356,8 +356,8 @@ pub(crate) fn parse_index(text: &str) -> Option<u16> {
     if canonical { text.parse().ok() } else { None }
 }
 
-/// Chooses the partition of executions that belong to no flow. It must be a
-/// pure function, or a repeated create would look in a different place.
+/// Chooses the partition of *solo* executions, which belong to no flow. It must be a pure function, or a repeated
+/// create would look in a different partition.
 pub trait SoloPartitioner: Send + Sync {
     /// The flow partition for this lane.
     fn partition(&self, lane: &LaneId, config: &PartitionConfig) -> u16;

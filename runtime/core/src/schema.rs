@@ -2,10 +2,12 @@
 
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 
+/// Returns the schema of a string with this description.
 pub(crate) fn text(description: &str) -> RefOr<Schema> {
     ObjectBuilder::new().schema_type(Type::String).description(Some(description)).into()
 }
 
+/// Returns the schema of a string that is one of these words.
 pub(crate) fn one_of(words: &[&str]) -> RefOr<Schema> {
     ObjectBuilder::new().schema_type(Type::String).enum_values(Some(words.iter().copied())).into()
 }

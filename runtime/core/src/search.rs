@@ -7,7 +7,7 @@ mod mask;
 
 pub use group::Group;
 pub use mask::headline;
-// The released name.
+// The name under which this type was released. It stays so that applications still compile.
 #[doc(hidden)]
 pub use SearchCursor as Place;
 
@@ -151,6 +151,7 @@ impl Filter {
         Ok(())
     }
 
+    /// Splits the `tag` filter into its key, and its value if it has one.
     fn tag_parts(&self) -> Option<(&str, Option<&str>)> {
         self.tag.as_deref().map(|tag| tag.split_once('=').map_or((tag, None), |(key, value)| (key, Some(value))))
     }
@@ -160,10 +161,12 @@ impl Filter {
         self.error.as_deref().map(|all| all.strip_prefix(IGNORE_CASE).map_or((all, false), |part| (part, true)))
     }
 
+    /// Returns the id of the error group, if the `error` filter names one instead of a text.
     fn group(&self) -> Option<&str> {
         self.error.as_deref()?.strip_prefix(IN_GROUP)
     }
 
+    /// Returns true if the execution meets the `error` filter, or if there is none.
     fn matches_error(&self, execution: &Execution) -> bool {
         if let Some(id) = self.group() {
             let (category, reason) = Group::last_failure(execution);
@@ -172,7 +175,7 @@ impl Filter {
         let Some((part, ignores_case)) = self.error_parts() else { return true };
         let has_failed = has_failure(execution).then_some(execution.attempt.as_ref()).flatten();
         let category = has_failed.and_then(|attempt| attempt.failure_category.as_deref());
-        // Upper case has one form of the letters that have two in lower case, such as the Greek sigma.
+        // Compare in upper case, because some letters have two forms in lower case, such as the Greek sigma.
         let has_part = |all: &str| {
             if ignores_case { all.to_uppercase().contains(&part.to_uppercase()) } else { all.contains(part) }
         };
@@ -196,6 +199,7 @@ impl Filter {
         self.matches_by(execution, is_listed)
     }
 
+    /// Applies all conditions. `fits` compares the execution's lane or kind with the filter's.
     fn matches_by(&self, execution: &Execution, fits: fn(&str, &str) -> bool) -> bool {
         let SearchCursor(at, _) = SearchCursor::of(execution);
         !execution.is_being_removed()

@@ -1,4 +1,6 @@
-//! The grammar of tags: `namespace.name` keys and bounded values.
+//! Validates *tags*, the labels that callers put on executions and flows to find them later. A key has the form
+//! `namespace.name`, in which the first part is any word and is unrelated to a tenant's namespace. Tags are stored in
+//! the record and indexed, so their number and size are bounded.
 
 use std::collections::BTreeMap;
 

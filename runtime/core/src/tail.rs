@@ -1,4 +1,7 @@
 //! Lets a stored record grow at its end without a migration.
+//!
+//! Records are encoded by position, without field names. A `Tail` is written only if it differs from its default, and
+//! is read only if bytes follow. So a record from before the field existed still decodes.
 
 use bincode::de::Decoder;
 use bincode::de::read::Reader;
@@ -9,7 +12,8 @@ use std::sync::Arc;
 
 /// The last field of a stored record. The default value takes no bytes, so records from before the field decode.
 ///
-/// A record with a tail must not be encoded inside another.
+/// A record with a tail must not be encoded inside another, because the bytes that follow it could be mistaken for a
+/// tail.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tail<T>(Option<Arc<T>>);
 
@@ -38,7 +42,7 @@ impl<T: Encode> Encode for Tail<T> {
     }
 }
 
-/// Opens a tail. Any other byte is left over, which the codec reports.
+/// The byte that starts a tail. Any other byte is not consumed, and the record's decoder reports it as left over.
 const PRESENT: u8 = 0xE1;
 
 impl<C, T: Decode<C>> Decode<C> for Tail<T> {

@@ -19,6 +19,7 @@ pub const DOCUMENT_BYTES_MAX: usize = 16 * 1024;
 
 /// Quotes a word for a POSIX shell, unless it needs none.
 pub fn quoted(word: &str) -> String {
+    // In zsh, a word that starts with `=` would be expanded to the path of a command.
     let is_plain =
         word.starts_with(|c| c != '=') && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=".contains(c));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
@@ -74,6 +75,7 @@ pub(crate) fn optional(
     value.map_or(Ok(()), |value| check(field, value))
 }
 
+/// Rejects a text whose length in bytes is outside this range, or that contains a NUL. The error names `field`.
 fn within(field: &str, value: &str, bytes: RangeInclusive<usize>) -> Result<(), EngineError> {
     if value.len() < *bytes.start() {
         return Err(EngineError::invalid_input(format!("{field}: must not be empty")));

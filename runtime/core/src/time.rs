@@ -1,4 +1,5 @@
-//! Milliseconds since the Unix epoch, as the store's clock counts them.
+//! Defines points in time: `TimestampMs` for rules and records, and `Rfc3339` for the text that people read. Both count
+//! milliseconds since the Unix epoch, by the store's clock.
 //!
 //! The crate never reads a clock; every rule takes the current time as an argument.
 
@@ -87,7 +88,7 @@ impl<'de> Deserialize<'de> for Rfc3339 {
     }
 }
 
-/// Reads RFC 3339 text or milliseconds. A query has both as text.
+/// Reads RFC 3339 text or milliseconds. In a URL's query, the milliseconds also arrive as text.
 struct EitherForm;
 
 impl EitherForm {
@@ -103,7 +104,7 @@ impl serde::de::Visitor<'_> for EitherForm {
 
     fn visit_i64<E: serde::de::Error>(self, ms: i64) -> Result<Rfc3339, E> {
         let at = Rfc3339(TimestampMs(ms));
-        // Before 1973 and after 9999, the number is a year, or has another unit.
+        // A number that gives a time before 1973 or after 9999 is probably a year, or has another unit such as seconds.
         match ms {
             0 | 100_000_000_000..253_402_300_800_000 => Ok(at),
             _ => Err(E::custom(format_args!(

@@ -12,7 +12,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The name of the field in a policy's JSON.
 const MEMBER: &str = "trace_context";
+// The keys among a task's tags. A user's tag key cannot start with a colon.
 const PARENT_KEY: &str = ":traceparent";
 const STATE_KEY: &str = ":tracestate";
 
@@ -46,6 +48,7 @@ pub struct TraceContext {
     tracestate: Option<String>,
 }
 
+/// A context as a caller writes it, before validation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "trace_context as an object with `traceparent`")]
 struct Unchecked {
@@ -83,6 +86,7 @@ fn cut(state: String) -> String {
     if state.len() <= STATE_BYTES_MAX {
         return state;
     }
+    // The list is reversed, so that `retain` visits the last entries first.
     let mut entries: Vec<_> = state.rsplit(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
     // The last entry has no comma.
     let mut excess = entries.iter().map(|entry| entry.len() + 1).sum::<usize>().saturating_sub(STATE_BYTES_MAX + 1);
@@ -135,6 +139,8 @@ impl TraceContext {
         match policy.as_deref().map(|given| (given.trim_ascii_start(), Members::split(given))) {
             None => json.push(b'}'),
             Some((given, Ok(members))) if members.texts(MEMBER).next().is_none() => {
+                // An empty policy `{}` gets a space instead of the comma, by which `untraced` tells it from no policy
+                // at all.
                 json.push(if members.is_empty() { b' ' } else { b',' });
                 json.extend_from_slice(&given[1..]);
             }
@@ -143,7 +149,7 @@ impl TraceContext {
         *policy = Some(json.into());
     }
 
-    /// Returns the tags of a task that carries this context.
+    /// Returns a copy of a task's tags with this context added.
     pub fn among(&self, tags: &Tags) -> Tags {
         let mut tags = BTreeMap::clone(tags);
         tags.insert(PARENT_KEY.to_owned(), self.traceparent.clone());
@@ -166,6 +172,7 @@ impl TraceContext {
         Self { traceparent: self.traceparent.clone(), tracestate: Some(state) }
     }
 
+    /// Returns true if an actor's method has sent the work that has this context.
     pub(crate) fn is_from_actor(&self) -> bool {
         self.tracestate().is_some_and(|state| state.starts_with(FROM_ACTOR))
     }
@@ -186,7 +193,8 @@ fn opening(context: &Value) -> String {
     format!("{{\"{MEMBER}\":{context}")
 }
 
-/// Returns a policy as it was before [`TraceContext::attach`]. A repeat has another trace and the same policy.
+/// Returns a policy as it was before [`TraceContext::attach`]. A retry of a submit can have another trace, so submits
+/// are compared without it.
 pub fn untraced(policy: Option<&[u8]>) -> Option<Cow<'_, [u8]>> {
     policy.and_then(|json| without_trace(json, &Members::of(json)))
 }

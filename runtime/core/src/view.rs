@@ -30,7 +30,7 @@ mod tests;
 pub enum Need {
     /// A record.
     Record(RecordKey),
-    /// Bytes beside an execution.
+    /// A *blob*: an execution's payload or large result, which is stored apart from its record.
     Blob(BlobKey),
 }
 
@@ -109,7 +109,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Returns the format in force. A rule asks for it to do without what an older format lacks.
+    /// Returns the store's current format. A rule checks it so as not to write what an older format cannot hold.
     pub const fn format(&self) -> Format {
         self.format
     }
@@ -172,6 +172,7 @@ impl<'a> View<'a> {
             if self.touched.contains(key) {
                 return;
             }
+            // With this key there are more than a few, so build the hash set.
             if self.touched.len() == FEW {
                 self.known.extend(self.touched.iter().cloned());
                 self.known.insert(key.clone());
@@ -233,6 +234,8 @@ impl<'a> View<'a> {
     /// Stages the change of a derived record, such as an index entry, without a load. The caller computes both
     /// versions, which may have different keys.
     pub(crate) fn set_derived(&mut self, old: Option<Record>, new: Option<Record>) {
+        // Stage the deletion of the old version, and then the new version. If both have the same key, they merge into
+        // one change.
         for (old, new) in [(old, None), (None, new)] {
             let Some(key) = old.as_ref().or(new.as_ref()).map(Record::key) else { continue };
             match self.change_of(&key) {
@@ -247,6 +250,7 @@ impl<'a> View<'a> {
         self.set_derived(self.source.find(&stand_in.key()).flatten().or(Some(stand_in)), None);
     }
 
+    /// Stages the first change to a key, and maintains `position` once there are more than a few.
     fn push(&mut self, key: RecordKey, old: Option<Record>, new: Option<Record>) {
         self.touch(&key);
         let at = self.set.changes.len();
@@ -293,12 +297,12 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Returns a named record.
+    /// Returns a record of a kind that implements [`Named`].
     pub fn named<T: Named>(&mut self, key: &RecordKey) -> Option<Arc<T>> {
         self.get(key)?.named()
     }
 
-    /// Stages a named record. Its earlier version must be in memory.
+    /// Stages a record of a kind that implements [`Named`]. Its earlier version must be in memory.
     pub fn put_named(&mut self, record: impl Named) {
         self.put(Arc::new(record).into_record());
     }
@@ -313,7 +317,7 @@ impl<'a> View<'a> {
         self.put(Record::Execution(execution));
     }
 
-    /// Bytes beside an execution, as staged so far.
+    /// Returns an execution's payload or large result, including a version that this rule has staged.
     pub(crate) fn blob(&mut self, key: BlobKey) -> Option<Blob> {
         if let Some(write) = self.set.blobs.iter().rev().find(|write| write.key == key) {
             return write.bytes.clone();
@@ -324,7 +328,7 @@ impl<'a> View<'a> {
         })
     }
 
-    /// Stages bytes beside an execution; none deletes them.
+    /// Stages an execution's payload or large result. `None` deletes it.
     pub fn put_blob(&mut self, key: BlobKey, bytes: Option<Blob>) {
         self.set.blobs.push(BlobWrite { key, bytes });
     }

@@ -1,4 +1,5 @@
-//! Read models of suspensions. Workers get the signals that resumed them; listings for people leave out the tokens.
+//! Builds the responses that list suspensions, waitpoints and signals from their records. A worker gets the signals
+//! that resumed it. Lists for people leave out the waitpoints' tokens, with which anyone could send a signal.
 
 use crate::ids::{AttemptIndex, ExecutionId, SignalId, WaitpointId};
 use crate::record::{Signal, SignalKey, Suspension, SuspensionReason, Waitpoint, WaitpointState, Waits};
@@ -89,6 +90,7 @@ pub struct Page<T, C> {
     pub next_cursor: Option<C>,
 }
 
+/// Cuts a sorted list to `limit` entries, and adds the cursor of the last one if more follow.
 fn page<T, C>(mut entries: Vec<T>, limit: usize, cursor: impl Fn(&T) -> C) -> Page<T, C> {
     let more = entries.len() > limit;
     entries.truncate(limit);
@@ -116,6 +118,7 @@ pub fn list_pending_waitpoints<'a>(
     page(entries, limit, |entry| entry.waitpoint_id)
 }
 
+/// Describes a waitpoint without its token. Only one that belongs to the open suspension has required signal names.
 fn info(waits: &Waits, waitpoint: &Waitpoint) -> PendingWaitpointInfo {
     let suspension = waits.open().filter(|open| Some(open.suspension_id) == waitpoint.suspension_id);
     let names = suspension.map(|suspension| suspension.condition.required_signal_names(&waitpoint.waitpoint_key));

@@ -1,4 +1,8 @@
-//! Reads and stages suspensions, waitpoints and signals in the overlay.
+//! Gives `View`, the overlay through which a rule reads and stages records, typed access to suspensions, waitpoints and
+//! signals.
+//!
+//! An execution's *waits* are the record with its latest suspension and its open waitpoints. `follow_waits` keeps the
+//! data that is derived from that record up to date, so that no rule has to.
 
 use crate::ids::{ExecutionId, WaitpointId};
 use crate::record::{
@@ -87,7 +91,7 @@ impl View<'_> {
         }
     }
 
-    /// The key ring; one without keys where none is installed.
+    /// Returns the keys that sign the tokens of waitpoints. The ring is empty if none is installed.
     pub fn keyring(&mut self) -> Arc<Keyring> {
         match self.wait_record(WaitKey::Keyring) {
             Some(WaitRecord::Keyring(ring)) => ring,
@@ -110,8 +114,8 @@ impl View<'_> {
         self.put_wait(WaitRecord::Waitpoint(Arc::new(waitpoint)));
     }
 
-    /// Brings what is derived from changed waits up to date: the mark on the
-    /// execution, and its entry in the list of suspended executions.
+    /// Updates what is derived from each changed `Waits` record: the next deadline that its execution carries, and the
+    /// execution's entry in the list of suspended executions.
     pub(crate) fn follow_waits(&mut self) {
         let changed: Vec<(Option<Arc<Waits>>, Arc<Waits>)> = self
             .staged()
@@ -143,6 +147,7 @@ impl View<'_> {
     }
 }
 
+/// Returns the execution's entry in the list of suspended executions, if it has an open suspension.
 fn entry(waits: &Waits) -> Option<Suspended> {
     let suspension = waits.open()?;
     Some(Suspended {

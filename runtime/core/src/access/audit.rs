@@ -1,4 +1,7 @@
 //! Defines the records of the audit log: who called which operation on what, and how the call ended.
+//!
+//! An entry is written before the call and completed after it, so that a call is on record even if the node dies during
+//! it. Entries are deleted after 90 days, or when there are too many.
 
 use super::{ApiKeyId, ApiKeySecret};
 use crate::record::{Extension, Extensions, Kinded, Named, Record, RecordKey, RecordKind, Tag};
@@ -42,7 +45,7 @@ impl AuditCall {
         Self { caller: caller.into(), key_id: None, address: None, operation: operation.into(), target: None }
     }
 
-    /// Returns it with each text on one line of at most 256 bytes, and without the secret of any key.
+    /// Returns a copy in which each text is one line of at most 256 bytes, and contains no API key's secret.
     #[must_use]
     pub fn cleaned(&self) -> Self {
         Self {
@@ -54,11 +57,14 @@ impl AuditCall {
         }
     }
 
+    /// Cleans one text as `cleaned` does.
     pub(crate) fn clean(text: &str) -> String {
         one_line(text, KIND_BYTES_MAX)
     }
 }
 
+/// Makes a caller's text safe to store and print: removes API key secrets, replaces control characters, and shortens
+/// it.
 fn one_line(text: &str, bytes_max: usize) -> String {
     fitted(&ApiKeySecret::redact(text).replace(char::is_control, "\u{fffd}"), bytes_max)
 }
@@ -94,7 +100,8 @@ pub struct AuditNotice {
     pub outcome: Option<String>,
 }
 
-/// A stored entry of the audit. The log cannot be read backwards and is trimmed sooner, so entries are records too.
+/// A stored entry of the audit log. Audited calls also appear in the event log, but that cannot be read backwards and
+/// is trimmed sooner, so each entry is a record too.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct AuditEntry {
@@ -106,13 +113,14 @@ pub struct AuditEntry {
     pub call: AuditCall,
     /// The time after the call, with `ok` or the code of an error.
     pub end: Option<(TimestampMs, String)>,
-    /// Its tagged fields.
+    /// Optional fields that newer releases have added, such as `AuditDetail`.
     pub extensions: Extensions,
 }
 
 impl AuditEntry {
     /// Returns the key of an entry. Newer entries sort first.
     pub fn key_of(id: AuditId) -> RecordKey {
+        // Inverting the bits reverses the sort order.
         RecordKind::AuditEntry.key(&[&(!id.0).to_be_bytes()])
     }
 
@@ -123,6 +131,7 @@ impl AuditEntry {
         Arc::new(Self { id, at, call, end: None, extensions: Extensions::default() }).into_record()
     }
 
+    /// Returns the entry as the event log reports it.
     pub(crate) fn notice(&self) -> Box<AuditNotice> {
         let outcome = self.end.as_ref().map(|(_, outcome)| outcome.clone());
         Box::new(AuditNotice { audit_id: self.id, call: self.call.clone(), outcome })
@@ -139,7 +148,7 @@ impl Named for AuditEntry {
     }
 }
 
-/// The numbers of the stored entries. While there are any, one timer waits for the oldest to expire.
+/// The range of numbers of the stored entries. While there are any, one timer waits for the oldest to expire.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct AuditRange {

@@ -1,4 +1,11 @@
 //! Defines the records of an API key, and the arguments that describe a new one.
+//!
+//! A key's *scopes* are the classes of operations that it may call. A key can also be *confined* to one namespace. It
+//! can then use the lanes that are private to that namespace, whose names begin with `NAMESPACE:`, and the *shared*
+//! lanes that the key lists.
+//!
+//! A *rotation* replaces the key's secret. The secrets are numbered by *generation*, and the previous one can stay
+//! valid for a while, so that clients can switch without an outage.
 
 use super::secret::PREFIX;
 use super::{ApiKeyId, Role, Scopes, SecretDigest};
@@ -14,6 +21,7 @@ pub const KEY_LISTS_MAX: usize = 64;
 /// The longest life of a key that expires: 100 years.
 pub const KEY_LIFE_MS_MAX: u64 = 36_525 * 86_400_000;
 
+/// The precision of `ApiKey::used_at`. Recording a use then costs at most one write an hour.
 const HOUR_MS: i64 = 3_600_000;
 
 /// An API key as the store keeps it. It holds digests, and no secret.
@@ -48,7 +56,7 @@ pub struct ApiKey {
     pub expires_at: Option<TimestampMs>,
     /// The start of the last hour in which it was used.
     pub used_at: Option<TimestampMs>,
-    /// Its tagged fields.
+    /// Optional fields that newer releases have added, such as `KeyTerms`.
     pub extensions: Extensions,
 }
 
@@ -87,7 +95,7 @@ impl ApiKey {
         self.expires_at.is_some_and(|end| end <= now)
     }
 
-    /// Returns the value for `used_at` after a use now, or `None` if that needs no write.
+    /// Returns the value for `used_at` after a use now, or `None` if a use in this hour is already recorded.
     pub fn new_use(&self, now: TimestampMs) -> Option<TimestampMs> {
         Some(TimestampMs(now.0 - now.0.rem_euclid(HOUR_MS))).filter(|hour| self.used_at < Some(*hour))
     }
@@ -113,12 +121,13 @@ impl Named for ApiKey {
         Self::key_of(self.id)
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         400 + 80 * (self.lanes.len() + self.budget_ids.len()) + self.extensions.weight()
     }
 }
 
-/// Keeps the name of a key unique, and lists the keys by name.
+/// Maps the name of an API key to its id, which keeps names unique and lets keys be listed by name.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 #[non_exhaustive]
 pub struct ApiKeyName {
@@ -165,7 +174,8 @@ impl Named for ApiKeyName {
     }
 }
 
-/// Returns the namespace to which a lane is private: the text before its first colon, if a key can be confined to it.
+/// Returns the namespace to which a lane is private: the text before the first colon in its name, if that is a valid
+/// namespace for an API key.
 pub fn lane_owner(lane: &LaneId) -> Option<&str> {
     lane.as_str().split_once(':').map(|(prefix, _)| prefix).filter(|prefix| can_confine(prefix))
 }
@@ -176,6 +186,7 @@ pub(super) fn can_confine(namespace: &str) -> bool {
     (1..=32).contains(&namespace.len()) && namespace.bytes().all(is_allowed)
 }
 
+/// Fails with `invalid_input` and this message.
 pub(super) fn refuse<T>(detail: impl Into<String>) -> Result<T, EngineError> {
     Err(EngineError::invalid_input(detail.into()))
 }

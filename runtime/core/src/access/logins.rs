@@ -1,5 +1,7 @@
-//! Defines the record of logouts. A login is only a signed cookie, so it is identified by its API key and its expiry
-//! time.
+//! Defines the record of logouts.
+//!
+//! A login is only a signed cookie, which would stay valid until it expires. So a logout stores the login here, where
+//! it is identified by its API key and its expiry time.
 
 use super::ApiKeyId;
 use crate::record::{Named, RecordKey, RecordKind};
@@ -16,6 +18,7 @@ pub struct EndedLogins {
     issuer: Option<ApiKeyId>,
     /// Every login that expires up to this time counts as ended.
     all_up_to: Option<TimestampMs>,
+    /// The expiry times of the logins that were ended one by one.
     expiries: BTreeSet<TimestampMs>,
 }
 
@@ -35,6 +38,7 @@ impl EndedLogins {
         self.expiries.insert(expires_at);
         self.expiries.retain(|end| now < *end);
         if self.expiries.len() > LOGOUTS_MAX {
+            // This also ends any login that expires earlier, which is safer than letting an ended one work again.
             self.all_up_to = self.all_up_to.max(self.expiries.pop_first());
         }
     }

@@ -1,4 +1,7 @@
-//! Defines API keys, their scopes, and the audit of calls. All their records lie in the system partition.
+//! Defines the data of access control: API keys, their scopes (the classes of operations that they may call), and the
+//! audit log of calls. The crate in `runtime/access` checks calls against them.
+//!
+//! All these records are in the *system partition*, the one partition that holds a store's global records.
 
 mod audit;
 mod key;
@@ -20,7 +23,7 @@ pub use terms::{Ceilings, KeyTerm, KeyTerms, UpdateApiKey};
 
 use crate::error::EngineError;
 
-/// Returns the error for a denied call. [`EngineError`] is released and can gain no variant, so this is an
+/// Returns the error for a denied call. [`EngineError`] is a stable type that cannot gain a variant, so this is an
 /// `invalid_input` with the denial's code as its context.
 pub fn denial(code: &str, detail: impl Into<String>) -> EngineError {
     EngineError::Contextual { source: Box::new(EngineError::invalid_input(detail)), context: code.to_owned() }

@@ -1,4 +1,5 @@
-//! Defines sets of scopes, and the roles that name such sets.
+//! Defines the permissions of an API key. Each operation needs a *scope*, such as `read` or `submit`. A *role* names a
+//! common set of scopes, so that operators need not list them.
 
 use leasehold_operations::Scope;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -11,6 +12,7 @@ use utoipa::openapi::{ArrayBuilder, RefOr, Schema};
 #[derive(Clone, Copy, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Scopes(u32);
 
+/// Returns the bit that stands for a scope in `Scopes`, or 0 for a scope that is not in `Scope::ALL`.
 fn bit(scope: Scope) -> u32 {
     Scope::ALL.iter().position(|known| *known == scope).map_or(0, |index| 1 << index)
 }

@@ -1,4 +1,5 @@
-//! Defines the text of an API key, its digest, and the secret that signs tokens. No `Debug` text shows any of them.
+//! Defines the secrets of access control: the text of an API key, the digest that a store keeps instead of that text,
+//! and the secret that signs read tokens and cookies. Their `Debug` output is redacted, so that none ends up in a log.
 
 use crate::error::EngineError;
 use crate::ids::text::serde_as_text;
@@ -8,7 +9,7 @@ use sha2::{Digest, Sha256};
 use std::fmt::{self, Write};
 use subtle::ConstantTimeEq;
 
-/// Opens the text of every key.
+/// The start of every API key's text. `redact` finds keys in other texts by it.
 pub(super) const PREFIX: &str = "lh_";
 
 const ID_DIGITS: usize = 16;
@@ -57,7 +58,7 @@ impl ApiKeySecret {
     pub fn new(id: ApiKeyId, random: [u8; 32]) -> Self {
         let mut text = format!("{PREFIX}{id}_");
         for byte in random {
-            // A string takes every write.
+            // Writing to a `String` cannot fail.
             let _ = write!(text, "{byte:02x}");
         }
         Self(text)
@@ -103,7 +104,7 @@ impl fmt::Debug for ApiKeySecret {
     }
 }
 
-/// The SHA-256 of a key's text. Comparisons take constant time.
+/// The SHA-256 of a key's text. Comparisons take constant time, so that their duration reveals nothing about it.
 #[derive(Clone, Copy, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 pub struct SecretDigest([u8; 32]);
 

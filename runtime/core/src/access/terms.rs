@@ -1,6 +1,7 @@
 //! Defines the *terms* of an API key, which are the settings that can change after its creation, and validates them.
 //!
-//! A *confined* key is restricted to one namespace. Only such a key can have shared lanes, limits and ceilings.
+//! A *confined* key is restricted to one namespace. Only such a key can have shared lanes, limits and ceilings. The
+//! *ceilings* cap the priority and the retention time that the key may give its executions.
 
 use super::key::{can_confine, refuse};
 use super::{ApiKey, CreateApiKey, KEY_LISTS_MAX, lane_owner};
@@ -84,7 +85,8 @@ impl UpdateApiKey {
         Self { key: key.into(), ..Self::default() }
     }
 
-    /// Applies the update to a key. It merges the old and the new settings, and validates them as for a new key.
+    /// Applies the update to a key. It merges the old and the new settings into the arguments of a create, so that they
+    /// pass the same validation as those of a new key.
     pub(crate) fn apply(self, key: &mut ApiKey, now: TimestampMs) -> Result<(), EngineError> {
         if self.expires_in_ms.is_some() && key.has_expired(now) {
             return refuse(
@@ -114,7 +116,7 @@ impl UpdateApiKey {
 }
 
 impl ApiKey {
-    /// Returns its tagged terms, or `corruption`.
+    /// Returns the settings that are stored in the key's extensions. Fails with `corruption` if they cannot be decoded.
     pub fn terms(&self) -> Result<KeyTerms, EngineError> {
         Ok(self.extensions.get()?.unwrap_or_default())
     }

@@ -1,4 +1,5 @@
-//! Lets a person's vote count once.
+//! Makes a person's vote on an approval count only once, even if it is sent to several waitpoints or with several API
+//! keys. Such a vote is a signal whose idempotency key derives from the person's name.
 
 use super::denial;
 use crate::error::EngineError;

@@ -41,7 +41,9 @@ enum Direction {
 
 /// A time during which a zone keeps its offset.
 struct Stretch {
+    /// The instant at which the offset begins, in seconds since 1970.
     start: i64,
+    /// The seconds by which the zone's clocks are ahead of UTC.
     offset: i64,
     /// The first reading that it owns.
     first_reading: i64,
@@ -55,6 +57,7 @@ impl Stretch {
 }
 
 impl Cron {
+    /// Parses an expression. Its zone comes from a leading `CRON_TZ=` or from `time_zone`, and is UTC by default.
     pub(super) fn new(text: &str, time_zone: Option<&str>) -> Result<Self, EngineError> {
         let (text, leading) = Text::read(text)?;
         let zone = match (leading.as_deref().map(zone).transpose()?, time_zone.map(zone).transpose()?) {
@@ -79,6 +82,7 @@ impl Cron {
         Ok(cron)
     }
 
+    /// Rejects a name that is not a known time zone.
     pub(super) fn check_zone(name: &str) -> Result<(), EngineError> {
         zone(name).map(drop)
     }
@@ -91,6 +95,7 @@ impl Cron {
         name(&self.zone)
     }
 
+    /// Returns the first matching instant after `at`, or `None` if the search reaches its bounds.
     pub(super) fn next_after(&self, at: TimestampMs) -> Option<TimestampMs> {
         let mut from = (at.0.div_euclid(1000) + 1).max(0);
         for _ in 0..STRETCHES_MAX {
@@ -107,6 +112,7 @@ impl Cron {
         None
     }
 
+    /// Returns the last matching instant up to and including `at`, or `None` if the search reaches its bounds.
     pub(super) fn latest_at_or_before(&self, at: TimestampMs) -> Option<TimestampMs> {
         let mut until = at.0.div_euclid(1000).min(SECOND_MAX);
         for _ in 0..STRETCHES_MAX {
@@ -115,6 +121,7 @@ impl Cron {
             if reading >= stretch.first_reading {
                 return time(stretch.instant(reading));
             }
+            // The match lies before this stretch, so search again from the end of the previous one.
             until = stretch.start - 1;
         }
         None
@@ -127,6 +134,7 @@ impl Cron {
         let change = self.zone.preceding(timestamp(second + 1)?).next();
         let start = change.map_or(0, |change| change.timestamp().as_second());
         let offset = offset_at(second)?;
+        // Fixed times continue from the reading at which the previous stretch ended, as the table above says.
         let first_offset = if self.text.names_times_of_day { offset_at(start - 1)? } else { offset };
         Some(Stretch { start, offset, first_reading: start + first_offset })
     }
@@ -148,6 +156,7 @@ fn timestamp(second: i64) -> Option<Timestamp> {
     Timestamp::from_second(second).ok()
 }
 
+/// Converts seconds since 1970. Returns `None` outside the range that searches cover.
 fn time(second: i64) -> Option<TimestampMs> {
     (0..=SECOND_MAX).contains(&second).then(|| TimestampMs(second * 1000))
 }

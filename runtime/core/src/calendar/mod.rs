@@ -1,6 +1,8 @@
-//! Computes the times of a cron text in a time zone, or of a fixed interval.
+//! Computes when something recurs, from a cron expression in a time zone or from a fixed interval. Schedules and the
+//! resets of budgets both use it.
 //!
-//! Cron texts need the feature `calendar`, which links the rules of all zones. Without it they are `unavailable`.
+//! Cron expressions need the Cargo feature `calendar`, which links the rules of all time zones into the program.
+//! Without that feature they fail with `unavailable`.
 
 #[cfg(feature = "calendar")]
 mod cron;
@@ -37,6 +39,7 @@ pub(crate) fn differs_from_vixie(text: &str) -> bool {
 #[derive(Clone, Debug)]
 pub struct Calendar(Series);
 
+/// The two ways to define the times. An interval starts at `anchor`, and repeats every `every_ms`.
 #[derive(Clone, Debug)]
 enum Series {
     Cron(Box<Cron>),
@@ -135,6 +138,7 @@ impl Calendar {
         let times = self.times_after(after).take_while(|time| *time <= until);
         match self.0 {
             Series::Cron(_) => times.take(COUNT_MAX).count() as u64,
+            // Intervals need no iteration: the count follows from the first time in the range.
             Series::Every { every_ms, .. } => times.take(1).map(|first| until.since(first) / every_ms + 1).sum(),
         }
     }

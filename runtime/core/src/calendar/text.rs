@@ -12,9 +12,12 @@ use croner::parser::CronParser;
 /// The most bytes of a text.
 const BYTES_MAX: usize = 1024;
 
+/// The advice that ends an error about the number or form of the fields.
 const FORM: &str = "give minute, hour, day, month and weekday, such as `30 2 * * *`, or six fields with seconds first";
+/// The advice for an expression that tries to state a fixed interval.
 const INTERVAL: &str = "for a fixed interval give every_ms";
 
+/// The shorthands, each with the five fields that it stands for.
 const NICKNAMES: [(&str, &str); 7] = [
     ("@YEARLY", "0 0 1 1 *"),
     ("@ANNUALLY", "0 0 1 1 *"),
@@ -54,6 +57,7 @@ const FIELDS: [Field; 6] = [
         hint: "0 to 7, SUN to SAT, FRI#2, FRIL",
     },
 ];
+// Positions in `FIELDS`.
 const DAY: usize = 3;
 const WEEKDAY: usize = 5;
 
@@ -62,6 +66,7 @@ const WEEKDAY: usize = 5;
 pub(super) struct Text {
     /// The expression without comments, quotes or a zone, and with uniform spaces and letter case.
     pub clean: String,
+    /// The parsed form, which finds the matching times.
     pub pattern: croner::Cron,
     /// True if neither the minute nor the hour starts with `*`. This decides what happens at a daylight saving change.
     pub names_times_of_day: bool,
@@ -92,6 +97,7 @@ impl Text {
         Ok((text, zone.map(|(_, name)| name.to_owned())))
     }
 
+    /// Parses the words of an expression without its zone. The error is the reason for the rejection.
     fn of_words(words: &[&str]) -> Result<Self, String> {
         let upper = words.join(" ").to_ascii_uppercase();
         let (expanded, clean) = match words {
@@ -124,6 +130,7 @@ impl Text {
     }
 }
 
+/// Returns an `invalid_input` that names the field `cron`.
 pub(super) fn refusal(why: &str) -> EngineError {
     EngineError::invalid_input(format!("cron: {why}"))
 }
@@ -135,6 +142,7 @@ pub(super) fn plain(pasted: &str) -> String {
     kept.map(|c| if matches!(c, '\u{2010}'..='\u{2014}' | '\u{2212}') { '-' } else { c }).collect()
 }
 
+/// Passes six fields to `croner`. Returns `None` if it rejects them.
 fn parse(fields: &[&str]) -> Option<croner::Cron> {
     // `croner` reads a SUN that ends a range as 7, which turns a range from Sunday into the whole week.
     let text = fields.join(" ").replace("SUN-SUN", "0-0").replace("0-SUN", "0-0");
@@ -191,6 +199,7 @@ fn check_shape(fields: &[&str], words: &[&str]) -> Result<(), String> {
     }
 }
 
+/// Splits a field into its groups of adjacent letters, such as `MON` and `FRI` in `MON-FRI`.
 fn letter_runs(field: &str) -> impl Iterator<Item = &str> {
     field.split(|c: char| !c.is_alphabetic()).filter(|run| !run.is_empty())
 }
@@ -205,6 +214,7 @@ fn is_year(field: &str) -> bool {
     field.bytes().take_while(u8::is_ascii_digit).count() == 4
 }
 
+/// Returns true if an item of the weekday field gives a day as a number. A number after `#` or `/` is not a day.
 fn has_numeric_weekday(item: &str) -> bool {
     item.split(['#', '/']).next().is_some_and(|days| days.contains(|c: char| c.is_ascii_digit()))
 }

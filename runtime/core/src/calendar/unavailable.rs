@@ -1,11 +1,12 @@
-//! Refuses cron texts and zones in a program without the feature `calendar`.
+//! Stands in for `cron.rs` in a program without the Cargo feature `calendar`, and rejects all cron expressions and time
+//! zones. The rest of the crate then needs no conditional code.
 
 use crate::error::EngineError;
 use crate::time::TimestampMs;
 
 const UNAVAILABLE: EngineError = EngineError::Unavailable { op: "the calendar" };
 
-/// A type without values.
+/// Has no variants, so no value exists, and the methods that take `self` can never be called.
 #[derive(Clone, Debug)]
 pub(super) enum Cron {}
 

@@ -1,4 +1,8 @@
-//! Defines the arguments and the outcome of `declare_tasks`.
+//! Defines the arguments and the outcome of `declare_tasks`, with which a worker registers the kinds of executions that
+//! it has handlers for. Operators can then list them, and the engine can tell a kind whose worker is away from an
+//! unknown one.
+//!
+//! In this file, a *task* is such a kind with its defaults, and not a claimed execution.
 
 use crate::ids::{LaneId, Namespace};
 use crate::policy::ExecutionPolicy;
@@ -20,7 +24,7 @@ const SCHEMA_BYTES_MAX: usize = 32 * 1024;
 const DEPTH_MAX: usize = 64;
 
 /// A kind that a worker serves in a lane.
-// Stores keep these fields by position. A further one goes into a tag of `DeclaredTask`.
+// Stores encode these fields by position, so add a new one as an extension of `DeclaredTask` instead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, bincode::Encode, bincode::Decode)]
 #[non_exhaustive]
 pub struct TaskDeclaration {
@@ -81,16 +85,19 @@ impl Extension for DeclaredActor {
     const TAG: u16 = Tag::DeclaredActor as u16;
 }
 
+/// Returns the first line of a description, cut to the length of a name and without control characters.
 fn first_line(text: &str) -> Option<String> {
     let line = text.trim().lines().next()?;
     Some(line[..line.floor_char_boundary(KIND_BYTES_MAX)].replace(char::is_control, " "))
 }
 
+/// Checks that a declared policy is small enough and valid. The error is the text for the warning.
 fn check_policy(json: &[u8]) -> Result<(), String> {
     check(json, POLICY_BYTES_MAX)?;
     ExecutionPolicy::from_json(json).and_then(|_| Extras::check_members(json)).map_err(|error| error.to_string())
 }
 
+/// Checks that a document is JSON within the limits of size and depth. The error is the text for the warning.
 fn check(json: &[u8], bytes_max: usize) -> Result<(), String> {
     if json.len() > bytes_max {
         return Err(format!("{} bytes exceed the limit of {bytes_max} bytes", json.len()));

@@ -1,4 +1,8 @@
-//! The catalogue of tasks: the kinds that workers declare, and the wait of an execution whose handler is missing.
+//! Defines the *catalogue*: the kinds of executions for which workers have declared a handler. In this module, a *task*
+//! is such a kind with its defaults.
+//!
+//! Operators list the catalogue. The engine consults it when a worker has no handler for a claimed execution, to decide
+//! whether the execution waits for another worker or fails.
 //!
 //! A namespace has up to 4,096 kinds, and a schema up to 64 levels. Anything beyond is left out with a warning.
 //! Payloads are never validated against a schema. A namespace-scoped API key can declare tasks only in its namespace

@@ -1,4 +1,8 @@
-//! Defines the records of the catalogue. They live in the system partition.
+//! Defines the records of the *catalogue*, the kinds of executions for which workers have declared a handler. They are
+//! in the system partition, which holds a store's global records.
+//!
+//! `DeclaredTask` is a declaration. `DeclaredKind` finds out in one read whether any namespace declares a kind, and
+//! `DeclaredCount` bounds the declarations of a namespace.
 
 use super::{DeclaredActor, TaskDeclaration};
 use crate::ids::{LaneId, Namespace};
@@ -16,12 +20,12 @@ pub struct DeclaredTask {
     pub task: TaskDeclaration,
     /// The time of its last write.
     pub declared_at: TimestampMs,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
 impl DeclaredTask {
-    /// Returns the actor whose method it is. An unreadable tag counts as none, since it only advises.
+    /// Returns the actor whose method this task is. An unreadable value counts as none, since it is only informational.
     pub fn actor(&self) -> Option<DeclaredActor> {
         self.extensions.get().ok().flatten()
     }
@@ -37,6 +41,7 @@ impl Named for DeclaredTask {
         Self::key_of(self.namespace.as_str(), &self.task.execution_kind, self.task.lane_id.as_str())
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         800 + self.task.policy.iter().chain(&self.task.payload_schema).map(|json| json.bytes().len()).sum::<usize>()
     }
@@ -47,6 +52,7 @@ impl Named for DeclaredTask {
 pub struct DeclaredKind {
     pub(crate) lane_id: LaneId,
     pub(crate) kind: String,
+    /// The number of namespaces that declare the kind for this lane.
     pub(crate) namespaces: u32,
 }
 

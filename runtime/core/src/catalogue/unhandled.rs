@@ -1,4 +1,8 @@
-//! Defines the types of `decline_task`, and the mark that it leaves on an execution.
+//! Defines the types of `decline_task`, with which a worker returns a claimed task because it has no handler for that
+//! kind.
+//!
+//! During a deployment, another worker may have the handler. So the execution is offered again after a pause, and fails
+//! only if its kind stays unknown for a time, the *patience*. `Unhandled` records that wait on the execution.
 
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, LaneId, LeaseEpoch, LeaseFence};
@@ -78,9 +82,9 @@ pub struct Unhandled {
     pub reason: String,
     /// True once the event log has the notice of this wait.
     pub(crate) is_reported: bool,
-    /// The lease that was declined last. Any other lease ends the wait, so claims need not remove the mark.
+    /// The lease that was declined last. Any later lease ends the wait, so a claim need not remove this record.
     pub(crate) lease_epoch: LeaseEpoch,
-    /// The replays until then. A further one ends the wait too.
+    /// The execution's replay count at that decline. A later replay ends the wait too.
     pub(crate) replay_count: u32,
 }
 

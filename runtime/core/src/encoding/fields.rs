@@ -1,4 +1,5 @@
-//! The binary forms of words and of byte strings.
+//! Helps serde with two types of fields in the messages between nodes: static strings (*words*), which it cannot
+//! deserialise into owned data, and byte strings, which it would encode wastefully.
 
 use serde::{Deserialize, Deserializer, Serializer};
 
@@ -10,7 +11,7 @@ pub(crate) fn word<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Word, D
     String::deserialize(deserializer).map(|word| super::intern(&word))
 }
 
-/// Bytes, which serde would write as an array of numbers.
+/// Encodes a field as one byte string. By default, serde would write an array of numbers.
 pub(crate) mod binary {
     use super::{Deserialize, Deserializer, Serializer};
 

@@ -1,4 +1,5 @@
-//! Turns the words of a message into the `&'static str` that errors and outcomes hold.
+//! Lets a received error or outcome be deserialised although it has `&'static str` fields, such as the name of an
+//! operation. Each distinct string (*word*) is leaked once, and then reused.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -13,6 +14,7 @@ pub fn intern(word: &str) -> &'static str {
     keep(&mut WORDS.lock().unwrap_or_else(PoisonError::into_inner), word)
 }
 
+/// Returns the set's copy of `word`, and adds one first if the limits allow that.
 fn keep(words: &mut BTreeSet<&'static str>, word: &str) -> &'static str {
     if !words.contains(word) && words.len() < WORDS_MAX && word.len() <= BYTES_MAX {
         words.insert(word.to_owned().leak());

@@ -1,10 +1,12 @@
-//! Spells JSON in the one way that the engine and all SDKs share. `tests/sdks/vectors/envelopes.json` has examples.
+//! Rewrites JSON into a canonical form, so that equal payloads get equal digests whichever SDK has serialised them. The
+//! engine and all SDKs must produce the same bytes. `tests/sdks/vectors/envelopes.json` has examples.
 
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Value};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+/// The deepest nesting that is rewritten. It bounds the recursion of `Reader::value`.
 const DEPTH_MAX: usize = 64;
 
 /// Returns JSON without spaces, with sorted members, and with one spelling for each text and number.
@@ -16,7 +18,8 @@ pub fn canonical(data: &[u8]) -> Cow<'_, [u8]> {
     spelled.map_or(Cow::Borrowed(data), |text| Cow::Owned(text.into_bytes()))
 }
 
-/// Reads JSON that is known to be valid. A `Value` would round its numbers.
+/// Reads JSON that is known to be valid, and so can skip separators without checking them. Parsing into a
+/// `serde_json::Value` instead would round the numbers.
 struct Reader<'a> {
     rest: &'a str,
 }
@@ -30,6 +33,7 @@ impl Reader<'_> {
         true
     }
 
+    /// Reads the next string and resolves its escapes. Returns `None` if it contains half a surrogate pair.
     fn text(&mut self) -> Option<String> {
         let mut texts = Deserializer::from_str(self.rest).into_iter::<String>();
         let text = texts.next()?.ok()?;
@@ -53,6 +57,7 @@ impl Reader<'_> {
             let mut members = BTreeMap::new();
             while !self.takes('}') {
                 let name = self.text()?;
+                // Names sort by their UTF-16 code units, as in JavaScript.
                 let order: Vec<u16> = name.encode_utf16().collect();
                 members.insert(order, format!("{}:{}", Value::from(name), self.value(depth + 1)?));
             }
@@ -72,6 +77,7 @@ impl Reader<'_> {
 fn number(word: &str) -> String {
     let (sign, unsigned) = word.split_at(usize::from(word.starts_with('-')));
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+    // A number with an extreme exponent stays as it was written.
     let Ok(exponent @ -9999..=9999) = exponent.parse::<i64>() else { return word.to_owned() };
 
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));

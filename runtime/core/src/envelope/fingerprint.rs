@@ -1,4 +1,8 @@
-//! Decides whether two payloads are the same value: for a repeated submit, a repeated flow and an earlier child.
+//! Decides whether two payloads are the same value. A repeated submit, a repeated flow and the spawn of an earlier
+//! child need that, to tell a retry from different work.
+//!
+//! An SDK's *codec* may have replaced a payload with an *envelope*, which holds it encrypted or names the place where
+//! it is stored. The engine cannot open an envelope, so it compares the digests that the SDK has written beside it.
 
 use super::canonical::canonical;
 use super::members::{digests, parse};
@@ -6,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
-/// Begins a digest without a key.
+/// The prefix of a digest that is a plain hash, computed without a secret key.
 pub const UNKEYED: &str = "sha256:";
 
 /// The result of a comparison of two payloads.
@@ -34,21 +38,21 @@ pub(crate) enum Form {
     Empty,
 }
 
-/// All that the engine can know of a payload's value.
+/// The digests of a payload, which are all that the engine can know of its value.
 #[derive(Clone, Debug)]
 pub struct Fingerprint {
     pub(crate) form: Form,
-    /// At least one. A record that has room for only one keeps the first.
+    /// The digests, of which there is at least one. A record that has room for only one stores the first.
     pub digests: Vec<String>,
 }
 
-/// Returns the digest of a plain value. A codec without layers writes it beside a `stored` envelope.
+/// Returns the digest of a plain value. A codec that only offloads values writes it beside its `stored` envelope.
 pub fn unkeyed_digest(value: &[u8]) -> String {
     format!("{UNKEYED}{}", STANDARD.encode(Sha256::digest(&*canonical(value))))
 }
 
 impl Fingerprint {
-    /// Reads the digests of an envelope, or makes that of any other payload.
+    /// Reads the digests beside an envelope, or computes the digest of any other payload.
     pub fn of(payload: &[u8]) -> Self {
         let listed = digests(payload);
         let form = match listed.first() {
@@ -62,6 +66,8 @@ impl Fingerprint {
     }
 
     /// Compares this payload with an earlier one. `had_digest` returns true for a digest of the earlier payload.
+    ///
+    /// Digests of different forms never match, so a mismatch between those proves nothing, unless one payload is empty.
     pub(crate) fn likeness(&self, earlier: Form, had_digest: &dyn Fn(&String) -> bool) -> PayloadComparison {
         if self.digests.iter().any(had_digest) {
             PayloadComparison::Same

@@ -1,11 +1,14 @@
-//! Reads the members of an envelope, and those beside it.
+//! Parses an *envelope*, the JSON object with which an SDK's codec replaces a value that it has encrypted or offloaded.
+//!
+//! The envelope's own fields are inside `$leasehold`. The fields *beside* it stay readable: a payload's digests, or the
+//! public fields of an actor's state. The parent module specifies the format.
 
 use super::canonical::canonical;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// Begins every envelope.
+/// The bytes with which every envelope starts.
 pub const MARK: &[u8] = br#"{"$leasehold":{"#;
 
 /// The most digests of one payload that count, since each may cost a comparison.

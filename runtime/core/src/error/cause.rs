@@ -9,6 +9,7 @@ use super::EngineError;
 use super::ValidationKind::{InvalidInput, InvalidPolicyJson};
 use std::fmt::Display;
 
+/// Generates `RefusalCause` and `ROWS` from one table, so that a variant's index is also the index of its row.
 macro_rules! causes {
     ($($(#[$doc:meta])* $cause:ident $word:literal $field:literal $sentence:literal;)+) => {
         /// The exact cause of a refused argument.
@@ -51,6 +52,7 @@ causes! {
     ResultErased "result_erased" "execution_id" "the result of {} was erased";
 }
 
+/// The placeholder for a value in a sentence.
 const VALUE: &str = "{}";
 
 /// Ends each prefix (a *place*) that a caller puts before a sentence, as in `invalid JSON: members[2]: `.
@@ -59,15 +61,19 @@ const PLACE_END: &str = ": ";
 /// The most prefixes that are skipped. It bounds the work on a message that quotes a caller's input.
 const PLACES_MAX: usize = 8;
 
+/// One line of the table.
 struct Row {
     cause: RefusalCause,
+    /// The name of the cause in JSON.
     word: &'static str,
+    /// The argument that was rejected, or `VALUE` if the sentence's first value names it.
     field: &'static str,
+    /// The message, with `VALUE` for each value.
     sentence: &'static str,
 }
 
 impl Row {
-    /// Reads a text that begins with the row's sentence.
+    /// Extracts the values from a text that begins with the row's sentence. Returns `None` for any other text.
     fn read<'a>(&self, text: &'a str) -> Option<Reading<'a>> {
         let mut parts = self.sentence.split(VALUE);
         let mut rest = text.strip_prefix(parts.next()?)?;
@@ -154,6 +160,7 @@ impl EngineError {
         self.reading().filter(|reading| reading.cause == cause)?.values.first().copied()
     }
 
+    /// Parses the message of an `invalid_input` or an `invalid_policy_json`, the only errors that carry a cause.
     fn reading(&self) -> Option<Reading<'_>> {
         match self.root() {
             Self::Validation { kind: InvalidInput | InvalidPolicyJson, detail } => RefusalCause::read(detail),

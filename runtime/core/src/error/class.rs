@@ -1,4 +1,5 @@
-//! Classifies errors by what a caller can do about them.
+//! Classifies errors by what a caller can do about them, so that a caller can react without knowing every error code.
+//! It also lists the ways in which a call to the store can fail.
 
 use serde::{Deserialize, Serialize};
 

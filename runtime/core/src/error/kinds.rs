@@ -1,4 +1,5 @@
-//! Lists every error code with its kind, its class and its message.
+//! Lists every error code with its kind, its class and its message. One table generates all of them, so that they
+//! cannot disagree. The *class* says what a caller can do about an error, such as retrying.
 //!
 //! Each group of the table becomes an enum. A row is `"code" Variant(Data) [Class] "message";`, where the data is
 //! optional, and the class defaults to that of the group. The rows under `beyond` are not in `ALL_CODES`, the list of
@@ -23,6 +24,7 @@ pub struct NotActive {
     pub attempt_id: Option<AttemptId>,
 }
 
+/// Expands to a row's own class, or else to the default of its group.
 macro_rules! class_of {
     ($default:ident) => {
         ErrorClass::$default
@@ -32,6 +34,7 @@ macro_rules! class_of {
     };
 }
 
+/// Expands to `Some` of a variant, or to `None` if the variant carries data and so cannot be built from its code alone.
 macro_rules! without_data {
     ($kind:ident) => {
         Some(Self::$kind)
@@ -41,6 +44,7 @@ macro_rules! without_data {
     };
 }
 
+/// Generates an enum for each group of the table below, and `ALL_CODES`.
 macro_rules! code_table {
     ($(
         $(#[$meta:meta])*

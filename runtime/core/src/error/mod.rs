@@ -208,7 +208,7 @@ impl EngineError {
         }
     }
 
-    /// The error below all context.
+    /// Returns the innermost error, without the `Contextual` wrappers. Use it to match on an error.
     pub fn root(&self) -> &Self {
         match self {
             Self::Contextual { source, .. } => source.root(),
@@ -278,6 +278,7 @@ impl From<StateKind> for EngineError {
     }
 }
 
+/// Formats an error as `code: meaning`, followed by the detail if there is one.
 fn labelled(code: &str, meaning: &str, detail: &str) -> String {
     if detail.is_empty() { format!("{code}: {meaning}") } else { format!("{code}: {meaning}: {detail}") }
 }
@@ -304,6 +305,7 @@ fn exhausted(pool: &str, max: u64) -> String {
     }
 }
 
+/// Formats a `Contention` error. For an execution that is not active, it adds the state that the execution is in.
 fn contention(kind: &ContentionKind) -> String {
     let detail = match kind {
         ContentionKind::ExecutionNotActive(at) if at.lifecycle_phase == LifecyclePhase::Terminal => {
@@ -317,6 +319,7 @@ fn contention(kind: &ContentionKind) -> String {
     labelled(kind.code(), kind.meaning(), &detail)
 }
 
+/// Formats a `Conflict` error, with the id of the conflicting flow, key or dependency.
 fn conflict(kind: &ConflictKind) -> String {
     let detail = match kind {
         ConflictKind::AlreadyMemberOfDifferentFlow(flow) => &flow.to_string(),

@@ -1,4 +1,8 @@
-//! Finds the blockers around an execution: its lane, its limits and its workers.
+//! Finds the reasons outside an execution why it does not run: its lane, its budgets and quota, and the workers.
+//!
+//! Each reason is a `Blocker`, with a sentence for the operator and usually a command that helps. `Facts` holds the
+//! records that the engine has loaded for this. A quota policy can apply separately to each *quota key*, such as a
+//! customer, and its *total* then limits all keys together.
 
 use super::{Blocker, Cause, ENGINE, Facts, OPERATOR, Offer, WORKER};
 use crate::capability::CapabilitySet;
@@ -23,7 +27,7 @@ pub(super) fn add(execution: &Execution, facts: &Facts, total: Option<&Total>, f
     found.extend(limits(execution, facts, total));
 
     let lack = lack_of_workers(&execution.lane_id, &execution.spec.kind, &execution.spec.requirements, &facts.workers);
-    // Full slots say nothing about the time at which a delay or a wait ends.
+    // Busy workers matter only if the execution could run now. A slot may be free by the end of a delay or a wait.
     let is_due = execution.vector().is_eligible() || execution.vector().is_active();
     if let Some((cause, detail)) = lack.filter(|(cause, _)| is_due || *cause != Cause::WorkersBusy) {
         found.push(Blocker::new(cause, OPERATOR, detail).help(&["workers", &format!("--lane={lane}")]));
@@ -142,6 +146,7 @@ fn add_quota(execution: &Execution, facts: &Facts, total: Option<&Total>, found:
         Blocker::new(cause, OPERATOR, detail).of_limit(&policy_id).behind(facts.ahead).help(&words)
     };
 
+    // An execution that already holds one of the quota's slots is not kept back by the concurrency limit.
     let holds_slot = execution.admission().seated;
     if quota.active >= quota.cap() && !holds_slot {
         let detail = format!("{subject} has {} of {} slots taken", quota.active, quota.cap());

@@ -1,4 +1,7 @@
 //! Says what an execution waits for from its record alone, for lists and counts that cannot afford further reads.
+//!
+//! A *codec* is the part of an SDK that encrypts or offloads values. A *predecessor* is an earlier execution with the
+//! same key or schedule, which must settle first.
 
 use super::{Cause, steps};
 use crate::envelope::WAITS;
@@ -27,6 +30,8 @@ impl Cause {
                 _ => Self::SignalMissing,
             },
             (_, EligibilityState::BlockedByOperator) => Self::Held,
+            // A waiting message keeps an operator's hold in the extension `Beneath`, because its state shows only one
+            // wait.
             _ if execution.is_behind_in_mailbox() => match execution.extension::<Beneath>() {
                 Ok(Some(beneath)) if beneath.is_hold() => Self::Held,
                 Ok(_) => Self::BehindInMailbox,
@@ -63,7 +68,7 @@ pub(super) fn of_delay(execution: &Execution) -> Cause {
     if is_backoff || last_error(execution).is_some() { Cause::RetryBackoff } else { Cause::Delayed }
 }
 
-/// Returns the time at which a delay ends by itself.
+/// Returns the time at which a delay ends by itself, or `None` if the execution is not delayed or waits without a time.
 pub fn due_at(execution: &Execution) -> Option<TimestampMs> {
     execution.delay_until.filter(|at| *at < NEVER && execution.vector().public_state() == PublicState::Delayed)
 }

@@ -1,4 +1,8 @@
-//! Lists the causes that `explain` reports, each with its topic and the help that it needs.
+//! Lists the causes that `explain` reports when it says why an execution does not run. A *blocker* keeps the execution
+//! from running, and a *warning* describes what it has left behind.
+//!
+//! Each cause has a stable code, a topic that decides which callers may see its details, and the kind of help that it
+//! needs.
 //!
 //! These causes are warnings about things that may need cleaning up. Except for `step_refused`, they apply only to
 //! finished executions:
@@ -15,7 +19,7 @@
 //! | `effect_left` | The workflow completed after abandoning a step, which took effect anyway and was not undone |
 //! | `journal_unchecked` | The journal is too long to check completely, so warnings may be missing |
 //!
-//! Some blockers also need a word:
+//! These blockers have codes that do not explain themselves:
 //!
 //! | Cause | Meaning |
 //! |---|---|
@@ -50,6 +54,7 @@ pub enum Need {
     Repair,
 }
 
+/// Generates `Cause` and its lookup table from rows of a variant, its code, its `Topic` and its `Need`.
 macro_rules! causes {
     ($($cause:ident $code:literal $topic:ident $need:ident,)*) => {
         /// The cause of a blocker or a warning. Any release may add some.
@@ -154,7 +159,8 @@ impl Cause {
         Self::ROWS[self as usize].2
     }
 
-    /// Returns true if it lasts until a person acts. Such a cause is a finding.
+    /// Returns true if the cause lasts until a person acts. Such a cause is listed among the *findings*, the problems
+    /// that the engine reports to operators.
     pub const fn needs_person(self) -> bool {
         !matches!(self.need(), Need::Nobody)
     }

@@ -1,4 +1,8 @@
-//! Explains the waits for a mailbox, and for a child in another partition.
+//! Explains why an execution waits for a mailbox, or for a child in another partition. Each reason is a `Blocker`, with
+//! a sentence for the operator and usually a command that helps.
+//!
+//! The *front* is the first message of a mailbox. A message that fails permanently can pause its mailbox, and is then
+//! its *poison* message. To *ask* an actor is to send it a message and wait for the result.
 
 use super::{Blocker, Cause, ENGINE, Explanation, OPERATOR, Tree, WORKER, command_line};
 use crate::mailbox::{Mailbox, MailboxAddress};
@@ -10,6 +14,7 @@ pub fn actor_command(words: &[&str], address: &MailboxAddress) -> String {
     let shown = address.to_string();
     let mut words = [&["actor"][..], words].concat();
     words.extend((address.namespace.as_str() != "default").then_some(namespace.as_str()));
+    // Without `--`, the command line would read an address that starts with a dash as an option.
     words.extend(shown.starts_with('-').then_some("--"));
     words.push(&shown);
     command_line(&words)

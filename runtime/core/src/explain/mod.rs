@@ -51,10 +51,10 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// The most upstreams that an explanation names.
+/// The most *upstreams*, the flow members that an execution depends on, that an explanation names.
 pub const UPSTREAMS_MAX: usize = 10;
 
-/// The most waiters that an explanation counts ahead of an execution.
+/// The most executions that an explanation counts ahead of this one in a quota's queue.
 pub const AHEAD_MAX: u64 = 10_000;
 
 /// The response of `explain_execution`.
@@ -124,6 +124,7 @@ pub struct AttachedLimit {
 }
 
 impl AttachedLimit {
+    /// Describes one of the execution's limits. A limit's record without a creation time has no definition.
     fn of(limit: LimitId, facts: &Facts) -> Self {
         let (kind, head) = match limit {
             LimitId::Budget(id) => ("budget", facts.budgets.iter().find(|one| one.id == id).map(|budget| budget.head)),
@@ -247,11 +248,11 @@ pub struct Offer {
 pub struct Facts {
     /// The time.
     pub now: TimestampMs,
-    /// The end of its lease, as its owner has promised it.
+    /// The expiry of its lease, including a renewal that the partition's owner has confirmed but not stored yet.
     pub lease_expires_at: Option<TimestampMs>,
     /// Its waits.
     pub waits: Option<Arc<Waits>>,
-    /// Its flow and its place there.
+    /// Its flow, and its record as a member of that flow.
     pub flow: Option<(Arc<Flow>, Arc<Member>)>,
     /// The first upstreams whose dependency [matters], with their names.
     pub upstreams: Vec<(String, Arc<Execution>)>,
@@ -261,11 +262,11 @@ pub struct Facts {
     pub lane: Option<(LaneState, Option<String>)>,
     /// The budgets of its policy.
     pub budgets: Vec<Arc<Budget>>,
-    /// Its quota policy, or the quota of its key under the present terms.
+    /// Its quota policy. If it has a quota key, this is that key's quota with the policy's current limits.
     pub quota: Option<Arc<Quota>>,
     /// Its key of the quota policy.
     pub quota_key: Option<QuotaKey>,
-    /// The number of that quota's waiters that rank before it, up to [`AHEAD_MAX`].
+    /// The number of executions that wait for that quota ahead of it, up to [`AHEAD_MAX`].
     pub ahead: u64,
     /// The workers of its lane.
     pub workers: Vec<Offer>,

@@ -1,4 +1,8 @@
-//! Finds the blockers in an execution's own state, its suspension and its flow.
+//! Finds the reasons in an execution's own state, its suspension and its flow why it does not run. Each reason is a
+//! `Blocker`, with a sentence for the operator and usually a command that helps.
+//!
+//! A *hold* is an operator's order not to run an execution. A *claim grant* reserves an execution for one worker's
+//! claim. An *upstream* is a flow member on which the execution depends.
 
 use super::{
     APPLICATION, APPROVER, Blocker, Cause, ENGINE, Facts, OPERATOR, Tree, WORKER, brief, mailbox, steps, tree,
@@ -47,6 +51,7 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             upstreams(Cause::DependencyFailed, OPERATOR, "needs", facts)
         }
         state => {
+            // The states `cancelled`, `expired` and `skipped` have causes of the same name.
             let cause = Cause::parse(state.as_str()).unwrap_or(Cause::Failed);
             let mut end = Blocker::new(cause, OPERATOR, format!("it ended as {state}")).because(last_error(execution));
             if execution.failure_reason.as_deref() == Some(MAX_RECLAIMS_EXCEEDED) {
@@ -210,6 +215,8 @@ fn runnable(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             .collect(),
         EligibilityState::BlockedByDependencies => {
             let mut found = dependencies(execution, facts);
+            // The state shows only the wait for dependencies. The member's record keeps a hold or a delay that applies
+            // as well.
             let beneath = facts.flow.as_ref().and_then(|(_, member)| member.beneath.as_ref());
             if let Some(Beneath::Hold(reason) | Beneath::HoldOverDelay(reason, _)) = beneath {
                 found.push(held(reason.as_deref()));
@@ -217,7 +224,7 @@ fn runnable(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             found.extend(later(beneath.and_then(Beneath::wake_at)));
             found
         }
-        // `around.rs` explains the wait for a limit.
+        // The file `around.rs` explains the wait for a limit.
         _ if execution.admission().waits_for.is_some() => unhandled(execution).into_iter().collect(),
         _ => {
             let text = format!(

@@ -32,6 +32,7 @@ const REASON_BYTES: usize = 240;
 /// The latest try of an undo.
 #[derive(Clone, Debug)]
 pub(super) struct Undo {
+    /// The name of the step that it reverses.
     pub step: String,
     pub id: ExecutionId,
     /// Its outcome and reason, if it has ended without success.
@@ -54,12 +55,14 @@ struct Step {
     reverses: Vec<String>,
     /// The entry of the message that the step has consumed.
     message: Option<u64>,
+    /// The child that the step has started.
     child_id: Option<ExecutionId>,
 }
 
 /// A forgotten child. A replay resumes it with its finished steps, unless its payload changes.
 #[derive(Clone, Debug)]
 struct Resumed {
+    /// The child's `spawn` entry.
     seq: u64,
     id: ExecutionId,
     /// `None` until its journal is read.
@@ -77,7 +80,7 @@ pub struct Review {
     names: BTreeMap<String, u64>,
     /// The names of the steps that the handler has given up, by their `gave_up` entry.
     given_up: BTreeMap<u64, String>,
-    /// The open undos by their spawn, each with the result that it reverses.
+    /// The undos that have not finished, by their `spawn` entry, each with the entry of the result that it reverses.
     open_undos: BTreeMap<u64, (u64, Undo)>,
     /// The failed undos, by the result that they should have reversed.
     failed_undos: BTreeMap<u64, Undo>,
@@ -215,6 +218,7 @@ impl Review {
         Some(step)
     }
 
+    /// Sets whether the step whose last entry is `seq` has been reversed. Does nothing for a forgotten step.
     fn set_undone(&mut self, seq: u64, is_undone: bool) {
         self.steps.entry(seq).and_modify(|step| step.is_undone = is_undone);
     }
@@ -245,12 +249,13 @@ impl Review {
         self.children.iter().copied()
     }
 
-    /// Returns the child of a step, unless the journal has its end.
+    /// Returns the child that a step has started, unless the journal shows that it has ended.
     pub fn open_child(&self, name: &str) -> Option<ExecutionId> {
         self.open_children.get(self.names.get(name)?).copied()
     }
 
-    /// Returns the children that a replay resumes, each with the place for its own review.
+    /// Returns the children that a replay resumes, each with the field into which the caller puts that child's own
+    /// review.
     pub fn resumed_mut(&mut self) -> Vec<(ExecutionId, &mut Option<Self>)> {
         self.resumed.values_mut().map(|child| (child.id, &mut child.review)).collect()
     }
@@ -274,7 +279,7 @@ impl Review {
         own.map(|(seq, step)| (*seq, &*step.name)).chain(children).collect()
     }
 
-    /// Returns [`Self::stale`] of each resumed descendant that has such steps.
+    /// Returns each resumed descendant that has stale work, with the result of its own `stale`.
     pub(super) fn stale_children(&self, from: Option<u64>) -> Vec<(ExecutionId, ReplayFrom, String)> {
         let stale = self.all_resumed(from).into_iter().filter_map(|(name, child)| {
             let (first, clause) = child.review.as_ref()?.stale(None)?;
@@ -288,7 +293,7 @@ impl Review {
         self.open_undos.values().next_back().map(|(_, undo)| undo)
     }
 
-    /// Returns the number of untaken messages and their first topics, if there are any.
+    /// Returns the number of messages that no step has consumed and their first few topics, if there are any.
     pub(super) fn untaken(&self) -> Option<(usize, String)> {
         let topics: BTreeSet<_> = self.untaken.values().map(String::as_str).collect();
         (!topics.is_empty()).then(|| (self.untaken.len(), listed(&Vec::from_iter(topics))))

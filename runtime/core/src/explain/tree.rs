@@ -1,4 +1,6 @@
-//! Explains what an execution's journal and its relatives show, and advises on how to replay it.
+//! Explains what an execution's journal and its relatives (parent, children and predecessor) show, and advises on how
+//! to replay it. A `Review` is the summary of a journal. Each result is a `Blocker`, with a sentence for the operator
+//! and usually a command that helps.
 //!
 //! A workflow that finishes without success *unwinds*: the engine cancels its children and runs its undos. A
 //! *predecessor* is an earlier execution with the same key or schedule, which must settle before its *successor*
@@ -60,6 +62,8 @@ pub fn needs_review(execution: &Execution) -> bool {
 /// Returns true if a child or an undo runs again through its parent, and not by its own replay.
 pub(super) fn is_up_to_parent(execution: &Execution, tree: &Tree) -> bool {
     let (Ok(Some(link)), Some(parent)) = (execution.parent(), &tree.parent) else { return false };
+    // A parent that has restarted since the spawn, or another execution with the same id, no longer takes the child's
+    // result.
     parent.journal().is_ok_and(|journal| journal.is_some_and(|journal| link.is_heard_by(parent, &journal)))
         && match link.role {
             // The replay of a failed parent resumes the child, and also takes its result.
@@ -92,7 +96,7 @@ pub(super) fn unwinding(execution: &Execution, review: &Review) -> Option<Blocke
     }
 }
 
-/// Returns true if somebody other than its worker has cancelled an execution under a lease.
+/// Returns true if somebody other than its worker cancelled the execution while its handler was running.
 fn was_running_at_cancel(execution: &Execution) -> bool {
     let is_foreign = execution.cancelled_by.as_deref().is_some_and(|by| !CommandSource::parse(by).is_worker());
     let was_running = |attempt: &Attempt| attempt.suspended_at.is_none() && attempt.ended_at == execution.completed_at;

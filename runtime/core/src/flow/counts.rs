@@ -1,4 +1,5 @@
-//! Counts a flow's members by state and derives the state of the flow.
+//! Counts a flow's members (its executions) by state, and derives the state of the flow from those counts. A flow can
+//! have 10,000 members, so showing its state must not require reading them.
 
 use crate::state::PublicState;
 
@@ -44,7 +45,8 @@ impl PublicFlowState {
     }
 }
 
-/// The number of members in each public state. Kept by the commits that move members, never by looking at members.
+/// The number of members in each public state. Each commit that changes a member's state updates these counts, so they
+/// are not computed from the members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct StateCounts {
     counts: [u32; 12],
@@ -78,11 +80,13 @@ impl StateCounts {
         self.of(PublicState::Completed) + self.of(PublicState::Skipped) + self.ended_badly()
     }
 
+    /// Returns the number of members that failed, were cancelled or expired.
     const fn ended_badly(&self) -> u32 {
         self.of(PublicState::Failed) + self.of(PublicState::Cancelled) + self.of(PublicState::Expired)
     }
 
-    /// Counts a member that moved; none is outside the flow.
+    /// Updates the counts for a member that changed its state. `from` is `None` if it has just joined the flow, and
+    /// `to` if it leaves.
     pub fn moved(&mut self, from: Option<PublicState>, to: Option<PublicState>) {
         if let Some(from) = from {
             self.counts[from as usize] = self.counts[from as usize].saturating_sub(1);
@@ -94,7 +98,8 @@ impl StateCounts {
 
     /// Returns the state of a flow that was not cancelled. A flow without members is open.
     ///
-    /// Takes every member as wanted. [`Graph::state`](super::Graph::state) corrects `Failed` for the losers of a race.
+    /// This counts every unsuccessful member as a failure of the flow. [`Graph::state`](super::Graph::state) corrects
+    /// that for members whose results nobody needs, such as the loser of a race.
     pub fn public_flow_state(&self) -> PublicFlowState {
         let blocked = self.of(PublicState::Suspended)
             + self.of(PublicState::Delayed)

@@ -1,5 +1,8 @@
 //! Holds a whole stored flow in memory, to find out whether it has failed.
 //!
+//! A flow's executions are its *members*. A *downstream* member depends on its *upstreams*, and its *join* decides how
+//! many of them must succeed.
+//!
 //! A member that finished without success is *missing*, and fails the flow, unless the flow no longer *wants* it. That
 //! is the case if everything that depends on it leads to an `any_of` or `quorum` join that other members have
 //! satisfied, as for the loser of a race. An `always` join neither wants nor excuses its upstreams.
@@ -41,10 +44,12 @@ impl Node {
         self.execution.vector().terminal_outcome() == TerminalOutcome::Success
     }
 
+    /// Returns true if the member has finished without success.
     pub fn is_lost(&self) -> bool {
         self.has_ended() && !self.succeeded()
     }
 
+    /// Returns true if enough of the member's upstreams have finished in the way that its join requires.
     pub fn is_satisfied(&self) -> bool {
         self.member.inbound.state == GroupState::Satisfied
     }

@@ -1,5 +1,5 @@
 //! Defines the *join* of a flow member, `EdgeGroup`: the state machine that decides whether the member runs or is
-//! skipped.
+//! skipped. A member is one of the flow's executions, and its *upstreams* are the members that it depends on.
 //!
 //! Each dependency has a *slot*, its index in the join, and passes through three stages. It is *staged* once the graph
 //! has it, *applied* once the member waits for it, and *resolved* once its upstream has finished. (Here, staged does
@@ -26,7 +26,7 @@ pub enum Bucket {
 }
 
 impl Bucket {
-    /// The bucket of an outcome; none of an execution that has not ended.
+    /// Returns the category of an outcome, or `None` for an execution that has not ended.
     pub const fn of(outcome: TerminalOutcome) -> Option<Self> {
         match outcome {
             TerminalOutcome::None => None,
@@ -129,7 +129,7 @@ pub struct EdgeGroup {
     pub skipped: u32,
     /// The number of the group's dependencies staged in the graph.
     pub(crate) staged: u32,
-    /// Two bits per dependency, by its place among the inbound ones.
+    /// The `SlotState` of each dependency in two bits, in the order of the slots.
     pub(crate) slots: Vec<u8>,
 }
 
@@ -207,7 +207,7 @@ impl EdgeGroup {
         Ok(())
     }
 
-    /// Counts the end of an upstream and fires if that decides the group.
+    /// Counts the outcome of an upstream, and fires the join if that decides it.
     ///
     /// # Errors
     ///
@@ -257,6 +257,8 @@ impl EdgeGroup {
     }
 
     /// Returns what the counters imply under the policy, without changing the group.
+    ///
+    /// Each arm gives two conditions: that the join is satisfied, and that it can no longer be.
     fn verdict(&self) -> Resolution {
         let complete = self.is_complete();
         let lost = self.lost();
@@ -293,7 +295,7 @@ impl EdgeGroup {
         lost
     }
 
-    /// Makes every applied dependency wait anew, the satisfied ones too.
+    /// Makes the member wait again for every applied dependency, including those that were satisfied.
     pub(crate) fn reset(&mut self) {
         for slot in 0..self.staged {
             if self.slot(slot) != Some(SlotState::Staged) {
@@ -307,7 +309,7 @@ impl EdgeGroup {
         self.satisfied_at = None;
     }
 
-    /// Checks what holds of every group, whatever led to it.
+    /// Checks the invariants that every join must meet, whichever commands led to it.
     ///
     /// # Errors
     ///
@@ -350,6 +352,7 @@ impl EdgeGroup {
     }
 }
 
+/// Returns the `corruption` error for a join whose counters break this invariant.
 fn violation(rule: &str) -> EngineError {
     EngineError::corruption("edge_group", "invariant_violation", rule)
 }

@@ -19,7 +19,7 @@ pub enum ExpectedState {
     Ready,
     /// It was claimed and has not ended.
     Running,
-    /// It ended so.
+    /// It has ended with this outcome.
     Ended(TerminalOutcome),
 }
 
@@ -36,12 +36,14 @@ impl ExpectedState {
     }
 }
 
-/// A flow whose members end as the caller says.
+/// A model of a flow, in which the test says when and how each member ends.
 #[derive(Clone, Debug)]
 pub struct Interpreter {
     shape: Shape,
     standings: Vec<ExpectedState>,
+    /// True for each member whose join has been decided, as satisfied or as impossible.
     fired: Vec<bool>,
+    /// True once the flow was cancelled.
     cancelled: bool,
 }
 
@@ -70,6 +72,7 @@ impl Interpreter {
         self.at(ExpectedState::Running)
     }
 
+    /// Returns the members that are in this state.
     fn at(&self, standing: ExpectedState) -> Vec<u32> {
         (0..self.standings.len() as u32).filter(|node| self.standings[*node as usize] == standing).collect()
     }
@@ -89,21 +92,19 @@ impl Interpreter {
         }
     }
 
-    /// A member ends while the flow is still being built, which resolves nothing
-    /// until [`Self::seal`].
+    /// Ends a member while the flow is still being built. That affects no other member until [`Self::seal`].
     pub fn end_unsealed(&mut self, node: u32, outcome: TerminalOutcome) {
         if !self.standings[node as usize].has_ended() {
             self.standings[node as usize] = ExpectedState::Ended(outcome);
         }
     }
 
-    /// The flow is built: what has ended until now resolves what waits for it.
+    /// Finishes building the flow, so that the outcomes so far take effect on the members that wait for them.
     pub fn seal(&mut self) {
         self.settle();
     }
 
-    /// The flow is cancelled: those the policy selects end, and from then on no
-    /// join cancels anybody.
+    /// Cancels the flow. The members that the policy selects end, and from then on no join cancels its upstreams.
     pub fn cancel(&mut self, policy: CancellationPolicy) {
         self.cancelled = true;
         for standing in &mut self.standings {
@@ -119,6 +120,7 @@ impl Interpreter {
         self.settle();
     }
 
+    /// Evaluates the joins until none of them changes anything more.
     fn settle(&mut self) {
         while (0..self.standings.len()).any(|node| self.judge(node)) {}
     }

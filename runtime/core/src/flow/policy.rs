@@ -1,5 +1,7 @@
-//! When a join opens: the policy over the inbound dependencies of one
-//! execution.
+//! Defines the policy of a *join*, which says how many of a flow member's *upstreams* (the members that it depends on)
+//! must succeed before it may run. The join *fires* once that is decided, either way.
+//!
+//! `PolicySpec` is the JSON that callers write, and `EdgeGroupPolicy` is its validated form.
 
 use crate::error::EngineError;
 use serde::{Deserialize, Serialize};
@@ -89,7 +91,7 @@ impl EdgeGroupPolicy {
         )
     }
 
-    /// As a caller would write it.
+    /// Returns the policy in the form in which a caller would write it.
     pub fn spec(self) -> PolicySpec {
         let (k, on_satisfied) = match self {
             Self::AllOf | Self::Always => (None, None),
@@ -118,7 +120,7 @@ pub struct PolicySpec {
 }
 
 impl PolicySpec {
-    /// Checks the policy. What a variant has no use for is not looked at.
+    /// Validates the policy. Fields that its kind does not use are ignored.
     ///
     /// # Errors
     ///

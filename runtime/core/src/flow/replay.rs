@@ -1,7 +1,10 @@
 //! Plans the replay of a flow: which members run again, and in which order.
 //!
 //! The replay starts at one named member, or at all *missing* members, whose failure has failed the flow (see
-//! `graph.rs`). It then spreads to the downstreams that need the new results.
+//! `graph.rs`). It then spreads to the *downstreams*, the members that depend on those and need the new results.
+//!
+//! A member is *lost* if it finished without success. Its *join* decides from the outcomes of its *upstreams* whether
+//! it may run.
 
 use super::EdgeGroupPolicy;
 use super::graph::{Graph, Node, name_list};
@@ -37,6 +40,8 @@ impl Graph {
             let join = &node.member.inbound;
             let follows =
                 node.upstreams.iter().any(|up| reached[*up] && follows(node, &self.nodes[*up], from.is_some()));
+            // Without `from`, every lost member that the flow needs is a start. Any other lost member need not run
+            // again.
             let unwanted = from.is_none() && node.is_lost();
             if !starts[index] && (!follows || unwanted) {
                 continue;
@@ -79,6 +84,7 @@ impl Graph {
 
 /// Returns true if a new run of `upstream` requires a new run of `node`. `by_name` is true for a replay with `from`.
 fn follows(node: &Node, upstream: &Node, by_name: bool) -> bool {
+    // These joins run again even if they were satisfied without this upstream.
     let regardless = match node.member.inbound.policy() {
         EdgeGroupPolicy::Always => true,
         EdgeGroupPolicy::AllOf => by_name,

@@ -1,7 +1,8 @@
-//! The payload of a member that takes the results of all its upstreams by name.
+//! Builds the payload of a flow member that receives the results of all its *upstreams* (the members that it depends
+//! on), by name.
 //!
-//! The member is created with its own payload inside this JSON object and with
-//! [`ENCODING`]. Each time its join is satisfied, the results are filled in.
+//! The member is created with its own payload inside a JSON object, and with [`ENCODING`]. Each time enough of its
+//! upstreams have finished for it to run, their results are filled in.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,11 +19,15 @@ pub const ENCODING: &str = "json+results";
 /// The JSON object. Users' JSON is carried as its text.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Results {
+    /// The member's own payload, if that is JSON.
     payload: Option<Box<RawValue>>,
+    /// The member's own payload, if that is not JSON.
     #[serde(skip_serializing_if = "Option::is_none")]
     payload_base64: Option<String>,
+    /// The results that are JSON, by the upstream's name.
     #[serde(rename = "results")]
     json: BTreeMap<String, Option<Box<RawValue>>>,
+    /// The other results, as base64.
     #[serde(rename = "results_base64", skip_deserializing, skip_serializing_if = "BTreeMap::is_empty")]
     binary: BTreeMap<String, String>,
     /// The state of each upstream that has not succeeded.
@@ -33,7 +38,7 @@ pub(crate) struct Results {
     pub too_large: BTreeMap<String, String>,
 }
 
-/// Returns the bytes as JSON (none when empty), or else as base64.
+/// Returns the bytes as JSON, or `None` if they are empty. If they are not JSON, the `Err` holds them as base64.
 fn json_or_base64(bytes: &[u8]) -> Result<Option<Box<RawValue>>, String> {
     if bytes.is_empty() { Ok(None) } else { serde_json::from_slice(bytes).map_err(|_| STANDARD.encode(bytes)) }
 }
@@ -53,6 +58,7 @@ impl Results {
             .map_or_else(|_| Self::around(stored), |old| Self { json: BTreeMap::new(), ..old })
     }
 
+    /// Adds the result of the upstream with this name.
     pub fn insert(&mut self, name: String, result: &[u8]) {
         match json_or_base64(result) {
             Ok(json) => drop(self.json.insert(name, json)),

@@ -1,13 +1,13 @@
-//! The search that keeps a graph free of cycles while it grows.
+//! Searches a flow's graph for a path between two members. Before a dependency is added, this shows whether it would
+//! close a cycle, in which the members would wait for each other for ever.
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
 /// The maximum number of nodes that the cycle search visits for a new dependency.
 ///
-/// A graph that grows one dependency at a time is searched from records, so
-/// the bound is what keeps one step short. A graph that is declared as a whole
-/// is checked by [`super::Shape::check`], which needs no bound.
+/// The search of a growing graph reads stored records, so this limit bounds the work of one command. A graph that is
+/// submitted as a whole is checked by [`super::Shape::check`], which needs no limit.
 pub const CYCLE_SEARCH_NODES_MAX: usize = 1000;
 
 /// The result of a search.
@@ -17,7 +17,7 @@ pub enum Reach {
     Reached,
     /// No path leads there.
     Unreached,
-    /// The bound was met first.
+    /// The search reached its limit of nodes before it had an answer.
     TooFar,
 }
 

@@ -1,4 +1,5 @@
-//! The declared graph of a whole flow, before it is stored.
+//! Validates the graph of a flow that is submitted as a whole, before any of it is stored. A *node* is one of the
+//! flow's executions, and an *edge* makes a downstream node wait for an upstream node.
 
 use super::policy::EdgeGroupPolicy;
 use super::{check_edges, check_nodes};
@@ -18,14 +19,15 @@ pub struct ShapeEdge {
 pub struct Shape {
     /// One policy per node.
     pub policies: Vec<EdgeGroupPolicy>,
-    /// Two dependencies may have the same ends.
+    /// The dependencies. Two of them may connect the same nodes.
     pub edges: Vec<ShapeEdge>,
 }
 
 impl Shape {
-    /// Checks sizes, ends and acyclicity in time proportional to the graph,
-    /// and gives an order in which every node follows all its upstreams:
-    /// layer by layer, within a layer by number.
+    /// Checks the sizes, the ends of each dependency and the absence of cycles, in time proportional to the graph.
+    ///
+    /// Returns the nodes in an order in which each follows all its upstreams: layer by layer, and by number within a
+    /// layer.
     ///
     /// # Errors
     ///
@@ -67,6 +69,7 @@ impl Shape {
         inbound
     }
 
+    /// Sorts the nodes topologically (Kahn's algorithm). Returns `None` if a cycle keeps some nodes from being reached.
     fn order(&self) -> Option<Vec<u32>> {
         let outbound = self.outbound();
         let mut waiting = self.inbound_counts();

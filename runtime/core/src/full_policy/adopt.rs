@@ -1,5 +1,8 @@
 //! Decides what a changed option does when a replayed parent spawns a failed or cancelled child again.
 //!
+//! The parent normally *adopts* its earlier child: it runs that execution again, so that the child's finished steps are
+//! not repeated. But the parent's code may have changed, and now ask for other options.
+//!
 //! A *fixed* option cannot change in a record, so a child without stored steps is replaced by a new one. Any other
 //! option is updated in place, and the child keeps its step keys.
 //!
@@ -47,11 +50,13 @@ impl Policy {
 
     /// Returns true if `wanted` replaces a child in its parent's partition that has stored no step.
     ///
-    /// Unlike a spread child, such a child is also replaced for another failure hook.
+    /// A child with the option `spread` can be in another partition, and is not replaced if only its failure hook
+    /// differs. A child in its parent's partition is.
     pub(crate) fn replaces_local(child: &Execution, wanted: &Execution) -> Result<bool, EngineError> {
         let compared = |execution: &Execution| {
             let mut policy = Self::of(execution)?;
-            // Any option brings the default base with it, which must not count as a change.
+            // A policy with any option also has a default `base`. That must not count as a change from a policy without
+            // one.
             policy.base.get_or_insert_default();
             Ok::<_, EngineError>((policy.fixed_digest(&execution.lane_id), policy.after_failure))
         };

@@ -1,4 +1,6 @@
-//! Compares the policy of a submit with that of an existing execution, or with a task's declaration.
+//! Compares the policy of a submit with that of an existing execution, or with the defaults that a worker has declared
+//! for its kind. A caller thus learns that the options of a duplicate submit were not applied, or that it departs from
+//! the declaration.
 //!
 //! Dates (the delay and `start_by`), the trace context, `max_reclaim_count`, and the replace and debounce settings are
 //! not compared. Nor is `start_within_ms` if the first execution predates format 7, or had none and has been replayed.
@@ -16,13 +18,14 @@ use crate::policy::{ExecutionPolicy, RoutingRequirements, TimeoutPolicy};
 use crate::record::Execution;
 use serde_json::Value;
 
-/// The options that a submit is not expected to add if its task does not declare them.
+/// The options that count as a difference if a submit sets them and the declaration does not.
 const DECLARED_ONLY: [&str; 5] = ["retry_policy", "timeout_policy", "after_failure", "budget_ids", "quota_policy_id"];
 
 impl Policy {
     /// Returns the JSON names of the options that differ from those of an existing execution.
     pub(crate) fn differences_from_record(mut self, existing: &Execution) -> Result<Vec<&'static str>, EngineError> {
         if !existing.knows_start_within() {
+            // The record does not show which value the first submit had, so leave the option out of the comparison.
             self.start_within_ms = None;
         }
         self.differences(&Self::of(existing)?)
@@ -57,6 +60,7 @@ impl Policy {
         self
     }
 
+    /// Returns the JSON names of the compared options whose values differ.
     fn differences(&self, other: &Self) -> Result<Vec<&'static str>, EngineError> {
         let Self {
             base,
@@ -132,6 +136,7 @@ fn compare_base(own: &ExecutionPolicy, other: &ExecutionPolicy) -> [(&'static st
     ]
 }
 
+/// Returns the compared parts of a timeout policy: the attempt's timeout and the execution's deadline.
 const fn time_limits(timeout: &TimeoutPolicy) -> [Option<u64>; 2] {
     let TimeoutPolicy { attempt_timeout_ms, execution_deadline_ms, max_reclaim_count: _ } = *timeout;
     [attempt_timeout_ms, execution_deadline_ms]

@@ -1,7 +1,9 @@
 //! Defines the options that say what a submit does if its idempotency key already belongs to an execution, the
 //! *holder*.
 //!
-//! The rules are in `command/create/duplicates.rs`.
+//! By default the submit is a duplicate, and changes nothing. The options can make it replace the holder or update the
+//! holder's payload instead, and can keep the key taken for longer. This file parses and validates them. The rules are
+//! in `command/create/duplicates.rs`.
 
 use crate::error::EngineError;
 use crate::format::Format;
@@ -12,7 +14,7 @@ use serde::Deserialize;
 use sha1::{Digest, Sha1};
 use uuid::Uuid;
 
-/// Marks an execution that holds its key for as long as it is stored.
+/// Marks an execution that was created with `keep_key`. Its idempotency key stays taken until retention deletes it.
 #[derive(bincode::Encode, bincode::Decode)]
 pub(crate) struct KeepsKey;
 
@@ -31,27 +33,38 @@ impl From<String> for Token {
     }
 }
 
+/// The values of the option `on_duplicate`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Mode {
+    /// The holder stays as it is, and the submit is reported as its duplicate. This is the default.
     Keep,
+    /// The holder is cancelled unless it has finished, and a new execution takes over the key.
     Replace,
+    /// A holder that has not started gets the new payload and start time, so a burst of submits runs once. If the
+    /// holder has started, it continues, and a new execution takes over the key.
     Debounce,
 }
 
-/// The members of a policy's JSON that say how a create treats its key and the holder.
+/// The fields of a policy's JSON that say how a create treats its idempotency key and that key's holder.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Duplicates {
+    /// The effect on the holder. `None` means `Mode::Keep`.
     pub(super) on_duplicate: Option<Mode>,
+    /// The longest time after the holder's creation to which debounces may postpone its start. `None` means no limit.
     pub(super) debounce_max_ms: Option<u64>,
+    /// True if the execution that a debounce creates must wait until a holder that has started is settled.
     pub(super) debounce_waits: Option<bool>,
+    /// True if the key stays taken for as long as the execution is stored, and not only for `dedup_window_ms`.
     pub(super) keep_key: Option<bool>,
+    /// Identifies one submit across its retries. Without it, a retry under `replace` or `debounce` would look like a
+    /// new submit, and would cancel or postpone the execution that its first try created.
     pub(super) submit_token: Option<Token>,
 }
 
 impl Duplicates {
-    /// Reads them from a policy.
+    /// Parses these options from the JSON of a policy, and ignores all others.
     ///
     /// # Errors
     ///
@@ -60,6 +73,7 @@ impl Duplicates {
         Self::from_members(&Members::of(json))
     }
 
+    /// Parses these options from a policy that is already split into its top-level fields.
     pub(crate) fn from_members(members: &Members<'_>) -> Result<Self, EngineError> {
         Ok(Self {
             on_duplicate: members.get("on_duplicate")?,
@@ -75,7 +89,8 @@ impl Duplicates {
         matches!(self.on_duplicate, Some(Mode::Replace | Mode::Debounce))
     }
 
-    /// Returns true if a repeat of the create changes nothing.
+    /// Returns true if the submit has a `submit_token`. A retry of it is then recognised even under `replace` and
+    /// `debounce`, where the idempotency key alone does not prevent a second effect.
     pub const fn has_token(self) -> bool {
         self.submit_token.is_some()
     }
@@ -93,6 +108,7 @@ impl Duplicates {
         self.on_duplicate == Some(Mode::Debounce)
     }
 
+    /// Returns the oldest store format in which every node obeys these options.
     pub(super) fn first_format(self) -> Format {
         let Self { on_duplicate, debounce_max_ms: _, debounce_waits, keep_key, submit_token } = self;
         if submit_token.is_some() || debounce_waits == Some(true) || keep_key == Some(true) {
@@ -104,14 +120,19 @@ impl Duplicates {
         }
     }
 
-    /// Returns the further idempotency key under which the token is remembered.
+    /// Returns the key under which the submit token is stored, or `None` without a token.
+    ///
+    /// The token is stored as a second idempotency key, derived from the token and the caller's `key`, so that it needs
+    /// no kind of record of its own. A retry finds that record even after another submit has taken over the caller's
+    /// key.
     pub(crate) fn token_key(self, key: IdempotencyKey) -> Option<IdempotencyKey> {
         let digest = Sha1::new().chain_update(self.submit_token?.0).chain_update(&*key.key).finalize();
         let name = format!("submit_token:{}", Uuid::from_bytes(std::array::from_fn(|at| digest[at])));
         Some(IdempotencyKey { key: name.into(), ..key })
     }
 
-    /// Refuses members that would have no effect.
+    /// Rejects options that would have no effect. `stores_key` is true if the create has an idempotency key and a
+    /// deduplication window above 0.
     pub(crate) fn check(self, stores_key: bool) -> Result<(), EngineError> {
         let detail = if self.changes_holder() && !stores_key {
             "policy.on_duplicate: `replace` and `debounce` need an idempotency_key, and a dedup_window_ms above 0"

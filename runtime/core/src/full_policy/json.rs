@@ -1,4 +1,8 @@
-//! Parses a policy from JSON, and prints it for a reader or for a copy.
+//! Converts an execution's `Policy` from and to JSON: it parses a submit's options, prints them for a reader, and
+//! selects those that apply when the same work is submitted again.
+//!
+//! The top-level fields of the JSON are called *members*. The *base* is the options of the first release, in
+//! `ExecutionPolicy`.
 
 use super::duplicates::Duplicates;
 use super::options::Policy;
@@ -22,10 +26,12 @@ impl Policy {
 
     /// [`Self::parse`] for JSON that is already split into its members.
     pub(crate) fn parse_split(json: &[u8], members: &Members<'_>) -> Result<Self, EngineError> {
+        // A policy that holds only a trace context has no base, like a submit without a policy.
         let base = without_trace(json, members).as_deref().map(ExecutionPolicy::from_json).transpose()?;
         Ok(Self { base, ..Self::parse_without_base(members)? })
     }
 
+    /// Parses all options that are not part of `ExecutionPolicy`.
     pub(super) fn parse_without_base(members: &Members<'_>) -> Result<Self, EngineError> {
         Ok(Self {
             mailbox: MailboxPolicy::from_members(members)?,

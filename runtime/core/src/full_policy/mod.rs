@@ -1,8 +1,9 @@
 //! Holds every option of an execution in one type, [`Policy`].
 //!
-//! The released `ExecutionPolicy` cannot gain fields, so later options travel beside it in the JSON, and are stored in
-//! tags. Each rule that concerns all options destructures `Policy` without `..`. A new option therefore does not
-//! compile until every rule says what happens to it.
+//! `ExecutionPolicy` is a stable type that cannot gain fields. So later options travel beside its fields in the JSON,
+//! and are stored as extensions (optional fields) of the execution's record. Each rule that concerns all options
+//! destructures `Policy` without `..`. A new option therefore does not compile until every rule says what happens to
+//! it.
 //!
 //! | File | Rules |
 //! |---|---|

@@ -1,4 +1,8 @@
 //! Writes a policy to an execution's record, reads it back, and says which store format it needs.
+//!
+//! The options are spread over the record: `ExecutionPolicy` holds the oldest, and `Extras` and its extensions
+//! (optional fields) hold the rest. A node of an older release would ignore a newer option, so each option needs a
+//! minimum format.
 
 use super::duplicates::{Duplicates, KeepsKey};
 use super::options::Policy;
@@ -95,6 +99,7 @@ impl Policy {
         Self::parse_without_base(&Members::of(json)).map_or(Format::THREE, |policy| policy.first_format())
     }
 
+    /// Returns the oldest format in which every node obeys all of these options.
     fn first_format(&self) -> Format {
         let Self {
             after_failure,
@@ -135,7 +140,8 @@ impl Extras {
         Policy::parse_extras(&Members::split(json)?)?.extras()
     }
 
-    /// Checks the same members, but lets a key go without a quota policy. A builder or a parent may still add one.
+    /// Validates the same options as [`Self::from_policy`], but accepts a `quota_key` without a quota policy. A builder
+    /// or a parent may still add one.
     pub fn check_members(json: &[u8]) -> Result<(), EngineError> {
         Policy::parse_extras(&Members::split(json)?).map(drop)
     }

@@ -1,4 +1,5 @@
-//! Encodes *handles*: the opaque bytes in which a worker carries the fence of its lease.
+//! Encodes *handles*: the opaque bytes in which a worker carries the fence of its lease. A worker can then pass one
+//! value to each call, instead of several ids.
 //!
 //! A handle is neither secret nor signed, so whoever has the bytes has the fence. Its `kind` is only informational.
 //!
@@ -30,9 +31,13 @@ use uuid::Uuid;
 use crate::error::{EngineError, ValidationKind};
 use crate::ids::{AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseFence, LeaseId, WorkerInstanceId};
 
+/// The first byte of a handle of version 2.
 const MAGIC_V2: u8 = 0x02;
+/// The second byte of the full form.
 const WIRE_VERSION: u8 = 0x01;
+/// The second byte of the short form.
 const WIRE_SHORT: u8 = 0x03;
+/// The first byte of a handle of version 1.
 const MAGIC_V1: u8 = 0x01;
 
 /// Which kind of store issued a handle.
@@ -63,6 +68,7 @@ impl BackendTag {
 
     /// Reads the spelling of [`Self::as_str`].
     pub fn parse(label: &str) -> Option<Self> {
+        // The tags are numbered from 1 without gaps, so this visits all of them.
         (1..=u8::MAX).map_while(Self::from_byte).find(|tag| tag.as_str() == label)
     }
 
@@ -238,6 +244,7 @@ impl HandlePayload {
         LeaseFence { lease_id: self.lease_id, lease_epoch: self.lease_epoch, attempt_id: self.attempt_id }
     }
 
+    /// Appends the fields of the full form, in the order that the module's comment gives.
     fn write(&self, bytes: &mut Vec<u8>) {
         write_text(bytes, &self.execution_id.to_string());
         bytes.extend_from_slice(&self.attempt_index.0.to_le_bytes());
@@ -249,6 +256,7 @@ impl HandlePayload {
         write_text(bytes, self.worker_instance_id.as_str());
     }
 
+    /// Reads the fields of the full form, which are the same in versions 1 and 2.
     fn read(reader: &mut Reader<'_>) -> Result<Self, HandleCodecError> {
         Ok(Self {
             execution_id: reader.parse("execution_id")?,
@@ -284,6 +292,7 @@ fn write_text(bytes: &mut Vec<u8>, text: &str) {
     bytes.extend_from_slice(text.as_bytes());
 }
 
+/// The unread bytes of a handle. Each method takes the name of the field that it reads, for its error.
 struct Reader<'a> {
     rest: &'a [u8],
 }

@@ -1,7 +1,8 @@
 //! The identifier of an execution, which carries the partition it lives in.
 //!
-//! The partition is chosen once, when the identifier is made, and read from
-//! the identifier ever after: `{fp:N}:uuid`. Nothing re-hashes it.
+//! The partition is chosen once, when the id is made, and is part of its text: `{fp:N}:uuid`. So a command is routed
+//! without a lookup or a hash. `fp` stands for *flow partition*, the kind of partition that holds all executions,
+//! whether or not they belong to a flow. A *solo* execution is one that belongs to no flow.
 
 use std::fmt;
 use std::str::FromStr;
@@ -50,7 +51,7 @@ impl ExecutionId {
         Self { partition, uuid: uuid.into_bytes() }
     }
 
-    /// A fresh id beside the flow it is a member of.
+    /// Returns a random id in the partition of the flow that the execution is a member of.
     pub fn for_flow(flow: FlowId, config: &PartitionConfig) -> Self {
         Self::deterministic_for_flow(flow, config, fresh_uuid())
     }
@@ -65,27 +66,27 @@ impl ExecutionId {
         Self::from_parts(partitioner.partition(lane, config), fresh_uuid())
     }
 
-    /// The caller's uuid beside its flow. Equal arguments give equal ids as
-    /// long as the partition count is unchanged.
+    /// Returns the id with this uuid in the partition of the flow. Equal arguments give equal ids as long as the number
+    /// of partitions is unchanged.
     pub fn deterministic_for_flow(flow: FlowId, config: &PartitionConfig, uuid: Uuid) -> Self {
         Self::hashed(flow.as_uuid().as_bytes(), *config, uuid)
     }
 
-    /// The caller's uuid in the partition of its lane, always by the default
-    /// partitioner, so that equal arguments give equal ids.
+    /// Returns the id with this uuid in the partition of the lane. It always uses the default partitioner, so that
+    /// equal arguments give equal ids.
     pub fn deterministic_solo(lane: &LaneId, config: &PartitionConfig, uuid: Uuid) -> Self {
         Self::from_parts(LanePartitioner.partition(lane, config), uuid)
     }
 
-    /// The uuid in the partition its own bytes hash to. Spreads solo
-    /// executions evenly, which their lane's name would pile onto one partition.
+    /// Returns the id with this uuid in the partition that the uuid hashes to. That spreads solo executions evenly,
+    /// whereas choosing by the lane would put all of a lane's work into one partition.
     pub fn spread(uuid: Uuid, config: &PartitionConfig) -> Self {
         Self::hashed(uuid.as_bytes(), *config, uuid)
     }
 
-    /// The uuid in the partition its idempotency key hashes to, so that a
-    /// repeat with the same key meets the first one. The zero byte keeps
-    /// namespace and key apart; a namespace holds none.
+    /// Returns the id with this uuid in the partition that the idempotency key hashes to, so that a repeat with the
+    /// same key finds the first execution. A zero byte, which no namespace contains, keeps the namespace and the key
+    /// apart.
     pub fn keyed(namespace: &Namespace, key: &str, uuid: Uuid, config: &PartitionConfig) -> Self {
         let mut bytes = Vec::with_capacity(namespace.as_str().len() + 1 + key.len());
         bytes.extend_from_slice(namespace.as_str().as_bytes());
@@ -94,6 +95,7 @@ impl ExecutionId {
         Self::hashed(&bytes, *config, uuid)
     }
 
+    /// Puts the uuid into the partition that `bytes` hash to.
     fn hashed(bytes: &[u8], config: PartitionConfig, uuid: Uuid) -> Self {
         Self::from_parts(config.partition_of(PartitionFamily::Flow, bytes).index, uuid)
     }

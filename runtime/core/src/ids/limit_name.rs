@@ -8,6 +8,9 @@ use uuid::Uuid;
 
 const BYTES_MAX: usize = 128;
 
+/// Returns the id for the name of a limit. `word` is `budget` or `quota`. The text of a UUID stands for itself.
+///
+/// This is a UUID of version 5 in the nil namespace, which the SDKs compute in the same way.
 fn derive(word: &str, name: &str) -> Uuid {
     Uuid::try_parse(name).unwrap_or_else(|_| {
         let hash = Sha1::new().chain_update([0; 16]).chain_update(format!("{word}/{name}")).finalize();
@@ -19,6 +22,7 @@ fn derive(word: &str, name: &str) -> Uuid {
 fn check(word: &str, text: &str) -> Result<(), EngineError> {
     let is_hex = text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit());
     let is_barred = |sign: char| sign == ',' || sign.is_whitespace() || sign.is_control();
+    // A UUID has 36 characters with four hyphens, so this catches one that has lost a few of them.
     let remedy = if is_hex && text.len() >= 30 && text.matches('-').count() >= 3 && Uuid::try_parse(text).is_err() {
         "it looks like a mistyped or truncated UUID".to_owned()
     } else if !(1..=BYTES_MAX).contains(&text.len()) || text.contains(is_barred) {
@@ -29,6 +33,7 @@ fn check(word: &str, text: &str) -> Result<(), EngineError> {
     Err(EngineError::invalid_input(format!("{:?} is not a valid {word} name or id; {remedy}", shown(text))))
 }
 
+/// Adds `named` and `resolve` to the id type of a limit.
 macro_rules! named {
     ($id:ident, $word:literal) => {
         impl $id {

@@ -1,4 +1,5 @@
-//! Identifiers and the small values that fence a lease.
+//! Defines the identifiers, and the small values that fence a lease. Each has its own type, so that one cannot be
+//! passed in place of another.
 //!
 //! Every identifier has exactly one spelling and serialises as a bare string.
 //! Reading one from outside checks that spelling, so a value of these types is
@@ -25,6 +26,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// Declares a number type that serialises as a bare number and only counts upwards.
 macro_rules! counter {
     ($(#[$meta:meta])* $name:ident($number:ty)) => {
         $(#[$meta])*

@@ -1,4 +1,5 @@
-//! Identifiers that people choose: lanes, workers, namespaces.
+//! Defines the identifiers that people choose: the names of lanes, workers and namespaces. They become parts of keys in
+//! every store, so each is checked for length and characters when it is parsed or decoded.
 
 use std::sync::Arc;
 
@@ -66,6 +67,7 @@ impl From<NameError> for EngineError {
     }
 }
 
+/// Validates a lane's name. The unused argument gives it the same signature as `check_name`, for `name_id!`.
 fn check_lane(text: &str, _kind: &'static str) -> Result<(), LaneIdError> {
     if text.is_empty() {
         return Err(LaneIdError::Empty);
@@ -79,6 +81,7 @@ fn check_lane(text: &str, _kind: &'static str) -> Result<(), LaneIdError> {
     }
 }
 
+/// Validates any other name. `kind` says in the error which name it is.
 fn check_name(text: &str, kind: &'static str) -> Result<(), NameError> {
     if text.is_empty() {
         return Err(NameError::Empty { kind });
@@ -92,6 +95,7 @@ fn check_name(text: &str, kind: &'static str) -> Result<(), NameError> {
     }
 }
 
+/// Declares a string type whose values have passed `$check`. Clones share the text.
 macro_rules! name_id {
     ($(#[$meta:meta])* $name:ident, $kind:literal, $check:ident -> $error:ident) => {
         $(#[$meta])*
@@ -178,7 +182,7 @@ name_id!(
     LaneId, "lane id", check_lane -> LaneIdError
 );
 name_id!(
-    /// A logical worker; stays the same when its process restarts.
+    /// The name of a worker, which stays the same when its process restarts.
     WorkerId, "worker id", check_name -> NameError
 );
 name_id!(

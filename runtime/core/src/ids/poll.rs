@@ -1,4 +1,7 @@
-//! Request ids of polls that are looked up only when they are repeated.
+//! Defines the request ids of *polls*, a worker's requests for tasks.
+//!
+//! If the response to a poll is lost, its retry must return the tasks that were already claimed. Looking for those on
+//! every poll would be wasted work, so the id itself says whether the request is a first try or a retry:
 //!
 //! ```text
 //! 706f6c6c-xxxx-xxxx-xxxx-xxxx00000001
@@ -18,7 +21,9 @@
 use super::RequestId;
 use uuid::Uuid;
 
+/// The ASCII bytes of `poll`, which are the first 32 bits of such an id.
 const PREFIX: u128 = 0x706f_6c6c;
+// The values of the part, which is the last 32 bits of the id.
 const REPEAT: u32 = 0;
 const FIRST: u32 = 1;
 
@@ -46,6 +51,7 @@ impl PollId {
 
     /// Returns the id of one claim at another node.
     pub fn claim(self, random: u64) -> RequestId {
+        // Parts 0 and 1 are reserved for the worker's own tries.
         self.part((random as u32).max(FIRST + 1))
     }
 
@@ -61,7 +67,8 @@ impl RequestId {
         PollId::of(self).is_none_or(|poll| self == poll.repeat())
     }
 
-    /// Returns true if a lookup of this id finds a lease that was claimed under `held`.
+    /// Returns true if a request with this id is entitled to a lease that was claimed under the id `held`. That is so
+    /// for the same id, and for a retry of the same poll.
     pub fn covers(self, held: Option<Self>) -> bool {
         held == Some(self) || held.and_then(PollId::of).is_some_and(|poll| self == poll.repeat())
     }

@@ -1,4 +1,5 @@
-//! Identifiers that are uuids.
+//! Defines the identifiers that are UUIDs. Each has its own type, so that one cannot be passed in place of another, and
+//! only one spelling, so that a record cannot have two names.
 
 use thiserror::Error;
 
@@ -17,6 +18,7 @@ pub enum IdError {
     },
 }
 
+/// Declares a UUID type with its parser, and its text and stored forms. `$kind` names it in errors.
 macro_rules! uuid_id {
     ($(#[$meta:meta])* $name:ident, $kind:literal) => {
         $(#[$meta])*

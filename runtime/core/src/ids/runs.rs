@@ -17,12 +17,12 @@ use crate::partition::{PartitionConfig, PartitionFamily};
 /// The number of consecutive ids that share a partition.
 const RUN: u32 = 16;
 
-/// The partitions of flows in which runs may open. Empty means all.
+/// The execution partitions that this node owns, in which new runs start. If the list is empty, a run may start in any.
 #[derive(Debug, Default)]
 pub struct Homes(RwLock<Vec<u16>>);
 
 impl Homes {
-    /// Replaces the partitions. A run that is open ends where it began.
+    /// Replaces the partitions. A run that has already started stays in its partition.
     pub fn set(&self, flow_partitions: Vec<u16>) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = flow_partitions;
     }
@@ -32,7 +32,7 @@ impl Homes {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Chooses one by the uuid. Returns `None` if there is none.
+    /// Picks one of the partitions, with the uuid as the source of randomness. Returns `None` if the list is empty.
     fn choose(&self, uuid: Uuid) -> Option<u16> {
         let homes = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let (high, low) = uuid.as_u64_pair();
@@ -50,12 +50,12 @@ pub struct Runs {
 }
 
 impl Runs {
-    /// Runs over these partitions.
+    /// Returns a generator whose runs may start in any partition.
     pub const fn new(config: PartitionConfig) -> Self {
         Self { config, run: AtomicU32::new(0), homes: None }
     }
 
-    /// Runs that open in one of `homes`. A home that `config` does not have is not used.
+    /// Returns a generator whose runs start in one of `homes`. A home that `config` does not have is not used.
     pub fn near(config: PartitionConfig, homes: Arc<Homes>) -> Self {
         Self { homes: Some(homes), ..Self::new(config) }
     }

@@ -1,4 +1,5 @@
-//! Reading and writing identifiers as bare strings.
+//! Parses and serialises identifiers as plain strings. Deserialising goes through each type's own parser, so an
+//! identifier from JSON is validated like any other.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -16,14 +17,14 @@ pub(crate) fn shown(text: &str) -> String {
     text.chars().take(SHOWN_CHARS).collect()
 }
 
-/// Reads a uuid in its one spelling, hyphenated lower case. Other spellings
-/// would give one record several names.
+/// Parses a uuid only in its hyphenated lower-case form. Other spellings would give one record several names.
 pub(super) fn canonical_uuid(text: &str) -> Option<Uuid> {
     let uuid = Uuid::try_parse(text).ok()?;
     let mut buffer = Uuid::encode_buffer();
     (uuid.hyphenated().encode_lower(&mut buffer) == text).then_some(uuid)
 }
 
+/// A serde visitor that parses a string as a `T`. `expecting` describes the form in errors.
 struct Text<T> {
     expecting: &'static str,
     into: PhantomData<T>,
@@ -55,7 +56,7 @@ where
     deserializer.deserialize_str(Text { expecting, into: PhantomData })
 }
 
-/// Serde as a bare string for a type with `Display` and `FromStr`.
+/// Implements serde, and the OpenAPI schema, as a plain string for a type that has `Display` and `FromStr`.
 macro_rules! serde_as_text {
     ($name:ident, $expecting:literal) => {
         crate::schema::described!($name, text($expecting));

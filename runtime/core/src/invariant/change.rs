@@ -1,8 +1,11 @@
 //! Checks the invariants of one decision, by comparing each execution before and after it with the events that it
 //! logged.
 //!
+//! These checks run only in tests, after every decision, so that a broken rule is caught at the command that caused the
+//! damage.
+//!
 //! Each private function checks one aspect, and the text passed to `rule` states the invariant. There, to *tell*
-//! something means to log it as a `Fact`.
+//! something means to log it as a `Fact`, and a change is *dated* if its time is stored.
 
 use super::{Violation, check_execution, ensure, steps};
 use crate::decision::ChangeSet;
@@ -13,10 +16,10 @@ use crate::record::{Attempt, Execution, Lease, Record};
 use crate::state::{AttemptLifecycle, AttemptState, EligibilityState, OwnershipState, TerminalOutcome};
 use std::sync::Arc;
 
-/// Checks everything one decision writes: each execution at rest, its change,
-/// its facts, and the attempts that became records of their own.
+/// Checks everything that one decision writes: each new version of an execution by itself, its change from the previous
+/// version, its events, and the attempts that were moved into separate records.
 ///
-/// Holds of a single decision, not of several merged into one commit.
+/// The invariants apply to a single decision, and not to several that were merged into one commit.
 ///
 /// # Errors
 ///
@@ -135,12 +138,14 @@ fn check_followed(old: &Execution, new: &Execution, written: &[Arc<Attempt>]) ->
     ensure(new, holds, "an attempt that another one follows is kept, ended")
 }
 
+/// Checks that the values given at creation, and the time of the first start, do not change.
 fn identity(old: &Execution, new: &Execution) -> Result<(), Violation> {
     let keeps_spec = old.spec == new.spec || steps::gains_capability(old, new);
     ensure(new, old.id == new.id && keeps_spec, "what an execution was created with never changes")?;
     ensure(new, old.started_at.is_none() || old.started_at == new.started_at, "the start is dated once")
 }
 
+/// Checks that a change of state updates `last_transition_at`. The loss of a lease is exempt.
 fn times(old: &Execution, new: &Execution) -> Result<(), Violation> {
     let lease_lost = new.vector().is_reclaimable();
     ensure(
@@ -218,6 +223,7 @@ fn once_if(lease: Option<LeaseId>) -> (usize, Option<LeaseId>) {
     (usize::from(lease.is_some()), lease)
 }
 
+/// Checks that attempts are added one at a time, each with a new lease, and that a finished one does not change.
 fn attempt(old: &Execution, new: &Execution) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new, holds, rule);
     if new.total_attempt_count == old.total_attempt_count {
@@ -243,6 +249,7 @@ fn attempt(old: &Execution, new: &Execution) -> Result<(), Violation> {
     rule(new.lease_epoch > old.lease_epoch, "a new attempt has a new lease")
 }
 
+/// Checks how the counts of replays, retries and reclaims change.
 fn counters(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new, holds, rule);
     let replayed = new.replay_count == old.replay_count.saturating_add(1);
@@ -259,6 +266,7 @@ fn counters(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Viol
     )?;
 
     let reclaimed = lease_facts(facts, |what| matches!(what, LeaseFact::Reclaimed { .. })).0 == 1;
+    // The count of reclaims in a row is reset by a replay, by an ordinary claim and by a newly stored step.
     let starts_over = replayed || lease_facts(facts, |what| matches!(what, LeaseFact::Acquired { .. })).0 == 1;
     let starts_over = starts_over || (new.lease_reclaim_count == 0 && steps::stores_step(old, new));
     rule(
@@ -269,6 +277,7 @@ fn counters(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Viol
     rule(!reclaimed || new.total_attempt_count == old.total_attempt_count + 1, "a reclaim starts a new attempt")
 }
 
+/// Checks that an end is logged exactly once, and that only a replay reopens a finished execution.
 fn ending(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new, holds, rule);
     let ended = !old.vector().is_terminal() && new.vector().is_terminal();
@@ -287,6 +296,7 @@ fn ending(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violat
     rule(new.replay_count == old.replay_count || old.vector().is_terminal(), "only an ended execution is replayed")
 }
 
+/// Checks when an execution may be claimed or woken, and that a change of priority is logged.
 fn queue(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new, holds, rule);
     let claimed = new.vector().is_active() && new.lease_epoch > old.lease_epoch;
@@ -294,6 +304,8 @@ fn queue(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
         !claimed || old.vector().is_eligible() || old.vector().is_reclaimable(),
         "only an eligible execution is claimed, only a lost one reclaimed",
     )?;
+    // A claim continues an interrupted attempt. It starts a new one only after a lost lease, or if the last run was
+    // stopped after it had streamed output.
     rule(
         !claimed
             || old.vector().attempt_state() != AttemptState::AttemptInterrupted

@@ -1,4 +1,9 @@
-//! Checks the invariants of flow records, at rest and from one version to the next.
+//! Checks the invariants of a flow's records, each by itself and from one version to the next. Only tests run these
+//! checks, so that a failure names the command that broke a flow.
+//!
+//! A *member* is one of the flow's executions. Its *join* (`Member::inbound`) tracks its dependencies, and *fires* once
+//! it has decided whether the member runs or is skipped. A flow is *sealed* once it is completely submitted. The text
+//! passed to `rule` states each invariant.
 
 use crate::decision::ChangeSet;
 use crate::flow::{FLOW_EDGES_MAX, FLOW_NODES_MAX, GroupState};
@@ -28,8 +33,10 @@ fn ensure(
     if holds { Ok(()) } else { Err(FlowViolation { flow_id, rule, detail: detail() }) }
 }
 
-/// Checks a member against its execution. `at_rest`: the flow is sealed and
-/// has no work left, so that whoever waits for nothing has been let go.
+/// Checks a member against its execution.
+///
+/// `at_rest` is true if the flow is sealed and has no deferred work, so that every member without dependencies has been
+/// unblocked.
 ///
 /// # Errors
 ///
@@ -56,8 +63,7 @@ pub fn check_member(member: &Member, execution: &Execution, at_rest: bool) -> Re
     )
 }
 
-/// Checks a flow against all its members, given with how many dependencies
-/// enter and leave them.
+/// Checks the counters in a flow's header and summary against all its members.
 ///
 /// # Errors
 ///
@@ -161,6 +167,7 @@ fn of_flow(record: Option<&Record>) -> Option<&FlowRecord> {
     }
 }
 
+/// Checks the change from one version of a flow's header to the next.
 fn header(old: &Flow, new: &Flow) -> Result<(), FlowViolation> {
     let rule = |holds, rule| ensure(new.flow_id, holds, rule, || format!("{old:?} {new:?}"));
     let grown = new.graph_revision - old.graph_revision;
@@ -186,6 +193,7 @@ fn lists_its_first(member: &Member) -> Result<(), FlowViolation> {
     ensure(member.flow_id, holds, "a member lists its first dependencies", || format!("{member:?}"))
 }
 
+/// Checks the change from one version of a member's record to the next.
 fn member(old: &Member, new: &Member) -> Result<(), FlowViolation> {
     let rule = |holds, rule| ensure(new.flow_id, holds, rule, || format!("{old:?} {new:?}"));
     rule(old.ordinal == new.ordinal && old.execution_id == new.execution_id, "a member keeps its place")?;
@@ -198,6 +206,7 @@ fn member(old: &Member, new: &Member) -> Result<(), FlowViolation> {
     )?;
     let was = old.inbound.state;
     let is = new.inbound.state;
+    // A replay reopens a join. It is then pending, or satisfied at once if nothing is left to wait for.
     let opened = is == GroupState::Pending || is == GroupState::Satisfied && new.inbound.running() == 0;
     rule(
         was == GroupState::Pending || was == is || opened && new.inbound.lost() == 0,

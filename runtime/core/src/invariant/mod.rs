@@ -65,7 +65,7 @@ fn ensure(execution: &Execution, holds: bool, rule: &'static str) -> Result<(), 
     Err(Violation { execution_id: execution.id, rule, detail })
 }
 
-/// Reports a tag that cannot be decoded as a violation.
+/// Turns the failure to decode one of an execution's extensions (optional fields) into a violation.
 fn readable<T>(execution: &Execution, tag: Result<T, EngineError>) -> Result<T, Violation> {
     tag.map_err(|error| Violation {
         execution_id: execution.id,

@@ -1,4 +1,7 @@
-//! Checks the invariants that need only the record of one execution. The text passed to `rule` states each invariant.
+//! Checks the invariants that need only the record of one execution: its fields must agree with its *state vector*, the
+//! six stored dimensions of its state. Only tests run these checks.
+//!
+//! The text passed to `rule` states each invariant. There, something is *dated* if its time is stored.
 
 use super::{Violation, ensure};
 use crate::policy::DEFAULT_MAX_REPLAY_COUNT;
@@ -28,6 +31,7 @@ pub fn check_execution(execution: &Execution) -> Result<(), Violation> {
     ending(execution)
 }
 
+/// Checks that the dimensions of the state vector form a legal combination.
 fn vector(execution: &Execution) -> Result<(), Violation> {
     let vector = execution.vector();
     StateVector::from_parts(
@@ -46,6 +50,7 @@ fn vector(execution: &Execution) -> Result<(), Violation> {
     })
 }
 
+/// Checks that the lease and its times agree with the state vector.
 fn lease(execution: &Execution) -> Result<(), Violation> {
     let vector = execution.vector();
     let ownership = vector.ownership_state();
@@ -62,7 +67,7 @@ fn lease(execution: &Execution) -> Result<(), Violation> {
     rule(execution.lease_revoke_reason.is_some() == execution.lease_revoked_at.is_some(), "a revocation has a reason")?;
 
     let Some(lease) = &execution.lease else { return Ok(()) };
-    // A reclaim that was given back leaves the lost lease behind the last epoch.
+    // If a reclaimed task is given back, the lost lease is restored, but the execution keeps the newer epoch.
     let is_behind = vector.is_reclaimable() && lease.lease_epoch < execution.lease_epoch;
 
     rule(lease.lease_epoch == execution.lease_epoch || is_behind, "the lease has the last epoch issued")?;
@@ -136,6 +141,7 @@ fn attempt(execution: &Execution) -> Result<(), Violation> {
     )
 }
 
+/// Checks that the reason for the next attempt is stored exactly while a retry or a replay is pending.
 fn pending(execution: &Execution) -> Result<(), Violation> {
     let state = execution.vector().attempt_state();
     let fits = match &execution.pending {
@@ -147,6 +153,7 @@ fn pending(execution: &Execution) -> Result<(), Violation> {
     ensure(execution, fits, "a pending retry or replay says why, and nothing else does")
 }
 
+/// Checks that the priority and the counts of replays and reclaims are within their limits.
 fn counters(execution: &Execution) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(execution, holds, rule);
     let policy = execution.spec.policy.as_ref();
@@ -162,6 +169,7 @@ fn counters(execution: &Execution) -> Result<(), Violation> {
     rule(execution.lease_reclaim_count <= execution.total_attempt_count, "every reclaim started an attempt")
 }
 
+/// Checks that the wake time, the details of a block and the claim grant exist only in the states that use them.
 fn queue(execution: &Execution) -> Result<(), Violation> {
     use EligibilityState as E;
     let vector = execution.vector();
@@ -185,6 +193,7 @@ fn queue(execution: &Execution) -> Result<(), Violation> {
     rule(fits, "a grant is kept only where it can be used")
 }
 
+/// Checks that the attempt's timeout runs while the execution is claimed, and is paused while the attempt waits.
 fn timers(execution: &Execution) -> Result<(), Violation> {
     let vector = execution.vector();
     let interrupted = matches!(vector.lifecycle_phase(), LifecyclePhase::Runnable | LifecyclePhase::Suspended)
@@ -197,6 +206,7 @@ fn timers(execution: &Execution) -> Result<(), Violation> {
     ensure(execution, fits, "a time limit runs with its attempt and rests while that is interrupted")
 }
 
+/// Checks that the end time, the reasons and the result agree with the outcome.
 fn ending(execution: &Execution) -> Result<(), Violation> {
     let vector = execution.vector();
     let outcome = vector.terminal_outcome();

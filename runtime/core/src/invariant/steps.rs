@@ -1,4 +1,10 @@
-//! Checks the invariants of a journal's head, and of changes to it.
+//! Checks the invariants of a journal's *head*, its summary in the execution's record. It also recognises the changes
+//! of a workflow that are exceptions to the invariants in `change.rs`. Only tests run these checks.
+//!
+//! A workflow that finishes without success (is *lost*) *unwinds*: the engine cancels its children and runs its undos.
+//! A lease *lingers* while a cancelled handler may still be running. A *restart* raises the journal's *floor*, below
+//! which entries are deleted. A *successor* must wait until its *predecessor*, an earlier execution with the same key
+//! or schedule, has settled.
 
 use super::{Violation, ensure, readable};
 use crate::capability::CapabilitySet;
@@ -77,13 +83,13 @@ pub(super) fn is_held_back(execution: &Execution) -> bool {
     execution.has_extension::<Predecessor>() && execution.delay_until == Some(NEVER)
 }
 
-/// Returns true if the journal has reached the length of the park that `old` has.
+/// Returns true if the journal has grown to the length that ends the park of `old`.
 pub(super) fn fills_park(old: &Execution, new: &Execution) -> bool {
     let (Ok(Some(old)), Ok(Some(new))) = (old.journal(), new.journal()) else { return false };
     old.park.is_some_and(|park| new.length >= park.until_length)
 }
 
-/// Checks the step from one head to the next.
+/// Checks that the journal's length, floor and count of deleted entries never decrease.
 pub(super) fn change(old: &Execution, new: &Execution) -> Result<(), Violation> {
     let marks =
         |journal: Option<Journal>| journal.map_or([0; 3], |journal| [journal.length, journal.floor, journal.trimmed]);

@@ -1,4 +1,7 @@
-//! The order of stored times. It holds unless the store's clock stepped back.
+//! Checks that stored times are in a plausible order, for example that no execution changes before it is created.
+//!
+//! These checks are separate from the other invariants, because they do not hold if the store's clock has moved back.
+//! Only tests run them.
 
 use super::{Violation, ensure};
 use crate::decision::ChangeSet;

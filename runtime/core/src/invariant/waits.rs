@@ -40,6 +40,7 @@ pub fn check_waits(waits: &Waits) -> Result<(), Violation> {
     check_suspension(waits.execution_id, suspension)
 }
 
+/// Checks that a suspension's waitpoints, its progress and the way in which it was closed agree with each other.
 fn check_suspension(id: ExecutionId, suspension: &Suspension) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(id, holds, rule, suspension);
     rule((1..=BINDINGS_MAX).contains(&suspension.waitpoints.len()), "a suspension has waitpoints, and not too many")?;
@@ -214,6 +215,7 @@ fn listed(set: &ChangeSet, old: Option<&Record>, new: &Waits) -> Result<(), Viol
     ensure(new.execution_id, holds, "a suspended execution is listed exactly while it is suspended", new)
 }
 
+/// Checks the change from one version of an execution's waits to the next.
 fn waits_step(old: &Waits, new: &Waits) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new.execution_id, holds, rule, &(old, new));
     rule(old.execution_id == new.execution_id, "what an execution waits for stays its own")?;
@@ -243,6 +245,7 @@ fn waits_step(old: &Waits, new: &Waits) -> Result<(), Violation> {
     rule(after.progress.satisfiers().starts_with(before.progress.satisfiers()), "progress is only added to")
 }
 
+/// Checks the change from one version of a waitpoint to the next.
 fn waitpoint_step(old: &Waitpoint, new: &Waitpoint) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new.execution_id, holds, rule, &(old, new));
     rule(

@@ -60,10 +60,10 @@ serde_as_text!(EventKey, "the id of an event");
 /// The index of the last event of an entry.
 const WHOLE: u16 = u16::MAX;
 
-/// Opens the bytes of a cursor.
+/// The first byte of an encoded cursor.
 const VERSION: u8 = 1;
 
-/// Adjacent partitions that have the same place. The fields are, in order:
+/// Adjacent partitions that have the same place. It is unrelated to the run of a handler. The fields are, in order:
 ///
 /// 1. The number of partitions skipped since the previous run.
 /// 2. The number of partitions in this run.
@@ -82,9 +82,10 @@ type Run = (u32, u8, i64, u64, u16);
 /// partition. The feed skips those events without an error.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct EventCursor {
-    /// `None` for "now", and nil for "start".
+    /// The id of the store that the cursor belongs to. It is `None` for `now`, and the nil UUID for `start`.
     store: Option<Uuid>,
-    /// The last event passed. A partition without one begins at its oldest entry.
+    /// The last event that the subscriber has passed in each partition. A partition without one begins at its oldest
+    /// entry.
     places: BTreeMap<Partition, (EventId, u16)>,
 }
 
@@ -113,9 +114,10 @@ impl EventCursor {
         Ok(self)
     }
 
-    /// Returns the last entry of a partition that it has passed entirely.
+    /// Returns the last entry of a partition whose events the cursor has all passed.
     pub fn after(&self, partition: Partition) -> Option<EventId> {
         let (entry, index) = *self.places.get(&partition)?;
+        // If only some events of the entry were passed, the entry must be read again.
         Some(EventId { number: entry.number.saturating_sub(u64::from(index != WHOLE)), ..entry })
     }
 
@@ -129,14 +131,14 @@ impl EventCursor {
         self.places.get(&partition).map(|(entry, _)| *entry).filter(|entry| entry.number > 0)
     }
 
-    /// Moves behind an event. It never moves back.
+    /// Moves the cursor past an event. It never moves back.
     pub fn pass(&mut self, key: EventKey) {
         if !self.has_passed(key) {
             self.places.insert(key.partition, (key.entry, key.index));
         }
     }
 
-    /// Moves behind all events of an entry.
+    /// Moves the cursor past all events of an entry.
     pub fn pass_entry(&mut self, partition: Partition, entry: EventId) {
         self.pass(EventKey { partition, entry, index: WHOLE });
     }
@@ -164,6 +166,7 @@ impl EventCursor {
     fn decode(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (body, _) = bytes.split_last_chunk().filter(|(body, sum)| crc16(body) == u16::from_be_bytes(**sum))?;
+        // The text comes from a caller, so the limit of 8 MiB bounds what a false length can allocate.
         let config = bincode::config::standard().with_limit::<{ 8 << 20 }>();
         let ((version, store, runs), read): ((u8, [u8; 16], Vec<Run>), _) =
             bincode::decode_from_slice(body, config).ok()?;

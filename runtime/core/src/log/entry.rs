@@ -1,4 +1,7 @@
-//! Defines the stored entry of a log.
+//! Defines the stored entry of a partition's event log: all that one decision logs about one subject.
+//!
+//! An entry holds *facts* and *notices*, which are the older and the newer kinds of events. It also repeats the
+//! execution's *labels*, such as its lane and tags, so that subscribers can filter events without loading executions.
 
 use super::notice::Notice;
 use crate::codec::Stored;
@@ -50,6 +53,7 @@ pub struct LogEntry {
 
 impl LogEntry {
     /// Returns the execution that it is about, if any.
+    // An entry with only notices and without labels is about something else, such as a lane or a worker.
     pub fn execution(&self) -> Option<ExecutionId> {
         (self.labels.is_some() || !self.facts.is_empty()).then_some(self.execution_id)
     }
@@ -67,7 +71,7 @@ impl LogEntry {
         }
     }
 
-    /// Takes the labels of an execution. Only tags beyond the limit cause an allocation.
+    /// Copies the labels of an execution into the entry. Only tags that exceed the limit cause an allocation.
     pub(crate) fn label(&mut self, execution: &Execution) {
         let tags = &execution.tags;
         let fit = tags.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() <= TAG_BYTES_MAX;
@@ -83,6 +87,7 @@ impl LogEntry {
     }
 }
 
+/// Hashes a tag. The rotation makes the result depend on which text is the key and which the value.
 fn digest(key: &str, value: &str) -> u64 {
     fnv1a64(key.as_bytes()).rotate_left(17) ^ fnv1a64(value.as_bytes())
 }
@@ -111,7 +116,8 @@ impl Stored for LogEntry {
     const KIND: &'static str = "event";
 }
 
-// A `Tail` would cost each claim and each completion an allocation.
+// The added fields are encoded by hand. Wrapping them in a `Tail`, as records do, would cost each claim and each
+// completion an allocation.
 impl Encode for LogEntry {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         self.event.encode(encoder)?;

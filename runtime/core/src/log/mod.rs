@@ -1,4 +1,7 @@
-//! Defines the event log of a partition: its entries, its old end, and a subscriber's place in all logs.
+//! Defines the event log, from which subscribers learn what has happened to executions, lanes, workers and more.
+//!
+//! Each partition has its own log, which is written in the same commit as the changes that it reports. This module
+//! defines the entries, the point up to which retention has deleted them, and a subscriber's position in all logs.
 
 mod cursor;
 mod entry;

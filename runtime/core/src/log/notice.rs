@@ -1,4 +1,6 @@
-//! Lists the types of events that subscribers receive. A stored `Fact` is converted into one of these notices.
+//! Lists the types of events that subscribers receive, which are called *notices*, and groups them into *families* that
+//! a subscription can select. The oldest types are stored as a `Fact` (see `event.rs`), and are converted into notices
+//! for subscribers.
 
 use crate::access::AuditNotice;
 use crate::event::{Fact, LeaseFact};

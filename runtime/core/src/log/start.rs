@@ -1,4 +1,5 @@
-//! Records the old end of a partition's log.
+//! Records up to where retention has deleted a partition's event log, so that a subscriber whose cursor is older can be
+//! told that it has missed events.
 
 use crate::event::EventId;
 use crate::record::{Named, RecordKey, RecordKind};

@@ -1,4 +1,7 @@
-//! Defines the address of a mailbox, and the member of a policy that names it.
+//! Defines the address of a mailbox, and the policy option `mailbox` that puts an execution into one.
+//!
+//! An address is a namespace, a name and a key. It determines the partition, so all messages of a mailbox are decided
+//! in one place and can be kept in order. An *ask* is a message whose sender waits for the result.
 
 use super::ORDERED;
 use crate::error::EngineError;
@@ -58,7 +61,8 @@ impl MailboxAddress {
         Ok(())
     }
 
-    /// Returns the default lane of the actors of a name. It keeps the name's `NAMESPACE:`.
+    /// Returns the default lane of the actors with this name. If the name begins with `NAMESPACE:`, so does the lane,
+    /// which makes it private to that namespace.
     pub fn lane_of(name: &str) -> Result<LaneId, EngineError> {
         let lane = format!("{}{LANE}", name.find(':').map_or("", |at| &name[..=at]));
         lane.parse().map_err(|error| EngineError::invalid_input(format!("the lane of the actor {name}: {error}")))
@@ -69,7 +73,8 @@ impl MailboxAddress {
         format!("leasehold.actor.{name}")
     }
 
-    /// Returns the uuid with which the stored names of all mailboxes of a name begin. The key follows it.
+    /// Returns the hash with which the record keys of all mailboxes with this name begin, so that they can be listed
+    /// together. The mailbox's own key follows it.
     pub fn group_of(namespace: &Namespace, name: &str) -> Uuid {
         digest(&[namespace.as_str().as_bytes(), name.as_bytes()])
     }
@@ -79,16 +84,18 @@ impl MailboxAddress {
         kind.key(&[Self::group_of(&self.namespace, &self.name).as_bytes(), self.key.as_bytes()])
     }
 
+    /// Returns the hash of the whole address, which determines the mailbox's partition.
     pub(crate) fn uuid(&self) -> Uuid {
         digest(&[self.namespace.as_str().as_bytes(), self.name.as_bytes(), self.key.as_bytes()])
     }
 
-    /// Returns the subject of its commands. A mailbox is placed as a flow is, by a uuid.
+    /// Returns the value by which commands for this mailbox are routed. A mailbox is not a flow, but is assigned to a
+    /// partition in the same way, by the hash of a uuid.
     pub fn subject(&self) -> Subject {
         Subject::Flow(FlowId::from_uuid(self.uuid()))
     }
 
-    /// Returns an id in its partition.
+    /// Returns an execution id with this uuid in the mailbox's partition.
     pub fn place(&self, uuid: Uuid, config: &PartitionConfig) -> ExecutionId {
         ExecutionId::from_parts(self.subject().partition(config).index, uuid)
     }
@@ -137,6 +144,7 @@ pub struct MailboxPolicy {
     pub idempotency_key: Option<String>,
 }
 
+/// Returns the default of `MailboxPolicy::name`.
 fn ordered() -> String {
     ORDERED.to_owned()
 }

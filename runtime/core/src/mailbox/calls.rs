@@ -1,4 +1,10 @@
-//! Defines the arguments and outcomes that workers and operators exchange about actors.
+//! Defines the arguments and outcomes that workers and operators exchange about durable actors, above all those of
+//! `finish_messages`. That call stores a method's result, the actor's new state and the messages that it sent in one
+//! commit.
+//!
+//! The *front* is the claimed first message of the mailbox, and *followers* are later ones that run under the same
+//! lease. A *tell* is a message whose sender does not wait for a result, and a *reminder* is one that an actor
+//! schedules for itself.
 
 use crate::ids::{ExecutionId, LeaseFence};
 use crate::steps::{ChildRequest, JsonText};
@@ -7,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-/// Reads a field for which `null` is a value.
+/// Deserialises a field in which `null` is a value, and so differs from an absent field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<JsonText>, D::Error> {
     JsonText::deserialize(deserializer).map(Some)
 }

@@ -1,4 +1,5 @@
-//! Keeps a busy actor from filling the event log.
+//! Keeps a busy durable actor from filling the event log. Each of its messages is an execution, and would otherwise log
+//! its tags, its claim, its renewals and the release of its lease.
 
 use crate::decision::ChangeSet;
 use crate::event::{Fact, LeaseFact};
@@ -13,6 +14,7 @@ pub fn thin_events(set: &mut ChangeSet) {
     for (old, new) in staged.filter(|(_, new)| new.is_brief() && new.total_attempt_count <= 1) {
         let Some(at) = set.events.iter().position(|entry| entry.execution_id == new.id) else { continue };
         let entry = &mut set.events[at];
+        // Only the tags of a new execution are dropped. A tag that is added later is still logged.
         entry.notices.retain(|notice| old.is_some() || !matches!(notice, Notice::TagAttached { .. }));
         entry.event.facts.retain(|fact| match fact {
             Fact::Lease { what: LeaseFact::Acquired { .. } | LeaseFact::Renewed, .. } => false,

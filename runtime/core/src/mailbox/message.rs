@@ -1,4 +1,8 @@
-//! Defines the extensions of an execution that is a *message* in a mailbox. The parent module defines the terms.
+//! Defines what an execution stores, as extensions (optional fields), if it is a *message* in a mailbox.
+//!
+//! The *front* is the first message of a mailbox, and the only one that can run. The sender of an *ask* waits for its
+//! result. Actors that ask each other can deadlock, which a *probe* detects by following the waits. A front can then
+//! *yield*: it runs its undos, lets the blocked asks go first, and runs again.
 //!
 //! A message is *brief* if it calls an actor and has no journal. Such messages can be very numerous, so they log fewer
 //! events and are deleted sooner. A *patient* ask has the long retry policy `patient_retries`. It gets a few retries at
@@ -14,10 +18,10 @@ use crate::steps::NEVER;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 
-/// The time for which an actor's completed message is kept, unless it has a journal.
+/// The time for which a completed brief message is kept.
 const BRIEF_MS: u64 = 3_600_000;
 
-/// The reason of the replay with which a message yields.
+/// The reason that is stored with the replay by which a message runs again after a yield.
 pub(crate) const YIELDED: &str = "it has yielded in a deadlock";
 
 /// The link from a message to its mailbox.
@@ -37,7 +41,7 @@ pub struct Message {
     /// The version of the actor's state that its finished steps saw, or 0 if there was no state. It is set when the
     /// message fails or yields, so that a replay can detect a change.
     pub(crate) version: Option<u128>,
-    /// The date up to which its idempotency key counts.
+    /// The time until which its idempotency key is valid.
     pub(crate) key_until: Option<TimestampMs>,
 }
 
@@ -54,7 +58,8 @@ impl Extension for KeepsSteps {
     const TAG: u16 = Tag::KeepsSteps as u16;
 }
 
-/// The `now` of a message, if that is earlier than the start of its attempt.
+/// The time that a message's method sees as `now`, if that is earlier than the start of its attempt. A method that runs
+/// again after a crash thus sees the same time.
 #[derive(Encode, Decode)]
 pub(crate) struct MessageTime(pub TimestampMs);
 
@@ -121,7 +126,7 @@ impl Execution {
         self.is_message() && self.vector().public_state() == PublicState::WaitingChildren
     }
 
-    /// Returns true if its last replay keeps the finished steps of its children, though a state has changed.
+    /// Returns true if its last replay keeps the finished steps of its children, although an actor's state has changed.
     pub fn keeps_steps(&self) -> bool {
         self.has_extension::<KeepsSteps>()
     }
@@ -136,7 +141,8 @@ impl Execution {
         self.failed_as() == Some(DEADLOCK)
     }
 
-    /// Returns true if it could not yield, or if its yield has outdated the steps of one of its asks.
+    /// Returns true if a deadlock has made the message fail: either it could not yield, or the state changed during its
+    /// yield, so that the stored steps of one of its asks no longer apply.
     pub(crate) fn is_stopped_by_cycle(&self) -> bool {
         self.is_deadlocked() || (self.failed_as() == Some(STATE_CHANGED) && self.yields().count > 0)
     }
@@ -162,7 +168,8 @@ impl Execution {
         self.is_deadlocked() && self.yields().has_deadlock
     }
 
-    /// Returns true once it has ended, unless it is about to run again by itself. Callers that wait go by this.
+    /// Returns true once the execution has ended, unless it is about to run again after a deadlock. Callers that wait
+    /// for a result use this test.
     pub fn has_ended_for_good(&self) -> bool {
         self.vector().is_terminal() && !self.must_yield()
     }
@@ -179,6 +186,7 @@ impl Execution {
         self.retry_count >= FRONT_RETRIES && self.is_patient_ask() && has_steps()
     }
 
+    /// Returns true for a patient ask. An ask is recognised by `OnFailure::Skip`, which is its default.
     fn is_patient_ask(&self) -> bool {
         let retries = self.spec.policy.as_ref().and_then(|policy| policy.retry_policy.as_ref());
         retries == Some(&patient_retries())

@@ -44,13 +44,14 @@ pub const ADDRESS_TAG: &str = "mailbox.address";
 /// The name of the mailboxes of `ordered_by`. No actor may have it.
 pub const ORDERED: &str = "ordered";
 
-/// The start of the category of a failure that lets the next message run. The handler's own category follows it.
+/// The start of the category of a *rejection*, a failure that lets the next message run. The handler's own category
+/// follows it.
 pub const REJECTED: &str = "rejected:";
 
 /// The category of a message that was failed to break a cycle of waits.
 pub const DEADLOCK: &str = "deadlock";
 
-/// The category of a replayed child whose finished steps rest on an earlier state.
+/// The category with which a replayed child fails if its finished steps depend on an earlier state of the actor.
 pub const STATE_CHANGED: &str = "state_changed";
 
 /// The most bytes of an actor's state.
@@ -62,16 +63,16 @@ pub const MESSAGE_BYTES_MAX: usize = 192 * 1024;
 /// The most reminder changes in one `finish_messages`, and the most tells to the actor itself that skip its queue.
 pub const FINISH_ITEMS_MAX: usize = 96;
 
-/// The fewest bytes that a tell counts for in a finish.
+/// The fewest bytes that a tell counts for toward [`FINISH_BYTES_MAX`].
 pub const TELL_BYTES_MIN: usize = 256;
 
 /// The default retries of a step's ask and of a periodic message. They block the actor, so they are few.
 pub const FRONT_RETRIES: u32 = 3;
 
-/// The category of a message whose finished steps rest on a state that has changed while it yielded.
+/// The category with which a message fails if its finished steps depend on a state that changed while it yielded.
 pub const STEPS_OUTDATED: &str = "steps_outdated";
 
-/// The most bytes of one finish.
+/// The most bytes of one call of `finish_messages`.
 pub const FINISH_BYTES_MAX: usize = 4 << 20;
 
 /// The most followers of a task.
@@ -80,8 +81,8 @@ pub const FOLLOWERS_MAX: usize = 63;
 /// The most reminders of an actor.
 pub const REMINDERS_MAX: usize = 64;
 
-/// The number of open messages from which a mailbox refuses clients.
+/// The number of unfinished messages at which a mailbox starts to reject messages from clients.
 pub const OPEN_MESSAGES_MAX: u64 = 100_000;
 
-/// The time for which a front may hold others up before its mailbox counts as stuck.
+/// The time for which a front may keep other messages waiting before its mailbox counts as stuck.
 pub const STUCK_MS: u64 = 300_000;

@@ -1,4 +1,5 @@
-//! Records the order in which messages arrived, so that a bulk replay can restore it.
+//! Records the order in which a mailbox's messages arrived. A bulk job that replays failed messages needs it, so that
+//! they run again in their original order.
 
 use super::Mailbox;
 use crate::error::EngineError;
@@ -21,6 +22,7 @@ impl Extension for Arrival {
 impl Mailbox {
     /// Numbers a new message. Call it before the message is added to the queue.
     pub(crate) fn number_arrival(&mut self, message: &mut Execution) -> Result<(), EngineError> {
+        // An empty mailbox starts again at 0, so the messages of an idle actor store no number.
         if self.count == 0 {
             self.extensions.remove::<Arrival>();
             return Ok(());

@@ -1,4 +1,9 @@
-//! Defines what a partition stores for a mailbox.
+//! Defines the records of a mailbox: its queue, its pause, its reminders and the actor's state.
+//!
+//! The *front* is the first message, and the only one that can run. The start of the queue is in the `Mailbox` record,
+//! and the rest in a linked list of *pages*, so that a change to a long queue rewrites little. A *reminder* is a
+//! message that an actor schedules for itself. A mailbox is *stuck* if it is paused, or if its front has kept other
+//! messages waiting for a long time.
 
 use super::{ActorSnapshot, MailboxAddress};
 use crate::ids::ExecutionId;
@@ -18,11 +23,11 @@ pub struct MailboxPause {
     pub(crate) is_ordered: bool,
     /// The operator's reason.
     pub reason: Option<String>,
-    /// The front that has failed for good. Retention keeps it.
+    /// The message whose permanent failure has paused the mailbox. Retention does not delete it.
     pub poison: Option<ExecutionId>,
 }
 
-/// A reminder that is still to fire, or whose message is open.
+/// A reminder that has not fired yet, or whose message has not finished.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct ActorReminder {
@@ -46,11 +51,11 @@ pub struct Mailbox {
     pub address: MailboxAddress,
     /// The number of messages that have not settled.
     pub count: u64,
-    /// The first of them, in order: all, or at least 64.
+    /// The first of those messages, in order. The list has all of them, or at least 64.
     pub first: Vec<ExecutionId>,
-    /// The numbers of the first and the last page of the others.
+    /// The numbers of the first and the last page that hold the remaining messages.
     pub pages: Option<(u64, u64)>,
-    /// True once the front may run.
+    /// True once the front has been unblocked, so that a worker may claim it.
     pub is_free: bool,
     /// True if it has an [`ActorState`].
     pub has_state: bool,
@@ -64,9 +69,10 @@ pub struct Mailbox {
     pub look: Option<(TimestampMs, ExecutionId)>,
     /// True once the front has failed a try.
     pub(crate) has_failed: bool,
-    /// Set if the last `finish_messages` was pure: its claimed message, and how many followers the next task may carry.
+    /// Set if the methods in the last `finish_messages` were *pure*, which means that they touched nothing outside the
+    /// actor. It holds that call's claimed message, and the number of later messages that the next task may carry.
     pub(crate) batch: Option<(ExecutionId, u8)>,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -125,12 +131,13 @@ impl Named for Mailbox {
         self.address.record_key(RecordKind::Mailbox)
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         600 + 2 * self.address.key.len() + 20 * self.first.len() + 300 * self.reminders.len()
     }
 }
 
-/// Up to 128 messages behind the first of a mailbox. An empty page is deleted.
+/// A part of the queue that does not fit into `Mailbox::first`, with up to 128 messages. An empty page is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct MailboxPage {
@@ -144,7 +151,7 @@ pub struct MailboxPage {
     pub next: u64,
     /// The messages, in order.
     pub ids: Vec<ExecutionId>,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -165,7 +172,7 @@ impl Named for MailboxPage {
     }
 }
 
-/// Lists a mailbox that is paused, or whose front does not end.
+/// An entry in the list of stuck mailboxes, which lets operators find them without reading all mailboxes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[non_exhaustive]
 pub struct StuckMailbox {
@@ -173,7 +180,7 @@ pub struct StuckMailbox {
     pub address: MailboxAddress,
     /// The time since which it is stuck.
     pub since: TimestampMs,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -189,13 +196,13 @@ impl Named for StuckMailbox {
 pub struct ActorState {
     /// The actor.
     pub address: MailboxAddress,
-    /// The uuid of the last change.
+    /// A uuid that is new with each change. A worker's write names the version that it has read.
     pub version: u128,
-    /// The number of its layout.
+    /// The schema version of the state, as the actor's code declares it.
     pub schema: u32,
     /// A JSON object.
     pub json: JsonText,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -208,7 +215,7 @@ impl Extension for StateChangedAt {
 }
 
 impl ActorState {
-    /// Returns the time of its last change, unless that was before format 6. An unreadable tag counts as none.
+    /// Returns the time of the last change, unless that was before format 6. An unreadable value counts as none.
     pub fn changed_at(&self) -> Option<TimestampMs> {
         self.extensions.get().ok().flatten().map(|StateChangedAt(at)| at)
     }

@@ -1,5 +1,6 @@
 //! Builds the part of a claimed task that an actor's worker needs: the actor's state, and the *followers*, which are
-//! later messages that may run under the same lease.
+//! later messages that may run under the same lease. Followers let a busy actor finish many messages in one commit. The
+//! *front* is the claimed first message of the mailbox.
 
 use super::{ActorSnapshot, ActorState, Mailbox, MessageTime, OnFailure, RepeatOf};
 use crate::error::EngineError;
@@ -62,7 +63,8 @@ pub struct ActorTask {
 }
 
 impl ActorTask {
-    /// Returns the part of a claimed message without followers, or none for any other execution.
+    /// Returns the mailbox's part of the task for a claimed message, without followers. Returns `None` if the execution
+    /// is not a message.
     pub fn alone(execution: &Execution, stored: ActorSnapshot) -> Result<Option<Self>, EngineError> {
         let now = time_of(execution)?;
         Ok(execution.message()?.map(|message| Self {
@@ -78,12 +80,13 @@ impl ActorTask {
         }))
     }
 
-    /// Returns the part of a message that `claim` has just leased. That rule has loaded all that this reads.
+    /// Returns the mailbox's part of the task, with followers, for a message that `claim` has just leased. That rule
+    /// has already loaded all the records that this reads from `memory`.
     pub fn of(execution: &Execution, memory: &dyn Source) -> Result<Option<Self>, EngineError> {
         if execution.is_message() { read_task(&mut View::new(memory), execution) } else { Ok(None) }
     }
 
-    /// Returns about its bytes.
+    /// Estimates the bytes of the state and the followers.
     pub fn size(&self) -> usize {
         let values = self.followers.iter().map(|follower| &follower.payload).chain(&self.stored.state);
         values.map(|value| 200 + value.bytes().len()).sum()
@@ -149,6 +152,7 @@ pub(crate) fn read_task(view: &mut View<'_>, front: &Execution) -> Result<Option
 fn followers(view: &mut View<'_>, mailbox: &Mailbox, front: &Execution) -> Vec<Follower> {
     let ids = mailbox.first.iter().copied().skip(1).take(mailbox.batch.map_or(0, |(_, count)| count.into()));
     let payload_of = |id: ExecutionId| BlobKey { execution: id.uuid(), kind: BlobKind::Payload };
+    // Request all of them now, so that one load fetches whatever is not in memory.
     view.expect(ids.clone().flat_map(|id| [Need::execution(id), Need::Blob(payload_of(id))]));
 
     let mut room = FOLLOWER_BYTES_MAX;

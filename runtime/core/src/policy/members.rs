@@ -1,6 +1,8 @@
-//! Splits the JSON of a policy into its members, so that each reader parses only its own.
+//! Splits the JSON of a policy into its *members* (top-level fields) without parsing their values, so that each reader
+//! parses only the ones that it needs.
 //!
-//! A wrong member fails only its reader. A create relies on that: it finds a duplicate before it checks the rest.
+//! An invalid member then fails only the code that reads it. A create relies on that: it finds a duplicate before it
+//! validates the other options.
 
 use super::invalid;
 use crate::error::EngineError;
@@ -26,7 +28,8 @@ impl<'a> Members<'a> {
         members.map_err(|error| invalid(&error.to_string()))
     }
 
-    /// Splits a policy that may be empty or malformed, and then has no members. `ExecutionPolicy` refuses such a text.
+    /// Splits a policy, and treats an empty or malformed one as having no members. `ExecutionPolicy::from_json` reports
+    /// such a text later.
     pub fn of(json: &'a [u8]) -> Self {
         if json.is_empty() { Self::default() } else { Self::split(json).unwrap_or_default() }
     }
@@ -52,7 +55,8 @@ impl<'a> Members<'a> {
     }
 }
 
-/// Names the path of a wrong value. Omits line and column, because they count from the member.
+/// Returns the error for an invalid value, with its path. It omits the line and the column, because serde counts them
+/// from the start of the member and not of the policy.
 fn refusal(name: &str, error: &serde_path_to_error::Error<serde_json::Error>) -> EngineError {
     let path = format!("{name}.{}", error.path());
     let message = error.inner().to_string();

@@ -19,7 +19,8 @@ use crate::time::TimestampMs;
 /// The maximum size of a policy as JSON.
 pub const POLICY_BYTES_MAX: usize = 64 * 1024;
 
-/// A text of this size stays within [`POLICY_BYTES_MAX`] when it is printed with all defaults and names of fields.
+/// A policy whose JSON is at most this long stays within [`POLICY_BYTES_MAX`] even when it is printed with all
+/// defaults. The parser then need not print it to check the size.
 const SHORT_BYTES_MAX: usize = POLICY_BYTES_MAX / 16;
 
 /// The default limit of reclaims in a row.
@@ -184,7 +185,7 @@ pub struct TimeoutPolicy {
     /// The time limit of the whole execution, counted from its creation. 0 means no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub execution_deadline_ms: Option<u64>,
-    /// Kept for the caller; the execution policy's own count decides.
+    /// Stored and returned, but has no effect. [`ExecutionPolicy::max_reclaim_count`] applies instead.
     pub max_reclaim_count: u32,
 }
 
@@ -237,10 +238,10 @@ pub struct FallbackTier {
 pub struct RoutingRequirements {
     /// The capabilities that a worker must offer.
     pub required_capabilities: CapabilitySet,
-    /// Kept for the caller.
+    /// Stored and returned, but has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preferred_locality: Option<String>,
-    /// Kept for the caller.
+    /// Stored and returned, but has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub isolation_level: Option<String>,
 }
@@ -348,10 +349,13 @@ impl ExecutionPolicy {
         self.check_values()
     }
 
+    /// Rejects a policy that would be too large to parse again once it is printed with its defaults.
     fn check_size(&self) -> Result<(), EngineError> {
         if self.to_json().len() > POLICY_BYTES_MAX { Err(invalid("too_large")) } else { Ok(()) }
     }
 
+    /// Rejects the values that could not be stored and read back: a multiplier that is not finite, and a NUL in a
+    /// string.
     fn check_values(&self) -> Result<(), EngineError> {
         let finite = match self.retry_policy.as_ref().map(|retry| retry.backoff) {
             Some(Backoff::Exponential { multiplier, .. }) => multiplier.is_finite(),
@@ -399,8 +403,8 @@ impl RetryPolicy {
         Self { max_retries: 0, ..Self::default() }
     }
 
-    /// Reads a policy given with a failure. What is missing or cannot be read
-    /// means no retries: a failure must be recorded in any case.
+    /// Parses the retry policy that a worker sends with a failure. A policy that cannot be parsed means no retries,
+    /// because the failure must be recorded in any case.
     pub fn from_json_lenient(json: &str) -> Self {
         if json.len() > POLICY_BYTES_MAX {
             return Self::never();

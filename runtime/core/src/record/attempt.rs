@@ -1,4 +1,5 @@
-//! One try at an execution.
+//! Defines the record of an attempt: which worker ran it, why it was started, and how it ended. Together, these records
+//! are the history of an execution's retries, reclaims and replays.
 
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, AttemptIndex, LeaseEpoch, LeaseId, WorkerId, WorkerInstanceId};
@@ -18,16 +19,16 @@ pub struct AttemptKey {
 /// The origin of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Lineage {
-    /// Nothing.
+    /// It is the execution's first attempt.
     Initial,
-    /// A failed attempt.
+    /// It follows a failed attempt.
     Retry {
         /// Why it failed.
         retry_reason: String,
         /// The attempt that is retried.
         previous_attempt_index: AttemptIndex,
     },
-    /// The execution had ended.
+    /// It runs an execution again that had ended.
     Replay {
         /// Why it is run again.
         replay_reason: String,
@@ -36,7 +37,7 @@ pub enum Lineage {
         /// The last attempt before, if one ever ran.
         replayed_from_attempt_index: Option<AttemptIndex>,
     },
-    /// A lost lease, or a run that was cut off after it wrote output.
+    /// It follows a lost lease, or a run that was stopped after it had streamed output.
     Reclaim {
         /// The reason why the lease was lost.
         reclaim_reason: String,
@@ -46,7 +47,7 @@ pub enum Lineage {
 }
 
 impl Lineage {
-    /// The type of attempt this makes.
+    /// Returns the type of the attempt, without the details.
     pub const fn attempt_type(&self) -> AttemptType {
         match self {
             Self::Initial => AttemptType::Initial,
@@ -103,7 +104,7 @@ pub struct Attempt {
 }
 
 impl Attempt {
-    /// The cause of the wait after a worker has stopped its handler.
+    /// The value of `suspension_id` after a worker has stopped its handler and given the task back.
     pub(crate) const GIVEN_BACK: &str = "given_back";
 
     /// Returns true if a worker or a budget has stopped its last run, so that the next one starts over.
@@ -116,7 +117,7 @@ impl Attempt {
         AttemptKey { execution: Uuid::from_u128(self.execution), index: self.index }
     }
 
-    /// Returns the kind of its task.
+    /// Returns how the worker came by this attempt: as a new one, as a resumed one, or after a lost lease.
     pub const fn task_kind(&self) -> HandleKind {
         match (self.resumed_at, &self.lineage) {
             (Some(_), _) => HandleKind::Resumed,

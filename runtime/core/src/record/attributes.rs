@@ -1,30 +1,33 @@
-//! Defines the properties in which kinds of kept records differ.
+//! Defines the attributes that tell the stores, the cache and retention how to treat each kind of *kept* record, a
+//! record that a store holds as opaque bytes. A new kind thus needs only a line in `kinds.rs`, and no code in any of
+//! those.
 
 use super::Execution;
 use crate::format::Format;
 
-/// The properties of one kind. The list of kinds sets them.
+/// The attributes of one kind of record. The table in `kinds.rs` sets them.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Attributes {
     /// The first store format that may hold this kind.
     pub since: Format,
-    /// Stores can scan it. On Redis that costs an index entry for each record.
+    /// True if stores can scan the records of this kind. On Redis that costs an index entry for each record.
     pub listed: bool,
     /// Set if its keys begin with an execution's uuid, so that retention deletes it with that execution.
     ///
     /// The function returns true if an execution may have such records. Other executions are deleted without a scan.
     pub under_execution: Option<fn(&Execution) -> bool>,
-    /// Writes bypass the partition's cache. No rule may read it, because a load would miss staged changes.
+    /// True if writes bypass the partition's cache. No rule may read such a record, because a load would miss staged
+    /// changes.
     pub uncached: bool,
-    /// It leaves the partition's cache once it is durable. Rules may read it.
+    /// True if a record leaves the partition's cache once it is durable. Rules may still read it.
     pub cold: bool,
-    /// A new record adds work, which a full store refuses.
+    /// True if a new record counts as new work, which a full store rejects.
     pub grows: bool,
 }
 
-/// Starts the attributes of a kind.
+/// Returns the default attributes of a kind that exists from this store format on.
 pub(super) const fn since(format: u32) -> Attributes {
     let since = Format::new(format);
     Attributes { since, listed: false, under_execution: None, uncached: false, cold: false, grows: false }
@@ -35,7 +38,8 @@ impl Attributes {
         Self { listed: true, ..self }
     }
 
-    /// Also lists it, because retention scans for it.
+    /// Lets retention delete the records with their execution. That also makes the kind listed, because retention scans
+    /// for them.
     pub(super) const fn under_execution(self, may_have: fn(&Execution) -> bool) -> Self {
         Self { under_execution: Some(may_have), ..self.listed() }
     }

@@ -1,4 +1,5 @@
-//! Defines the records of bulk jobs, which live in the system partition.
+//! Defines the records of *bulk jobs*, which cancel, replay or reprioritise all executions that match a filter. The
+//! records are in the system partition, which holds a store's global records, and let a job continue after a restart.
 //!
 //! A job works in batches, called *turns*. A turn stores its *targets*, the matching executions, before it changes any
 //! of them, and the next turn stores the outcomes. After a crash, the stored targets are sent again. Each execution
@@ -32,13 +33,13 @@ wire_enum!(
         Preview = "preview",
         /// At work.
         Running = "running",
-        /// Cancelled, and finishing the turn in hand.
+        /// Cancelled, but still finishing its current turn.
         Stopping = "stopping",
-        /// Through with all matches.
+        /// Finished with all matching executions.
         Completed = "completed",
         /// Stopped by an operator.
         Cancelled = "cancelled",
-        /// Stopped by a read that failed for good.
+        /// Stopped by a read that failed permanently.
         Failed = "failed",
     }
 );
@@ -98,7 +99,8 @@ impl Extension for IncompleteFlows {
     const TAG: u16 = Tag::IncompleteFlows as u16;
 }
 
-/// The last message that a replay has taken. The search cursor cannot say that, because it moves newest first.
+/// The last mailbox message that a bulk replay has reached. Messages are replayed oldest first, so the search cursor,
+/// which moves from the newest, cannot record that.
 #[derive(bincode::Encode, bincode::Decode)]
 pub struct ReplayProgress(pub MessageOrder);
 
@@ -119,13 +121,13 @@ pub struct BulkJob {
     pub created_at: TimestampMs,
     /// When the job finished.
     pub ended_at: Option<TimestampMs>,
-    /// The turns so far. A turn counts only if it began at this number.
+    /// The number of turns so far. A turn is stored only if it began at this number, so a repeated one has no effect.
     pub turn: u64,
     /// The position from which the search continues, newest first. It is `None` once the search has finished.
     pub next: Option<SearchCursor>,
-    /// The targets of the turn in hand.
+    /// The targets of the current turn.
     pub targets: Vec<Target>,
-    /// The targets so far, with those in hand.
+    /// The number of targets so far, including those of the current turn.
     pub matched: u64,
     /// The executions that it changed.
     pub changed: u64,
@@ -137,7 +139,7 @@ pub struct BulkJob {
     pub examples: Vec<BulkRefusal>,
     /// The cause of the state `failed`.
     pub error: Option<String>,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -191,12 +193,13 @@ impl Named for BulkJob {
         Self::key_of(self.bulk_id)
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         1000 + 24 * self.targets.len() + 300 * self.examples.len()
     }
 }
 
-/// The ids of the jobs, oldest first. A restart reads only this.
+/// The ids of all jobs, oldest first. After a restart, this one record shows which jobs must continue.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct BulkRoll {
     /// All that are kept.

@@ -1,6 +1,8 @@
-//! Stores a worker's report that its codec cannot read or store a value. The next claim removes it.
+//! Stores a worker's report that its *codec*, the part of an SDK that encrypts or offloads values, cannot read or store
+//! a value. Operators can then see why the execution makes no progress. The next claim removes the report.
 //!
-//! The report is an extension of the execution. In a record from before format 6, it replaces the progress message.
+//! The report is an extension (optional field) of the execution. A record from before format 6 has it in place of the
+//! progress message, after the prefix `WAITS`.
 
 use super::{Execution, Extension, Tag};
 use crate::envelope::WAITS;

@@ -1,5 +1,8 @@
 //! Defines the record of an execution, and its position in the queue.
 //!
+//! The record holds all that a rule needs for most decisions, including the current attempt and lease. Its *state
+//! vector* is the six stored dimensions of its state. Optional fields that were added later are its *extensions*.
+//!
 //! A queue is ordered by *rank*, lowest first. The rank is a time in milliseconds, normally that of the creation, minus
 //! `RANK_PER_PRIORITY` for each level of priority. A *band* is the ranks of one priority. A fair lane replaces the time
 //! with a *round*, in which each fair key gets its share.
@@ -59,7 +62,7 @@ pub enum Pending {
         reason: String,
         /// The attempt that is retried.
         previous_attempt_index: AttemptIndex,
-        /// The fence epoch under which it failed, to recognise a repeat.
+        /// The epoch of the lease under which it failed, by which a repeated `fail` is recognised.
         lease_epoch: LeaseEpoch,
         /// The attempt that failed.
         attempt_id: AttemptId,
@@ -78,9 +81,9 @@ pub enum Pending {
 /// When the running attempt is out of time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum AttemptTimeout {
-    /// The clock runs.
+    /// The attempt is running, and times out at this time.
     At(TimestampMs),
-    /// The attempt is interrupted; so much is left when it goes on.
+    /// The attempt is waiting, and has this many milliseconds left when it continues.
     Remaining(u64),
 }
 
@@ -89,7 +92,7 @@ pub enum AttemptTimeout {
 pub enum ResultRef {
     /// In the record.
     Inline(Vec<u8>),
-    /// In the blob beside it, of so many bytes.
+    /// In a separate blob of this many bytes.
     Stored(u32),
 }
 
@@ -129,7 +132,7 @@ pub struct Execution {
     pub lease_revoked_at: Option<TimestampMs>,
     /// Why the lease was revoked.
     pub lease_revoke_reason: Option<String>,
-    /// The reservation of the execution for one worker's later claim.
+    /// The *grant*, which reserves the execution for one worker's later claim.
     pub grant: Option<Grant>,
     /// Retries so far.
     pub retry_count: u32,
@@ -169,7 +172,7 @@ pub struct Execution {
     pub result_encoding: Option<String>,
     /// A summary of its waits, for readers of this record alone; `None` until it has waits.
     pub waits: Option<WaitsMark>,
-    /// The fields that most executions lack. It stays the last field.
+    /// The fields that most executions lack. The encoding requires this to be the last field.
     pub extras: Tail<Extras>,
 }
 
@@ -209,7 +212,8 @@ impl Execution {
 
     /// Returns its position in the queue, where lower goes first: by priority, and then by age.
     ///
-    /// One level of priority outweighs any realistic age. An execution that was aged goes before every priority.
+    /// One level of priority outweighs any realistic age. An execution that was *aged*, because it has waited too long,
+    /// goes before every priority.
     pub fn rank(&self) -> i64 {
         let priority = if self.is_aged() { AGED_PRIORITY } else { self.priority };
         self.ranked_at().0 - i64::from(priority) * RANK_PER_PRIORITY
@@ -234,7 +238,7 @@ impl Execution {
         self.waits.is_some()
     }
 
-    /// Returns true once an attempt has appended a frame.
+    /// Returns true once an attempt has written to its output stream.
     pub(crate) fn has_stream(&self) -> bool {
         self.extras.get().is_some_and(|extras| extras.has_stream)
     }
@@ -291,7 +295,7 @@ impl Execution {
         self.vector.is_eligible() && self.live_grant(now).is_none()
     }
 
-    /// The grant, if it may still be used. A void one counts as absent.
+    /// Returns the grant, unless it has expired.
     pub fn live_grant(&self, now: TimestampMs) -> Option<&Grant> {
         self.grant.as_ref().filter(|grant| grant.is_live(now))
     }
@@ -320,7 +324,7 @@ impl Execution {
     }
 }
 
-/// The time that takes the place of the creation in a rank.
+/// The time that replaces the creation time in an execution's rank.
 #[derive(bincode::Encode, bincode::Decode)]
 struct RanksFrom(TimestampMs);
 
@@ -336,6 +340,7 @@ pub const RANK_PER_PRIORITY: i64 = 1_000_000_000_000;
 
 /// Returns the band of a rank. Ranks of one priority share a band, and a lower band goes first.
 pub const fn band(rank: i64) -> i64 {
+    // The time in a rank is not a multiple of the distance, so round to the nearest multiple.
     rank.saturating_add(RANK_PER_PRIORITY / 2).div_euclid(RANK_PER_PRIORITY)
 }
 
@@ -344,5 +349,5 @@ pub const fn last_of_band(rank: i64) -> i64 {
     band(rank) * RANK_PER_PRIORITY + RANK_PER_PRIORITY / 2 - 1
 }
 
-/// One above the highest priority.
+/// The priority at which an aged execution ranks, which is above every real one.
 const AGED_PRIORITY: i32 = PRIORITY_MAX + 1;

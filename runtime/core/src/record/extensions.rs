@@ -16,6 +16,7 @@ pub trait Extension: bincode::Encode + bincode::Decode<()> {
     const TAG: u16;
 }
 
+/// Generates `Tag` and `first_format` from rows of a name, its number and its first store format.
 macro_rules! tags {
     ($($name:ident = $number:literal since $format:ident,)*) => {
         /// All stored tags. Two of one number do not compile.
@@ -35,7 +36,7 @@ macro_rules! tags {
 }
 
 // Each tag belongs to one type that implements `Extension`, which documents the value. Never add a tag to a format that
-// has been released.
+// has been released, because the nodes of that release would not act on it.
 tags! {
     HandedOut = 1 since FOUR,
     Lingering = 2 since FOUR,
@@ -169,7 +170,7 @@ impl Extensions {
         self.0.get().and_then(|tags| tags.keys().copied().map(first_format).max()).unwrap_or(Format::THREE)
     }
 
-    /// Returns about the bytes that it takes in memory.
+    /// Estimates the bytes that the fields take in memory.
     pub fn weight(&self) -> usize {
         self.0.get().map_or(0, |tags| tags.values().map(|bytes| 64 + bytes.len()).sum())
     }

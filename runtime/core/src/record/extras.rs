@@ -1,4 +1,5 @@
-//! Holds the fields that most executions lack. They take no stored byte while all are unset.
+//! Holds the fields that most executions lack, such as a quota policy or a trace context. They take no stored byte
+//! while all are unset, which keeps the record of a plain execution small.
 
 use super::Extensions;
 use crate::ids::QuotaPolicyId;
@@ -10,8 +11,8 @@ use crate::trace::TraceContext;
 pub struct Extras {
     /// The quota policy that admits it.
     pub quota_policy_id: Option<QuotaPolicyId>,
-    /// Its admission state with its budgets and its quota policy. `gate` is the released name; read it with
-    /// `Execution::admission`.
+    /// The state of its admission by its budgets and its quota policy. The name `gate` stays because it has been
+    /// released. Read the field with `Execution::admission`.
     pub gate: super::limits::AdmissionState,
     /// The time for which the execution is kept after it finishes.
     pub retention_ms: Option<u64>,
@@ -22,18 +23,19 @@ pub struct Extras {
     /// The lease epoch in which it was *aged*: moved ahead of all priorities after a long wait. The next lease ends
     /// that.
     pub aged_in: Option<crate::ids::LeaseEpoch>,
-    /// The key of its create, which is removed with it.
+    /// The idempotency key of its create, whose record retention deletes together with the execution.
     pub idempotency_key: Option<std::sync::Arc<str>>,
-    /// True once its removal has begun.
+    /// True once retention has begun to delete it.
     pub being_removed: bool,
-    /// True once an attempt has appended a frame.
+    /// True once an attempt has written to its output stream.
     pub has_stream: bool,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
 impl Extras {
-    /// The names of the members that `ExecutionPolicy` lacks. [`Self::from_policy`] reads those that are stored.
+    /// The names of the policy's JSON fields that `ExecutionPolicy` lacks. [`Self::from_policy`] reads those that are
+    /// stored here.
     pub const POLICY_MEMBERS: &[&str] = &[
         "after_failure",
         "debounce_max_ms",

@@ -9,9 +9,11 @@ use crate::time::TimestampMs;
 /// The latest grace of a lease.
 #[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
 pub(crate) struct Grace {
+    /// The lease that has the grace period.
     pub lease_epoch: LeaseEpoch,
+    /// The end of the grace period.
     pub until: TimestampMs,
-    /// The sum of the graces that the lease has had in a row.
+    /// The total length of the grace periods that the lease has had in a row.
     pub total_ms: u64,
     /// The end of the outage, if the lease ran out during it and its holder is not to blame.
     pub excused_until: Option<TimestampMs>,
@@ -31,7 +33,7 @@ impl Extension for ExcusedLapse {
 }
 
 impl Execution {
-    /// Returns the grace of the latest lease. A damaged one counts as none, so the lease still ends.
+    /// Returns the grace period of the latest lease. An unreadable one counts as none, so that the lease still expires.
     pub(crate) fn grace(&self) -> Option<Grace> {
         self.extension::<Grace>().ok()?.filter(|grace| grace.lease_epoch == self.lease_epoch)
     }
@@ -47,7 +49,7 @@ impl Execution {
         self.grace().and_then(|grace| grace.excused_until) >= Some(lease.expires_at)
     }
 
-    /// Returns the last lease whose lapse used no reclaim.
+    /// Returns the epoch of the last lease whose expiry did not count toward `max_reclaim_count`.
     pub fn last_excused_lapse(&self) -> Option<LeaseEpoch> {
         self.extension().ok()?.map(|ExcusedLapse(epoch)| epoch)
     }

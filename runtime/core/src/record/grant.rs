@@ -1,4 +1,5 @@
-//! The grant: short-lived permission for one worker to take a lease.
+//! Defines a *grant*, which reserves an execution for one named worker for a short time. It lets a scheduler choose the
+//! worker in one call, and that worker take the lease in another.
 
 use crate::ids::{WorkerId, WorkerInstanceId};
 use crate::time::TimestampMs;

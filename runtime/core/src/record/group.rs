@@ -18,8 +18,9 @@ pub const GROUP_TAG: &str = "leasehold.group";
 /// The place of an execution in a group.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Membership {
+    /// The name of the group.
     pub name: String,
-    /// The time of its root. Without one it is a root, and has the time of its creation.
+    /// The creation time of its root. `None` if the execution is itself a root, whose own creation time counts.
     pub since: Option<TimestampMs>,
 }
 
@@ -51,9 +52,11 @@ impl Execution {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct GroupCancel {
+    /// The namespace of the group.
     pub namespace: Namespace,
+    /// The name of the group.
     pub name: String,
-    /// The latest time of a root that it ends.
+    /// The members of roots that were created up to this time are cancelled.
     pub cut_off: TimestampMs,
     /// The reason that its members get.
     pub reason: String,
@@ -76,6 +79,7 @@ impl GroupCancel {
         Ok(Self { namespace, name, cut_off, reason, kept_until: cut_off })
     }
 
+    /// Returns the key of a group's record. The zero byte keeps the namespace and the name apart.
     pub(crate) fn key_of(namespace: &Namespace, name: &str) -> RecordKey {
         RecordKind::GroupCancel.key(&[namespace.as_str().as_bytes(), &[0], name.as_bytes()])
     }

@@ -8,7 +8,7 @@ use crate::ids::{ExecutionId, Namespace};
 use crate::time::TimestampMs;
 use std::sync::Arc;
 
-/// A key within its namespace and partition.
+/// An idempotency key, with the namespace within which it is unique.
 #[derive(
     Clone,
     Debug,
@@ -23,26 +23,27 @@ use std::sync::Arc;
     serde::Deserialize,
 )]
 pub struct IdempotencyKey {
-    /// Keys of different namespaces do not meet.
+    /// The namespace. The same key in another namespace is unrelated.
     pub namespace: Namespace,
     /// The caller's key, not empty.
     pub key: Arc<str>,
 }
 
 impl IdempotencyKey {
-    /// Returns true if an SDK made it up for its own retries. Nobody sends such a key after its window.
+    /// Returns true if an SDK has generated the key for its own retries. Nobody sends such a key again after it has
+    /// expired.
     pub fn is_generated(&self) -> bool {
         self.key.starts_with("~lh")
     }
 }
 
-/// The execution a key stands for, until it lapses.
+/// Maps an idempotency key to its execution, until the key expires.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Idempotency {
     /// The key.
     pub key: IdempotencyKey,
     /// The execution the first create made.
     pub execution_id: ExecutionId,
-    /// From then on the key is free again, once its execution has ended.
+    /// The time from which the key is free again, provided that its execution has ended.
     pub expires_at: TimestampMs,
 }

@@ -1,7 +1,10 @@
 //! Defines *intents*, the transactional outbox through which one partition changes another.
 //!
 //! An intent is committed together with its cause, and delivered at least once, so each `Effect` must be safe to
-//! repeat. Most effects concern budgets and quotas, whose terms are defined in `limits/mod.rs`.
+//! repeat. Most effects concern budgets and quotas, which are in other partitions than their executions:
+//!
+//! A *waiter* is an execution that waits for a limit. A *slot* is one unit of a quota's concurrency, and has a numbered
+//! *ticket*. An *audit* frees slots that no lease uses. A *ledger* records what one execution has spent from a budget.
 
 use super::limits::{LimitId, Slot, Stop, Waiter};
 use super::{Named, Post, RecordKey, RecordKind, StoredCommand};
@@ -20,9 +23,10 @@ pub enum Effect {
     Wait(Waiter),
     /// Removes a waiter.
     Leave(Waiter),
-    /// Frees the slot of an execution, unless its ticket is above this turn and so belongs to a later admission.
+    /// Frees the slot of an execution. The number is the execution's `AdmissionState::turn`. A slot with a higher
+    /// ticket belongs to a later admission, and stays.
     Release(QuotaPolicyId, ExecutionId, u64),
-    /// Frees a slot of `check_admission` and takes it out of the window.
+    /// Frees a slot that the operation `check_admission` took, and no longer counts it toward the rate.
     RollBack(QuotaPolicyId, ExecutionId),
     /// Frees a slot that is unchanged since its audit. The flag is true if the slot was never used, so that it no
     /// longer counts toward the rate either.
@@ -61,7 +65,7 @@ impl Effect {
         }
     }
 
-    /// Returns the bytes that it counts for in an intent.
+    /// Returns the bytes that the effect counts for toward [`Intent::WEIGHT_MAX`].
     pub fn weight(&self) -> usize {
         match self {
             Self::Command(command) => command.bytes().len().max(EFFECT_WEIGHT_MIN),

@@ -45,11 +45,12 @@ impl RecordRange {
     }
 }
 
-/// Encodes a signed number as bytes that sort in the same order.
+/// Encodes a signed number as bytes that sort in the same order. Flipping the sign bit puts negative numbers first.
 pub fn ordered(number: i64) -> [u8; 8] {
     (number ^ i64::MIN).to_be_bytes()
 }
 
+/// Joins the byte of a kind and the parts of a key to a stored name.
 fn name(kind: RecordKind, parts: &[&[u8]]) -> Vec<u8> {
     let mut name = Vec::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
     name.push(kind.byte());
@@ -60,6 +61,8 @@ fn name(kind: RecordKind, parts: &[&[u8]]) -> Vec<u8> {
 }
 
 impl WaitKey {
+    /// Returns the kind and the stored name. Most names start with the execution's uuid, so that retention finds an
+    /// execution's records by a prefix.
     fn kept(&self) -> (RecordKind, Vec<u8>) {
         let of = |kind, parts: &[&[u8]]| (kind, name(kind, parts));
         let uuid = |id: &Uuid| *id.as_bytes();
@@ -89,6 +92,7 @@ impl WaitKey {
 }
 
 impl FlowKey {
+    /// Returns the kind and the stored name, which starts with the flow's id.
     fn kept(&self) -> (RecordKind, Vec<u8>) {
         let flow = *self.flow_id().as_uuid().as_bytes();
         let of = |kind, parts: &[&[u8]]| {
@@ -125,6 +129,8 @@ impl RecordKey {
     }
 }
 
+/// Generates `bytes_of` and `record_of`, which encode and decode a kept record of any kind. The invocation lists the
+/// kinds of waits and flows, and `NamedRecord` handles all others.
 macro_rules! codecs {
     ($($wrap:ident $records:ident: $($kind:ident)+;)+) => {
         fn bytes_of(record: &Record) -> Option<Result<Vec<u8>, EngineError>> {

@@ -10,6 +10,7 @@ use crate::codec::{Stored, decode, encode};
 use crate::error::EngineError;
 use std::sync::Arc;
 
+/// Generates `RecordKind`, `NamedRecord` and their conversions from the table at the end of this file.
 macro_rules! kinds {
     ($($byte:literal $kind:ident: $type:ty, $attributes:expr;)*) => {
         /// The kinds of kept records. The number opens every name and never changes.
@@ -93,11 +94,12 @@ macro_rules! kinds {
                 match *self { $(Self::$kind(ref record) => Named::key(&**record),)* }
             }
 
-            /// Returns about the bytes that it takes in memory.
+            /// Estimates the bytes that the record takes in memory.
             pub fn weight(&self) -> usize {
                 match *self { $(Self::$kind(ref record) => Named::weight(&**record),)* }
             }
 
+            /// Returns a record with the same key and no content, if the kind has one (see `Named::stand_in`).
             pub(super) fn stand_in(&self) -> Option<Record> {
                 match *self { $(Self::$kind(ref record) => Named::stand_in(&**record),)* }
             }

@@ -1,4 +1,5 @@
-//! A named queue, as one partition knows it.
+//! Defines a partition's record of a lane. Each partition has its own copy of the lane's state, so that a submit or a
+//! claim can check it without asking another partition.
 
 use crate::ids::LaneId;
 use crate::state::LaneState;

@@ -1,7 +1,11 @@
 //! Defines the records that carry a lane's settings to every partition.
 //!
-//! An *order* is an operator's instruction, not a sort order. The system partition stores the latest one with a
-//! version, and each other partition records the version that it has applied.
+//! An *order* is an operator's instruction, such as pausing the lane, and not a sort order. The system partition, which
+//! holds the global records, stores the latest one with a version. Each other partition records the version that it has
+//! applied, so that it can ignore an older or repeated order.
+//!
+//! An order also says whether the lane is *fair*. Such a lane serves its fair keys in turns, by giving each ready
+//! execution a *round*.
 
 use super::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::ids::LaneId;
@@ -21,9 +25,9 @@ pub struct LaneOrder {
     pub set_at: TimestampMs,
     /// Rises with each change of the state or of the fair turns.
     pub version: u64,
-    /// True once every partition has stored this version.
+    /// True once every partition has stored this version. This is unrelated to a settled execution.
     pub settled: bool,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -36,7 +40,7 @@ impl Extension for OwesRounds {
 }
 
 impl LaneOrder {
-    /// Returns the order that follows a lane's last one, with the same content.
+    /// Returns a new version of a lane's order with the same content as `old`, for the caller to change.
     pub(crate) fn after(old: Option<&Self>, lane: &LaneId, now: TimestampMs) -> Self {
         Self {
             lane_id: lane.clone(),

@@ -10,12 +10,12 @@ use bincode::{Decode, Encode};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The settings of a lane's fair turns. They are a tag of its order.
+/// The settings of a fair lane. They are an extension of the lane's `LaneOrder`, the operator's latest instruction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Fairness {
-    /// True if an operator has ended the turns.
+    /// True if an operator has turned fairness off.
     pub is_off: bool,
-    /// The weights above 1.
+    /// The weight of each fair key whose weight is above the default of 1.
     pub weights: BTreeMap<String, u32>,
 }
 
@@ -32,7 +32,7 @@ pub struct LaneShares {
     pub version: u64,
     /// The settings.
     pub fairness: Fairness,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -41,6 +41,7 @@ impl Named for LaneShares {
         RecordKind::LaneShares.key(&[self.lane_id.as_str().as_bytes()])
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         300 + self.fairness.weights.keys().map(|key| 64 + key.len()).sum::<usize>()
     }
@@ -57,7 +58,7 @@ impl Extension for FairKey {
 /// The place of an execution in a fair lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct FairRound {
-    /// Takes the place of the time in its rank.
+    /// The number of the round. It replaces the creation time in the execution's rank.
     pub number: i64,
     /// The priority whose rounds these are.
     pub priority: i32,

@@ -1,4 +1,6 @@
-//! Defines the record of accepted work that did not run, and whose failure no caller would see. The findings report it.
+//! Defines the record of accepted work that did not run, and whose failure no caller would see. It is reported among
+//! the *findings*, the problems that the engine lists for operators. One record counts the losses of each cause,
+//! namespace and kind, and keeps the latest as an example.
 
 use super::{Extensions, Named, RecordKey, RecordKind};
 use crate::ids::{ExecutionId, Namespace};
@@ -40,13 +42,14 @@ pub struct Lost {
 pub struct Loss {
     /// The latest of them.
     pub last: Lost,
-    /// Their number. A note that is delivered again after a later one counts twice.
+    /// Their number. A report that is delivered again after a later one counts twice.
     pub count: u64,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
 impl Lost {
+    /// Returns the key of the record that counts this loss.
     pub(crate) fn key(&self) -> RecordKey {
         let namespace = self.namespace.as_ref().map_or("", Namespace::as_str);
         RecordKind::Loss.key(&[&[self.cause as u8], namespace.as_bytes(), &[0], self.kind.as_bytes()])

@@ -63,10 +63,10 @@ pub use idempotency::{Idempotency, IdempotencyKey};
 pub use intent::{Effect, Intent};
 pub use kept::{RecordRange, ordered};
 pub use kinds::{NamedRecord, RecordKind};
-// The released name.
+// The name under which this type was released. It stays so that applications still compile.
 #[doc(hidden)]
 pub use kinds::RecordKind as KeptKind;
-// The released name.
+// The name under which this type was released. It stays so that applications still compile.
 #[doc(hidden)]
 pub use kept::RecordRange as KeptRange;
 pub use lane::Lane;
@@ -118,13 +118,13 @@ pub const INLINE_RESULT_BYTES_MAX: usize = 256;
 pub enum RecordKey {
     /// An execution, by its uuid.
     Execution(Uuid),
-    /// An attempt that another one followed.
+    /// An earlier attempt. The current one is part of its execution's record.
     Attempt(AttemptKey),
     /// The record of a create's idempotency key.
     Idempotency(IdempotencyKey),
     /// A lane seen by this partition.
     Lane(LaneId),
-    /// A record of suspension.
+    /// A record of suspensions, waitpoints or signals.
     Wait(WaitKey),
     /// A record of a flow.
     Flow(FlowKey),
@@ -178,13 +178,13 @@ impl RecordKey {
 pub enum Record {
     /// An execution.
     Execution(Arc<Execution>),
-    /// An attempt that another one followed.
+    /// An earlier attempt. The current one is part of its execution's record.
     Attempt(Arc<Attempt>),
     /// The record of a create's idempotency key.
     Idempotency(Arc<Idempotency>),
     /// A lane.
     Lane(Arc<Lane>),
-    /// A record of suspension.
+    /// A record of suspensions, waitpoints or signals.
     Wait(WaitRecord),
     /// A record of a flow.
     Flow(FlowRecord),

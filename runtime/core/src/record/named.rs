@@ -1,9 +1,10 @@
-//! Defines records whose key is their stored name. A new kind needs no code in any store.
+//! Defines the traits of *named* records, whose key is simply a byte string that each record builds from its own
+//! fields. A store keeps them as opaque bytes under that name, so a new kind needs no code in any store.
 
 use super::{Record, RecordKey, RecordKind};
 use std::sync::Arc;
 
-/// Ties a type to its kind. The list of kinds implements it.
+/// Connects a record's type with its `RecordKind`. The table in `kinds.rs` implements it.
 pub trait Kinded: Sized {
     /// Its kind.
     const KEPT: RecordKind;
@@ -20,7 +21,8 @@ pub trait Named: Kinded {
     /// Returns its key, made by [`RecordKind::key`].
     fn key(&self) -> RecordKey;
 
-    /// Returns about the bytes that it takes in memory. A kind that can be large overrides this.
+    /// Estimates the bytes that the record takes in memory, by which the partition's cache bounds its size. A kind that
+    /// can be large overrides this.
     fn weight(&self) -> usize {
         300
     }

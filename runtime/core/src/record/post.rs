@@ -24,7 +24,8 @@ pub struct Post {
     pub(crate) body: PostBody,
 }
 
-/// The content of a post. A create has the form that it has in the inbox, after its seed if it has one.
+/// The content of a post. A `create` is encoded like an entry of the inbox, after its `Seed` if it has one. A *spawn*
+/// is the journal entry that starts a child, and `seq` is that entry's number.
 // Stores keep the index of a variant, so a new one goes last.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum PostBody {
@@ -38,19 +39,19 @@ pub(crate) enum PostBody {
     Ended { link: Parent, entry: Box<StepEntry>, remains: Remains },
     /// Asks a parent whether its failed undo may be replayed.
     AskReplay { link: Parent, undo: ExecutionId, replay: Replay },
-    /// Grants that replay, under a new spawn if the parent keeps the step.
+    /// Allows that replay. `tie` is the link to a new spawn, if the parent still keeps the step that the undo reverses.
     GrantReplay { link: Parent, tie: Option<Tie>, replay: Replay },
     /// Follows the waits of an execution to find a deadlock. `entries` is how many journal entries it may still read.
     Probe { path: Vec<Hop>, entries: u32 },
-    /// Breaks a cycle at a message, if that still waits behind this front.
+    /// Breaks a deadlock at the receiving message, if it still waits behind `front`, the first message of its mailbox.
     Break { front: ExecutionId, cycle: String },
     /// Ends a parent's wait for an undo that is part of a cycle.
     Detach(Parent),
     /// A probe from format 6 on. `stakes` has a score for each hop, by which the ask that fails is chosen.
     RankedProbe { path: Vec<Hop>, stakes: Vec<i64>, entries: u32 },
-    /// A create from format 7 on, which names the message that has told it.
+    /// Like `Create`, but also names the actor message that sent it. Used from format 7 on.
     Tell { create: Vec<u8>, sender: ExecutionId },
-    /// Tells a parent that the child of a spawn is not stored, from format 7 on.
+    /// Tells a parent that the child of a spawn does not exist. Used from format 7 on.
     Missing { child: ExecutionId, seq: u64 },
 }
 
@@ -59,7 +60,9 @@ pub(crate) enum PostBody {
 pub(crate) struct Replay {
     pub requested_by: Option<String>,
     pub reason: Option<String>,
+    /// The journal entry from which all steps run again. `None` for a plain replay.
     pub from: Option<u64>,
+    /// True if finished steps are reused although an actor's state has changed.
     pub keeps_steps: bool,
 }
 
@@ -69,7 +72,7 @@ pub(crate) struct Hop {
     pub id: ExecutionId,
     /// Its name in the description of a cycle.
     pub label: String,
-    /// The front that it waits for. Without one it waits for a child.
+    /// The first message of its mailbox, if the execution waits behind that. Otherwise it waits for a child.
     pub behind: Option<ExecutionId>,
     pub is_undo: bool,
 }
@@ -90,7 +93,7 @@ impl Post {
         }
     }
 
-    /// Returns about its stored bytes.
+    /// Estimates the bytes that the post takes when it is stored.
     pub fn size(&self) -> usize {
         128 + match &self.body {
             PostBody::Create(create) | PostBody::Tell { create, .. } | PostBody::Spawn { create, .. } => create.len(),
@@ -113,7 +116,7 @@ impl Stored for Post {
 
 crate::wire::serde_as_stored!(Post);
 
-/// The place of an effect among all of its sender. Later ones have higher places.
+/// The position of an effect among all that its partition has sent. Later effects have higher positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
 pub struct PostPosition {
     /// The epoch of its intent.
@@ -127,8 +130,9 @@ pub struct PostPosition {
 /// The record of the posts that a partition has received from another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PostMark {
+    /// The partition that sent the posts.
     pub(crate) sender: Partition,
-    /// The place of the last post, and the latest time of any.
+    /// The position of the last post received, and the latest time of any.
     pub(crate) last: Option<(PostPosition, TimestampMs)>,
     pub(crate) extensions: Extensions,
 }

@@ -61,7 +61,7 @@ wire_enum!(
     }
 );
 
-/// Names a schedule and its place.
+/// Identifies a schedule, and the partition that holds it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 pub struct Address {
     /// The flow partition of the schedule and of all its runs.
@@ -80,7 +80,7 @@ fn stored_name(namespace: &Namespace, name: &str) -> Vec<u8> {
 }
 
 impl Address {
-    /// Places a schedule among so many flow partitions.
+    /// Returns the address of a schedule in a store that has `partitions` partitions of executions.
     pub fn new(partitions: u16, namespace: Namespace, name: String) -> Self {
         let mut address = Self { partition: 0, partitions, namespace, name };
         let name = stored_name(&address.namespace, &address.name);
@@ -88,6 +88,7 @@ impl Address {
         address
     }
 
+    /// Returns partition counts in which only the number of flow partitions is meaningful.
     pub(crate) fn config(&self) -> PartitionConfig {
         PartitionConfig { num_flow_partitions: self.partitions, ..PartitionConfig::default() }
     }
@@ -107,7 +108,7 @@ impl Address {
         [&[RecordKind::Schedule.byte()][..], &stored_name(&self.namespace, &self.name)].concat()
     }
 
-    /// Returns the owner of a declared schedule.
+    /// Returns the owner of a schedule that was declared in code. The name of such a schedule is `OWNER:NAME`.
     pub fn owner(&self) -> Option<&str> {
         self.name.split_once(':').map(|(owner, _)| owner)
     }
@@ -213,7 +214,7 @@ pub struct Schedule {
     pub created_at: TimestampMs,
     /// The time of the last change by a caller.
     pub updated_at: TimestampMs,
-    /// Its tags. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -243,7 +244,7 @@ impl Extension for DroppedInARow {
     const TAG: u16 = Tag::DroppedInARow as u16;
 }
 
-/// Marks a schedule whose last run gives way to the next time, unless a worker has started it.
+/// Marks a schedule whose last run is cancelled when the next time comes, unless a worker has started it.
 #[derive(Encode, Decode)]
 pub(crate) struct ReplaceUnclaimed;
 
@@ -252,7 +253,7 @@ impl Extension for ReplaceUnclaimed {
 }
 
 impl Schedule {
-    /// Returns true if a run that no worker has started gives way to the next time.
+    /// Returns true if a run that no worker has started is cancelled when the next time comes.
     pub fn replaces_unclaimed(&self) -> bool {
         self.extensions.contains::<ReplaceUnclaimed>()
     }
@@ -274,6 +275,7 @@ impl Schedule {
 
     /// Returns the last time at which the schedule acted, if that is in the future because the clock has moved back.
     pub fn ahead(&self, now: TimestampMs) -> Option<TimestampMs> {
+        // While a time waits for the previous run, the schedule last acted when it set its timer.
         let looked_at = self.timer_at.filter(|_| self.queued_ms > 0).map(|at| at.minus(self.queued_ms));
         Some(looked_at.unwrap_or(self.cursor)).filter(|last| last.since(now) > AHEAD_MS)
     }
@@ -284,6 +286,7 @@ impl Named for Schedule {
         self.address.key()
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         1200 + self.extensions.weight()
     }
@@ -313,7 +316,7 @@ impl Named for ScheduleTarget {
     }
 }
 
-/// A set that a newer one has replaced.
+/// A set that a newer one has replaced. It is remembered so that a worker which still runs old code is recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EarlierSet {
     /// The digest of its members.
@@ -323,20 +326,20 @@ pub struct EarlierSet {
     pub challenged_at: Option<TimestampMs>,
 }
 
-/// The schedules that one owner has declared. It lies in the system partition.
+/// The schedules that one owner has declared. The record is in the system partition, which holds global records.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ScheduleSet {
     /// The namespace.
     pub namespace: Namespace,
     /// The owner.
     pub owner: String,
-    /// Rises with each set that wins.
+    /// The version of the set, which increases whenever a new declaration replaces it.
     pub number: u64,
     /// The digest of each member's definition, by its name without the owner.
     pub members: BTreeMap<String, u64>,
     /// The sets before it, newest first.
     pub earlier: Vec<EarlierSet>,
-    /// Its tags. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

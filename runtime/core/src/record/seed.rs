@@ -1,4 +1,7 @@
-//! Defines the seed from which SDKs derive the idempotency keys of an execution's steps.
+//! Defines the *seed*, from which SDKs derive the idempotency keys that an execution's steps send to other systems.
+//!
+//! If a store is restored from a backup, work is created again under new ids. Keys that came from those ids would
+//! change, and a payment could be made twice. A seed depends only on the work's origin, so it stays the same.
 //! See `docs/design/workflows.md#idempotency-keys-of-steps`.
 
 use super::{Execution, Extension, Tag};
@@ -12,7 +15,8 @@ use sha2::{Digest, Sha256};
 pub struct Seed {
     /// The hash of the origin.
     pub hash: [u8; 16],
-    /// True if a codec hides the payload from the engine, so the worker must add it to the keys.
+    /// True if the payload is encrypted or offloaded and so is not part of the hash. The worker must then add it to the
+    /// keys.
     pub lacks_payload: bool,
 }
 
@@ -40,7 +44,7 @@ impl Seed {
 }
 
 impl Execution {
-    /// Returns its seed. An execution that the application has submitted has none until it restarts.
+    /// Returns the execution's seed. One that the application has submitted has none until its workflow restarts.
     #[doc(hidden)]
     pub fn seed(&self) -> Result<Option<Seed>, EngineError> {
         self.extension()

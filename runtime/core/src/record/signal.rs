@@ -1,4 +1,5 @@
-//! Records of accepted signals and their idempotency keys.
+//! Defines the records of the signals that an execution has accepted, and of their idempotency keys. A signal is stored
+//! so that the resumed handler can read it, and its key so that a sender's retry counts only once.
 
 use crate::ids::{ExecutionId, SignalId, WaitpointId};
 use crate::suspension::{SignalEffect, SignalFields};
@@ -35,7 +36,7 @@ pub struct SignalKey {
 pub enum SignalPayload {
     /// In the record.
     Inline(Vec<u8>),
-    /// In the bytes beside it, so many of them.
+    /// In a separate [`SignalBytes`] record, with this many bytes.
     Stored(u32),
 }
 
@@ -96,7 +97,7 @@ impl Signal {
     }
 }
 
-/// Names what an idempotency key of signals stands for.
+/// A signal's idempotency key, with the waitpoint within which it is unique.
 #[derive(
     Clone,
     Debug,
@@ -111,13 +112,13 @@ impl Signal {
     serde::Deserialize,
 )]
 pub struct SignalDedupKey {
-    /// Keys of different waitpoints do not meet.
+    /// The waitpoint. The same key at another waitpoint is unrelated.
     pub waitpoint_id: WaitpointId,
     /// The sender's key, not empty.
     pub key: Arc<str>,
 }
 
-/// The signal an idempotency key stands for, until it lapses.
+/// Maps a signal's idempotency key to that signal, until the key expires.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SignalDedup {
     /// The key.

@@ -1,8 +1,12 @@
-//! Defines the deadline by which an execution must start. It has no effect once the execution has started.
+//! Defines the deadline by which an execution must start, so that work which has become pointless expires instead of
+//! running late. It has no effect once the execution has started.
 //!
-//! [`StartDeadline`] holds the current deadline. From format 7 on, [`StartOptions`] also keeps what the caller asked
-//! for, so that the deadline can move when the execution's due time does. Without it, the deadline computed at creation
-//! stays.
+//! A caller gives a fixed time (`start_by`), or a duration (`start_within_ms`) that counts from when the execution is
+//! *due*: its creation, or the end of its delay or of its wait for dependencies. If it gives both, the earlier applies.
+//!
+//! Both values are extensions (optional fields) of the execution. [`StartDeadline`] holds the current deadline. From
+//! format 7 on, [`StartOptions`] also keeps what the caller asked for, so that the deadline can move when the
+//! execution's due time does. Without it, the deadline computed at creation stays.
 
 use super::{Execution, Extension, Extras, Tag};
 use crate::error::EngineError;
@@ -10,12 +14,13 @@ use crate::format::Format;
 use crate::steps::NEVER;
 use crate::time::TimestampMs;
 
-/// The start deadline in force. A replay removes it.
+/// The start deadline in force. A replay removes it, so the new run has no start deadline.
 #[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
 pub(crate) struct StartDeadline {
-    /// Set only until the create has computed the date.
+    /// The caller's `start_within_ms`. It is set only during the create, until `date_start_deadline` has computed `at`.
     within_ms: Option<u64>,
-    /// `None` while an execution without `start_by` waits for its dependencies.
+    /// The deadline. During the create, until `date_start_deadline` has run, it is the caller's `start_by` instead. It
+    /// is `None` while an execution without `start_by` waits for its dependencies.
     at: Option<TimestampMs>,
 }
 
@@ -48,6 +53,8 @@ impl StartOptions {
 }
 
 impl Extras {
+    /// Notes a new execution's `start_within_ms` and its `start_by` (as `at`), if it has either. The create then
+    /// computes the deadline from them, once it knows when the execution is due.
     pub(crate) fn set_start_deadline(
         &mut self,
         within_ms: Option<u64>,
@@ -61,7 +68,8 @@ impl Extras {
 }
 
 impl Execution {
-    /// Counts the `start_within_ms` of a new execution from the time at which it is due.
+    /// Computes the start deadline of a new execution from the options that `set_start_deadline` has noted.
+    /// `start_within_ms` counts from the end of the execution's delay, or else from its creation.
     pub(crate) fn date_start_deadline(&mut self, format: Format) -> Result<(), EngineError> {
         let Some(StartDeadline { within_ms, at }) = self.extension()? else { return Ok(()) };
         let options = StartOptions { within_ms, by: at };
@@ -78,7 +86,9 @@ impl Execution {
         delay_until: Option<TimestampMs>,
         now: TimestampMs,
     ) -> Result<(), EngineError> {
-        // `NEVER` marks the wait for an earlier holder of its key. That counts, like any other time in a queue.
+        // A delay until `NEVER` means that the execution waits for an earlier one with the same idempotency key or
+        // schedule. That wait uses up `start_within_ms` like any other time in a queue, so the duration counts from
+        // now.
         self.move_start_deadline(Some(delay_until.filter(|until| *until != NEVER).unwrap_or(now)))
     }
 
@@ -87,6 +97,8 @@ impl Execution {
         self.move_start_deadline(None)
     }
 
+    /// Computes the deadline again for a new due time. Does nothing if the execution has started, has no deadline, or
+    /// is from before format 7 and so has not kept its options.
     fn move_start_deadline(&mut self, due_at: Option<TimestampMs>) -> Result<(), EngineError> {
         if self.started_at.is_some() || !self.has_extension::<StartDeadline>() {
             return Ok(());
@@ -100,7 +112,11 @@ impl Execution {
         Ok(self.extension::<StartOptions>()?.and_then(|options| options.within_ms))
     }
 
-    /// Returns false if it may have had a `start_within_ms` that format 6 did not keep.
+    /// Returns true if [`Self::start_within_ms`] is reliable, so that a duplicate submit's option can be compared with
+    /// it.
+    ///
+    /// It is if the options were kept, or if the execution never had a start deadline. Format 6 kept only the computed
+    /// deadline, and a replay removes even that. So after a replay, a missing deadline proves nothing.
     pub(crate) fn knows_start_within(&self) -> bool {
         self.has_extension::<StartOptions>() || (!self.has_extension::<StartDeadline>() && self.replay_count == 0)
     }
@@ -108,11 +124,13 @@ impl Execution {
     /// Returns the time by which its first attempt must start, also after that has happened.
     #[doc(hidden)]
     pub fn start_by(&self) -> Option<TimestampMs> {
-        // An index cannot fail, and an unreadable tag only lets it start late.
+        // The store's index of timers is derived from this value, and that code cannot return an error. An unreadable
+        // extension therefore counts as no deadline, which at worst lets the execution start late.
         self.extension::<StartDeadline>().ok().flatten()?.at
     }
 
-    /// Returns the time at which it expires in its present state.
+    /// Returns the time at which the execution expires: its deadline, or its start deadline if that is earlier and it
+    /// has not started.
     #[doc(hidden)]
     pub fn expires_at(&self) -> Option<TimestampMs> {
         let unstarted = if self.started_at.is_none() { self.start_by() } else { None };
@@ -124,7 +142,8 @@ impl Execution {
         self.started_at.is_none() && self.start_by().is_some_and(|at| at <= now)
     }
 
-    /// Takes both deadlines from a later request for the same work.
+    /// Copies the deadline and the start deadline from `wanted`, the execution that a later request for the same work
+    /// would have created.
     pub(crate) fn take_deadlines(&mut self, wanted: &Self) -> Result<(), EngineError> {
         self.deadline_at = wanted.deadline_at;
         self.copy_extension::<StartOptions>(wanted)?;

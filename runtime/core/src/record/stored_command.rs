@@ -1,4 +1,5 @@
-//! Holds a command inside a record, to be decided later or elsewhere.
+//! Encodes a command so that a record can hold it: a timer, which runs it later, or an intent, which sends it to
+//! another partition.
 
 use crate::codec::Stored;
 use crate::error::EngineError;
@@ -9,18 +10,19 @@ use std::collections::BTreeMap;
 /// The most that a stored command may take, in bytes.
 pub const STORED_COMMAND_BYTES_MAX: usize = 256 * 1024;
 
-/// The arguments of a command. The lists of commands implement it.
+/// The arguments of a command that can be stored. The tables that list the commands implement it.
 pub trait Storable: Serialize {
     /// The variant of `Command` that holds it.
     const VARIANT: &'static str;
     /// The variant within that one, for a command on a flow.
     const INNER: Option<&'static str> = None;
 
-    /// Returns its subject.
+    /// Returns what the command is about, which determines its partition.
     fn subject(&self) -> Subject;
 }
 
-/// A command in the form that it has between nodes. Its names of fields and variants thus become part of the format.
+/// A command in the encoding that nodes use between each other. That encoding has the names of fields and variants, so
+/// renaming one would make stored commands unreadable.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct StoredCommand {
     subject: Subject,
@@ -35,7 +37,8 @@ impl StoredCommand {
     /// `invalid_input` above [`STORED_COMMAND_BYTES_MAX`].
     pub fn of<C: Storable>(command: &C) -> Result<Self, EngineError> {
         let refused = |fault: String| EngineError::invalid_input(format!("{} cannot be stored: {fault}", C::VARIANT));
-        // A variant is a map of one entry.
+        // Serde encodes an enum's variant as a map with one entry, so this gives the same bytes as encoding the
+        // `Command`.
         let bytes = match C::INNER {
             None => rmp_serde::to_vec_named(&BTreeMap::from([(C::VARIANT, command)])),
             Some(inner) => rmp_serde::to_vec_named(&BTreeMap::from([(C::VARIANT, BTreeMap::from([(inner, command)]))])),

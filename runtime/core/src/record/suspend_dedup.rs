@@ -1,4 +1,5 @@
-//! Maps the idempotency key of a suspend to the outcome of its first call.
+//! Maps the idempotency key of a `suspend` call to its outcome. The first call releases the lease, so a retry would be
+//! rejected otherwise, and the worker would never learn the tokens of its waitpoints.
 
 use crate::handle::HandlePayload;
 use crate::ids::{SuspensionId, WaitpointId};
@@ -76,16 +77,16 @@ impl SuspendOutcome {
     }
 }
 
-/// Names what an idempotency key of suspends stands for.
+/// The idempotency key of a `suspend`, with the execution within which it is unique.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct SuspendDedupKey {
-    /// Keys of different executions do not meet.
+    /// The execution's uuid. The same key for another execution is unrelated.
     pub execution: Uuid,
     /// The caller's key, not empty.
     pub key: Arc<str>,
 }
 
-/// The outcome an idempotency key stands for, until it lapses.
+/// The stored outcome of a `suspend`, until its idempotency key expires.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SuspendDedup {
     /// The execution's uuid, as its 128-bit value.

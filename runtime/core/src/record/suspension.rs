@@ -40,6 +40,7 @@ pub enum SuspensionReason {
 }
 
 impl SuspensionReason {
+    /// All variants except `Other`.
     const NAMED: [Self; 9] = [
         Self::WaitingForSignal,
         Self::WaitingForApproval,
@@ -244,7 +245,7 @@ pub struct Closed {
     pub reason: CloseReason,
     /// The signal that satisfied the condition.
     pub closer_signal_id: Option<SignalId>,
-    /// The signal that the deadline left.
+    /// The signal that the engine added to report the timeout, if the timeout resumed the execution.
     pub timeout_signal_id: Option<SignalId>,
     /// The trigger that resumed the execution regardless of its condition.
     pub resume_trigger: Option<ResumeTrigger>,
@@ -297,7 +298,8 @@ impl Suspension {
         Note::read(self.continuation_metadata_pointer.as_deref())
     }
 
-    /// Returns true until the worker has notified the senders. The execution is not suspended before that.
+    /// Returns true while the worker is still telling the senders of signals about this wait. It keeps its lease for
+    /// that, so the execution is not suspended yet.
     pub(crate) fn is_notifying(&self) -> bool {
         self.note().notification.is_some()
     }
@@ -365,7 +367,7 @@ pub struct Waits {
 }
 
 impl Waits {
-    /// Of an execution that waits for nothing yet.
+    /// Returns the record of an execution that has not waited yet.
     pub const fn new(execution_id: ExecutionId) -> Self {
         Self {
             execution_id,

@@ -31,7 +31,7 @@ impl Extension for TagsIndexed {
     const TAG: u16 = Tag::TagsIndexed as u16;
 }
 
-/// Names the open or the ended executions with one tag.
+/// Identifies one list of the index: either the unfinished or the finished executions that have one tag.
 ///
 /// It is a hash, so names have a fixed length and the index holds no tag text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -53,7 +53,8 @@ impl TagList {
         RecordKind::TagEntry.under(Uuid::from_bytes(self.0))
     }
 
-    /// Returns the key of the entry at a place. The bits are inverted, so a forward scan starts with the newest.
+    /// Returns the key of the entry with this time and execution id. The bits are inverted, so that a forward scan
+    /// starts with the newest.
     pub fn key_at(self, SearchCursor(at, id): SearchCursor) -> RecordKey {
         let partition = (!id.partition()).to_be_bytes();
         let uuid = (!id.uuid().as_u128()).to_be_bytes();
@@ -64,7 +65,9 @@ impl TagList {
 /// Says that one execution has one tag.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TagEntry {
+    /// The list that the entry is in.
     pub list: TagList,
+    /// The execution, with the time by which the list is sorted: its end, or else its creation.
     pub place: SearchCursor,
     /// Lets a search skip the executions of other namespaces without loading them.
     pub namespace: Namespace,
@@ -103,11 +106,13 @@ impl TagEntry {
             && old.ended_at() == new.ended_at()
             && old.spec.created_at == new.spec.created_at
             && old.spec.namespace == new.spec.namespace
+            // Whether that tag needs an entry depends on more than the fields compared here (see `is_own_address`).
             && !new.tags.contains_key(ADDRESS_TAG)
     }
 }
 
-/// A message needs no entry for its own address, because the address names the partition that holds it.
+/// Returns true for the tag with a message's own mailbox address. It needs no entry, because the address names the
+/// partition that holds the message.
 fn is_own_address(execution: &Execution, key: &str, value: &str) -> bool {
     key == ADDRESS_TAG
         && matches!(execution.message(), Ok(Some(message))

@@ -1,9 +1,13 @@
 //! Marks a lease whose attempt timeout takes effect at the worker's next renewal, instead of on a timer.
 //! See `docs/design/workers.md#attempt-timeouts`.
 //!
-//! A timer cannot tell a hung handler from a dead worker. A renewal after the time limit proves that the handler runs.
+//! A timer cannot tell a hung handler from a dead worker, whose task should run again instead of timing out. A renewal
+//! after the time limit proves that the worker is alive and the handler has not finished. A lease that works this way
+//! is *marked* with the extension `TimeoutOnCall`.
 //!
-//! Each attempt also has an *allowance* of 30 s: running time before its waits and delays that is refunded.
+//! Each attempt also has an *allowance* of 30 s. When a run ends in a wait or a delay, the time that it took is added
+//! back to the attempt's timeout, until the allowance is used up. The engine cannot tell the handler's own time from
+//! the time for which a proxy held up the call that starts the wait.
 
 use super::{AttemptTimeout, Execution, Extension, Tag};
 use crate::error::EngineError;
@@ -13,6 +17,7 @@ use crate::time::TimestampMs;
 /// A lease whose timeout takes effect at its worker's next call.
 #[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
 pub(crate) struct TimeoutOnCall {
+    /// The lease that is marked. The mark does not apply to a later lease.
     lease_epoch: LeaseEpoch,
     /// The time that the attempt had left when the lease was issued.
     pub limit_ms: u64,
@@ -30,6 +35,7 @@ impl Extension for TimeoutOnCall {
 /// A proxy may have held up the call that starts a wait, and the engine cannot tell that time from the handler's own.
 const ALLOWANCE_MS: u64 = 30_000;
 
+/// The part of the allowance that an attempt has used. It does not apply to a later attempt.
 #[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
 struct UsedAllowance {
     attempt_id: AttemptId,
@@ -48,6 +54,7 @@ impl Execution {
 
     /// Returns the mark of the current lease. A damaged mark counts as none, so the timer still ends the attempt.
     pub(crate) fn timeout_on_call(&self) -> Option<TimeoutOnCall> {
+        // An attempt without a running timeout has nothing to enforce.
         self.attempt_timeout_at()?;
         self.extension::<TimeoutOnCall>().ok()?.filter(|mark| mark.lease_epoch == self.lease_epoch)
     }
@@ -73,9 +80,13 @@ impl Execution {
         true
     }
 
-    /// Starts or ends a pause in which no call triggers the timeout. Its time counts if the run continues afterwards.
+    /// Starts or ends a pause during which no call triggers the timeout, while the worker notifies the senders of a
+    /// wait.
+    ///
+    /// If the run continues afterwards, the paused time counts against its limit. If it suspends, `exempt_pause`
+    /// refunds it.
     pub(crate) fn set_timeout_paused(&mut self, is_paused: bool, now: TimestampMs) -> Result<(), EngineError> {
-        // A timer cannot pause, so this marks a lease that has one.
+        // A timeout that runs on a timer cannot be paused, so mark such a lease first.
         if is_paused
             && self.timeout_on_call().is_none()
             && let Some((timeout_at, lease)) = self.attempt_timeout_at().zip(self.lease.as_ref())
@@ -85,6 +96,7 @@ impl Execution {
         }
 
         let Some((mark, timeout_at)) = self.timeout_on_call().zip(self.attempt_timeout_at()) else { return Ok(()) };
+        // The limit began to run at `timeout_at` minus its length.
         let used_ms = mark.paused_after_ms.unwrap_or(now.since(timeout_at.minus(mark.limit_ms)));
         self.set_extension(&TimeoutOnCall { paused_after_ms: is_paused.then_some(used_ms), ..mark })
     }
@@ -104,7 +116,8 @@ impl Execution {
         ALLOWANCE_MS.saturating_sub(used_ms)
     }
 
-    /// Gives a marked lease back the time of its run, as far as the allowance covers it. Call it before a wait starts.
+    /// Moves a marked lease's timeout later by the time that this run has taken, as far as the allowance covers it.
+    /// Call it before a wait starts.
     pub(crate) fn apply_allowance(&mut self, now: TimestampMs) -> Result<(), EngineError> {
         let Some((mark, timeout_at)) = self.timeout_on_call().zip(self.attempt_timeout_at()) else { return Ok(()) };
         let Some(attempt_id) = self.attempt.as_ref().map(|attempt| attempt.attempt_id) else { return Ok(()) };

@@ -1,9 +1,10 @@
-//! Defines a command that its partition decides at a set time.
+//! Defines a *timer*: a stored command that its partition decides at a set time. A rule sets one to act later, or to
+//! continue a large job in another commit. Being a record, it survives a restart.
 
 use super::{Named, RecordKey, RecordKind, StoredCommand, ordered};
 use crate::time::TimestampMs;
 
-/// The time of a timer or an alarm that is due on any clock.
+/// The time for a timer that is due immediately, whatever the clock says.
 pub const AT_ONCE: TimestampMs = TimestampMs(0);
 
 /// A command for the partition that holds this record. The commit that decides the command deletes the timer.
@@ -38,6 +39,7 @@ impl Named for Timer {
         Self::key_of(self.at, &self.name)
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         200 + self.name.len() + self.command.bytes().len()
     }

@@ -1,4 +1,5 @@
-//! The records of suspension, and the keys that name them.
+//! Lists the kinds of records about suspensions, waitpoints and signals, and the keys that name them. `RecordKey` and
+//! `Record` each include them as one variant. The *key ring* holds the secrets that sign the tokens of waitpoints.
 
 use super::signal::{Signal, SignalBytes, SignalDedup, SignalDedupKey, SignalKey};
 use super::suspend_dedup::{SuspendDedup, SuspendDedupKey};

@@ -1,4 +1,8 @@
-//! A waitpoint: a place where an execution receives signals.
+//! Defines the record of a *waitpoint*, the address at which an execution receives signals. A sender must present the
+//! waitpoint's token.
+//!
+//! A waitpoint can be created before its suspension, as *pending*, and then buffers signals. A fast reply is thus not
+//! lost if it arrives before the worker has suspended.
 
 use super::suspension::CloseReason;
 use crate::ids::{AttemptIndex, ExecutionId, SignalId, SuspensionId, WaitpointId};
@@ -37,7 +41,7 @@ pub struct Waitpoint {
     pub token: Option<WaitpointToken>,
     /// The state of a waitpoint.
     pub state: WaitpointState,
-    /// When it was made; never changes, since the token rests on it.
+    /// The creation time. It never changes, because the token signs it.
     pub created_at: TimestampMs,
     /// When it became part of a suspension.
     pub activated_at: Option<TimestampMs>,
@@ -85,7 +89,7 @@ impl Waitpoint {
         self.state != WaitpointState::Closed
     }
 
-    /// When the expiry of a pending one acts; its due index entry.
+    /// Returns the time at which a pending waitpoint expires. An active one ends with its suspension instead.
     pub fn due_at(&self) -> Option<TimestampMs> {
         self.expires_at.filter(|_| self.state == WaitpointState::Pending)
     }

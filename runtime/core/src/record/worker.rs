@@ -1,4 +1,5 @@
-//! Defines the registration of a worker's process.
+//! Defines the registration of a worker's process, from which the engine lists the live workers and what they serve.
+//! Each process is an *instance* of a worker, whose name stays the same across restarts.
 
 use super::{Named, RecordKey, RecordKind};
 use crate::capability::CapabilitySet;
@@ -6,14 +7,14 @@ use crate::ids::{LaneId, Namespace, NodeId, WorkerId, WorkerInstanceId};
 use crate::time::TimestampMs;
 use std::collections::BTreeSet;
 
-/// A registered instance of a worker. It lives in the system partition.
+/// A registered instance of a worker. The record is in the system partition, which holds a store's global records.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Registration {
     /// The namespace in which it is listed.
     pub namespace: Namespace,
     /// The process.
     pub instance: WorkerInstanceId,
-    /// The logical worker.
+    /// The worker's name, which stays the same when its process restarts.
     pub worker_id: WorkerId,
     /// The lanes that it serves.
     pub lanes: BTreeSet<LaneId>,
@@ -43,7 +44,10 @@ impl Registration {
         RecordKind::Registration.key(&[namespace.as_bytes(), &[0], instance.as_bytes()])
     }
 
-    /// Returns true if its time has not run out, or its node is not among the dead.
+    /// Returns true if the worker counts as alive.
+    ///
+    /// A worker inside a node is alive unless that node is in `dead_nodes`. Any other worker is alive until `ttl_ms`
+    /// after its last heartbeat.
     pub fn lives(&self, now: TimestampMs, dead_nodes: &[NodeId]) -> bool {
         self.node.map_or(now < self.heard_at.plus(self.ttl_ms), |node| !dead_nodes.contains(&node))
     }
@@ -54,6 +58,8 @@ impl Named for Registration {
         Self::key_of(self.namespace.as_str(), self.instance.as_str())
     }
 
+    // Estimates the bytes that the record takes in the partition's cache: a fixed part, and 80 for each name in its
+    // sets.
     fn weight(&self) -> usize {
         500 + 80 * (self.lanes.len() + self.capabilities.len() + self.kinds.len())
     }

@@ -1,4 +1,4 @@
-//! Checks a time of retention.
+//! Validates the time for which finished work is kept. A number in the wrong unit would delete data almost at once.
 
 use crate::error::EngineError;
 

@@ -10,21 +10,22 @@ use crate::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The most counts and ids of a stored record.
+/// The most counts and ids that a record may have to be stored.
 const ENTRIES_MAX: usize = 1000;
 
-/// The most series that are remembered.
+/// The most combinations of lane, kind and namespace that are remembered in `series`.
 const SERIES_MAX: usize = 32;
 
-/// Sums up the stored executions of a partition that ended until a time. A commit that changes one also changes this.
+/// Counts the stored executions of a partition that ended up to a given time. A commit that changes one of them also
+/// updates this record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 #[non_exhaustive]
 pub struct EndedCounts {
     /// The last time of an end that it covers.
     pub until: TimestampMs,
-    /// The numbers of those that are not unreversed.
+    /// The number of executions in each lane and state, without the unreversed ones.
     pub counts: BTreeMap<(LaneId, PublicState), u64>,
-    /// The unreversed ones. Their findings need their records.
+    /// The unreversed executions. They are listed by id, because reporting them to operators needs their records.
     pub unreversed: BTreeSet<ExecutionId>,
     /// Some of their lanes, kinds and namespaces, each with a lower bound of its number. Metrics start these at zero.
     pub series: BTreeMap<(LaneId, Arc<str>, Namespace), u64>,
@@ -71,6 +72,7 @@ impl Named for EndedCounts {
         RecordKind::EndedCounts.key(&[])
     }
 
+    // Estimates the bytes that the record takes in memory.
     fn weight(&self) -> usize {
         100 * (1 + self.counts.len() + self.unreversed.len() + self.series.len())
     }

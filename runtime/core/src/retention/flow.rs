@@ -1,4 +1,5 @@
-//! Defines what retention stores in the summary of a flow.
+//! Defines what retention stores in the summary of a flow: the flow's own retention period, and how far its deletion
+//! has come. A large flow is deleted over several commits, member by member.
 
 /// The optional end of a flow's summary.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -12,7 +13,7 @@ pub struct FlowRetention {
 /// The progress of removing a flow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct FlowRemoval {
-    /// The ordinal of the next member.
+    /// The number of the next member to delete, in the order in which they joined.
     pub member: u32,
     /// The next page of its inbound dependencies.
     pub page: u32,

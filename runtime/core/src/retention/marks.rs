@@ -1,5 +1,8 @@
 //! Defines what retention stores in a partition of executions: cleanup markers, and what remains of deleted work.
 //!
+//! Retention's *sweep* walks the executions by completion time, and applies the rule of each lane. A *cleanup marker*
+//! makes it check something at another time, such as an execution with its own retention period.
+//!
 //! `Reminded` and `RecordKind::Reminder` refer to cleanup markers, and are unrelated to the reminders of durable
 //! actors.
 
@@ -9,7 +12,8 @@ use crate::record::flow::{FlowRecord, FlowSummary};
 use crate::record::{AT_ONCE, Execution, IdempotencyKey, Named, Record, RecordKey, RecordKind, ordered};
 use crate::time::TimestampMs;
 
-/// The latest finish time of anything that retention has deleted from a partition.
+/// The latest finish time of anything that retention has deleted from a partition. Work from before that time may have
+/// existed even if it is not found, so a schedule's backfill does not assume that it never ran.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Horizon {
     /// The latest end of anything removed.
@@ -63,15 +67,15 @@ impl Named for RemovedFlow {
 /// The subject of a cleanup marker.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Reminded {
-    /// An execution with a time of its own.
+    /// An execution with its own retention period.
     Execution(ExecutionId),
-    /// An execution whose removal has begun.
+    /// An execution whose deletion has begun, and needs further commits.
     Remains(ExecutionId),
-    /// A flow with a time of its own.
+    /// A flow with its own retention period.
     Flow(FlowId),
-    /// A flow whose removal has begun.
+    /// A flow whose deletion has begun, and needs further commits.
     FlowRemains(FlowId),
-    /// A flow that must be judged again.
+    /// A flow that must be checked again, for example because it still had deferred work when the sweep reached it.
     FlowAgain(FlowId),
     /// An idempotency key that is not deleted together with an execution.
     Key(IdempotencyKey),
@@ -94,13 +98,14 @@ impl CleanupMarker {
         Self { due_at: AT_ONCE, of }
     }
 
-    /// Returns the cleanup marker that is written with a record.
+    /// Returns the cleanup marker that must be stored together with this record, if it needs one.
     pub fn derived(record: &Record) -> Option<Self> {
         match record {
             Record::Execution(execution) if execution.is_being_removed() => {
                 Some(Self::at_once(Reminded::Remains(execution.id)))
             }
             Record::Execution(execution) => {
+                // An actor's completed message is deleted early, unless it has its own retention period.
                 let brief_until = execution.brief_until().filter(|_| execution.own_retention_ms().is_none());
                 Some(Self { due_at: execution.kept_until().max(brief_until)?, of: Reminded::Execution(execution.id) })
             }
@@ -117,6 +122,7 @@ impl CleanupMarker {
 
 impl Named for CleanupMarker {
     fn key(&self) -> RecordKey {
+        // The time comes first, so that a scan finds the markers in the order in which they are due.
         let key = |tag: u8, name: &[u8]| RecordKind::Reminder.key(&[&ordered(self.due_at.0), &[tag], name]);
         match &self.of {
             Reminded::Execution(id) => key(0, id.uuid().as_bytes()),
@@ -141,7 +147,7 @@ impl Execution {
         self.vector().is_terminal().then(|| self.completed_at.unwrap_or(self.last_transition_at))
     }
 
-    /// Returns the time of its policy that replaces the rule of its lane.
+    /// Returns the `retention_ms` of its policy, which replaces the rule of its lane.
     pub fn own_retention_ms(&self) -> Option<u64> {
         self.extras.get()?.retention_ms
     }
@@ -153,7 +159,7 @@ impl Execution {
         Some(ended_at.plus(self.own_retention_ms().max(stream_ms)?))
     }
 
-    /// Returns the kinds that may have records under its id.
+    /// Returns the kinds of records that may be stored under its id, and that retention must therefore scan.
     pub fn ranges(&self) -> Vec<RecordKind> {
         RecordKind::listed()
             .filter(|kind| kind.attributes().under_execution.is_some_and(|may_have| may_have(self)))
@@ -162,13 +168,13 @@ impl Execution {
 }
 
 impl FlowSummary {
-    /// Returns the time of the last move, if the flow has members and all have ended.
+    /// Returns the time at which a member last changed its state, if the flow has members and all of them have ended.
     pub fn ended_at(&self) -> Option<TimestampMs> {
         let total = self.counts.total();
         (total > 0 && self.counts.ended() == total).then_some(self.last_summary_update_at)
     }
 
-    /// Returns the end of its own time, if it has one and has ended.
+    /// Returns the time at which the flow's own retention period ends, if it has one and has ended.
     pub fn kept_until(&self) -> Option<TimestampMs> {
         let retention_ms = self.retention.get()?.retention_ms?;
         Some(self.ended_at()?.plus(retention_ms))

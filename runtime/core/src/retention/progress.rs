@@ -1,4 +1,5 @@
-//! Turns the retention rules into positions in the index by completion time, up to which the sweep may delete.
+//! Turns the retention rules into positions in the store's index by completion time. The *sweep*, the duty that deletes
+//! finished executions, walks that index and may delete up to those positions.
 //!
 //! A *class* is the executions that one rule applies to, numbered as in `RetentionRules::classes`. For a limit by age,
 //! the cut-off is simply a time. For a limit by count, a `Tally` counts the executions as they finish, and remembers
@@ -32,7 +33,7 @@ const MARKS: u64 = 32;
 pub struct SweepCursor(pub TimestampMs, pub ExecutionId);
 
 impl SweepCursor {
-    /// Returns the place behind every end up to a time.
+    /// Returns the position after all executions that ended up to this time.
     pub const fn behind(at: TimestampMs) -> Self {
         Self(at, ExecutionId::from_parts(u16::MAX, Uuid::max()))
     }
@@ -60,6 +61,7 @@ impl Cutoffs {
 /// Counts the finished executions of one class.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 struct Tally {
+    /// The number of executions counted so far.
     ends: u64,
     /// Sampled positions after `cut`, each with the value of `ends` at that point.
     marks: Vec<(u64, SweepCursor)>,
@@ -67,15 +69,16 @@ struct Tally {
     cut: Option<SweepCursor>,
 }
 
-/// The places that the sweep has reached. Losing the record costs only another walk.
+/// The positions that the sweep has reached. If the record is lost, the sweep only has to walk the index again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SweepProgress {
     /// The revision of the rules that the places belong to.
     pub revision: u64,
-    /// The place up to which each class was judged.
+    /// For each class, the position up to which its executions were checked for deletion.
     pub judged: Vec<Option<SweepCursor>>,
-    /// The place up to which ends were counted.
+    /// The position up to which finished executions were counted in the tallies.
     pub counted: Option<SweepCursor>,
+    /// The count of each class.
     tallies: Vec<Tally>,
     /// The number of partitions whose idempotency keys from before format 3 were walked.
     pub keys_walked: u16,
@@ -127,7 +130,7 @@ impl SweepProgress {
         }
     }
 
-    /// Returns the cuts at a moment.
+    /// Returns the cut-offs at the time `at`. For a class with both limits, the one that deletes more applies.
     pub fn cuts(&self, rules: &Arc<RetentionRules>, at: TimestampMs) -> Cutoffs {
         let places = rules.classes().zip(&self.tallies);
         let places =

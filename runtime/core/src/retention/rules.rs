@@ -1,4 +1,5 @@
-//! Holds the limits that an operator sets for a store.
+//! Defines the retention rules that an operator sets for a store: for how long, or how many, finished executions and
+//! events are kept. Without them, the store would grow for ever.
 //!
 //! The policy option `stream_policy.retention_ttl_ms` can extend an execution's retention, but never shortens it.
 //!
@@ -108,7 +109,7 @@ pub struct RetentionRules {
     pub lanes: BTreeMap<LaneId, Keep>,
     /// The rule of the event log.
     pub events: Keep,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -118,13 +119,17 @@ impl RetentionRules {
         RecordKind::RetentionRules.key(&[])
     }
 
-    /// Returns the rules of a store without the record. Stores rely on these values, so they never change.
+    /// Returns the rules of a store in which none were ever set. `born_format` is the format in which the store was
+    /// created. One from before format 3 keeps everything, so that an upgrade deletes nothing.
+    ///
+    /// These values are not stored, so they must never change.
     pub fn initial(born_format: u32) -> Self {
         let days = |days| Keep { max_age_ms: (born_format >= 3).then_some(days * DAY_MS), max_count: None };
         Self { executions: days(30), events: days(7), ..Self::default() }
     }
 
-    /// Iterates over the rules of executions. The index of a rule is its class.
+    /// Iterates over the rules for executions: the default first, then those of the lanes. The index of a rule is
+    /// called its *class*.
     pub fn classes(&self) -> impl Iterator<Item = &Keep> {
         std::iter::once(&self.executions).chain(self.lanes.values())
     }

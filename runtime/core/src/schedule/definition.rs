@@ -1,4 +1,9 @@
-//! Checks what a caller says about a schedule, before anything is stored.
+//! Validates a schedule's definition before anything is stored, so that its author sees a mistake at once and not when
+//! a run is due.
+//!
+//! A definition has a *timing* (cron or interval), the rules for overlap and catching up, and a *target*, the execution
+//! or flow to create. A *run* is what the schedule creates for one time. A *set* is all schedules that one *owner*
+//! declares in code.
 
 use super::target::Target;
 use super::{SCHEDULE_SET_BYTES_MAX, SCHEDULE_SET_MAX, SCHEDULE_TARGET_BYTES_MAX};
@@ -10,17 +15,18 @@ use crate::record::schedule::{CatchUp, Overlap, ReplaceUnclaimed, RunPolicy, Tim
 use crate::text;
 use std::collections::BTreeMap;
 
-/// The shortest window. Every timer is a little late, so a shorter one would drop times on a healthy node.
+/// The shortest `catch_up_window_ms`. Every timer is a little late, so a shorter one would drop runs on a healthy node.
 const WINDOW_MS_MIN: u64 = 1000;
 
 /// A checked definition. Two that differ only in the spelling of the cron text or the zone are equal.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Definition {
     pub(crate) timing: Timing,
+    /// The rules for overlapping runs, missed times and jitter.
     pub(crate) conduct: RunPolicy,
     /// The JSON of a [`Target`].
     pub(crate) target: String,
-    /// The options that the schedule keeps as tags. It stays the last field.
+    /// The newer options, which the schedule stores as extensions. The encoding requires this to be the last field.
     pub(crate) extensions: Extensions,
 }
 
@@ -61,11 +67,11 @@ impl Definition {
         Ok(Self { timing, conduct, target: json, extensions: Extensions::default() })
     }
 
-    /// Lets a run that no worker has started give way to the next time.
+    /// Makes the schedule cancel a run that no worker has started when the next time comes.
     ///
     /// # Errors
     ///
-    /// `invalid_input` beside rules that promise a run to each time.
+    /// `invalid_input` with overlap `allow` or catch-up `all`, which promise a run for each time.
     pub fn replacing_unclaimed(mut self) -> Result<Self, EngineError> {
         if self.conduct.overlap == Overlap::Allow || self.conduct.catch_up == CatchUp::All {
             return Err(EngineError::invalid_input(

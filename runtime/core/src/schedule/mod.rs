@@ -1,5 +1,9 @@
 //! Defines and checks schedules, and computes their times. Their rules are in `command/schedules`.
 //!
+//! A schedule creates an execution or a flow, a *run*, at each time of a cron expression or an interval. Its *target*
+//! is the template of those runs, and its *cursor* is the last time that it has dealt with. A *set* is all schedules
+//! that one owner declares in code.
+//!
 //! ```text
 //! ScheduleSet ── intents ──▶ Schedule ── Timer ──▶ FireSchedule ──▶ runs, cursor and next Timer in one commit
 //! (system partition)         (the flow partition of its name)
@@ -77,7 +81,8 @@ wire_enum!(
     }
 );
 
-/// Hashes words. Stored ids and digests depend on it, so it never changes.
+/// Hashes a list of byte strings, each with its length. Stored ids and digests depend on the result, so it must never
+/// change.
 pub(crate) fn digest(words: &[&[u8]]) -> u128 {
     let mut hash = Sha1::new();
     for word in words {

@@ -23,12 +23,13 @@ use std::collections::BTreeMap;
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-/// Reads `null` as a payload, unlike an absent field.
+/// Deserialises a payload in which `null` is a value, and so differs from an absent field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::deserialize(deserializer).map(Some)
 }
 
-/// Declares a struct with the fields of an execution. Flattening them would hide unknown fields.
+/// Declares a struct that has its own fields and those of an execution. With serde's `flatten` instead, unknown fields
+/// would go unnoticed.
 macro_rules! with_work {
     ($(#[$about:meta])* $name:ident { $($own:tt)* }) => {
         $(#[$about])*
@@ -137,7 +138,7 @@ pub enum Target {
     Flow(ScheduledFlow),
 }
 
-/// Returns the tags that mark a run.
+/// Returns the tags that give a run the name of its schedule and its scheduled time.
 pub(crate) fn marks(address: &Address, time: TimestampMs) -> [(String, String); 2] {
     [(SCHEDULE_NAME_TAG.to_owned(), address.name.clone()), (SCHEDULE_TIME_TAG.to_owned(), Rfc3339(time).to_string())]
 }
@@ -179,6 +180,7 @@ impl ScheduledExecution {
         let refuse = |detail: &str| EngineError::invalid_input(detail);
         let (input_payload, encoding) = match (&self.payload, &self.input_payload) {
             (Some(json), None) => (Bytes::from(json.get().to_owned()), Some("json")),
+            // A `payload` of `null` beside `input_payload` counts as absent.
             (Some(json), Some(_)) if json.get() != "null" => {
                 return Err(refuse("payload and input_payload: give only one of them"));
             }
@@ -405,7 +407,7 @@ impl Target {
         }
     }
 
-    /// Returns about the number of executions and dependencies in one run.
+    /// Estimates the number of executions and dependencies in one run.
     pub(crate) fn items(&self) -> usize {
         match self {
             Self::Execution(_) => 1,

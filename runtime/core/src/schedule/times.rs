@@ -13,10 +13,13 @@ use crate::time::TimestampMs;
 #[derive(Clone, Debug)]
 pub struct Times {
     calendar: Calendar,
-    /// The instant before the start.
+    /// The last instant before the schedule's start.
     opens: TimestampMs,
+    /// The schedule's end, which is included.
     closes: TimestampMs,
+    /// The skipped ranges, oldest first. Each excludes its start and includes its end.
     holes: Vec<(TimestampMs, TimestampMs)>,
+    /// The schedule's name, which makes the jitter differ between schedules.
     name: String,
     jitter_ms: u64,
 }
@@ -42,7 +45,7 @@ impl Times {
         Ok(Self { calendar, opens, closes, holes, name, jitter_ms: schedule.conduct.jitter_ms })
     }
 
-    /// Returns all times of the timing, whether the schedule owes them or not.
+    /// Returns the times without the holes, so that they include those that the schedule has skipped.
     pub(crate) fn without_holes(self) -> Self {
         Self { holes: Vec::new(), ..self }
     }
@@ -95,6 +98,7 @@ impl Times {
         let mut after = after.max(self.opens);
         let until = until.min(self.closes);
         let mut count = 0;
+        // Count the stretch before each hole. An empty hole at the end adds the stretch after the last one.
         for (start, end) in self.holes.iter().copied().chain([(until, until)]) {
             if after < start.min(until) {
                 count += self.calendar.count_between(after, start.min(until));

@@ -1,4 +1,5 @@
-//! Words the warnings about a schedule that is valid, but probably does not do what its author wants.
+//! Writes the warnings about a schedule that is valid, but probably does not do what its author wants: it has a
+//! mistakable name or cron expression, or an unfinished run keeps it from starting new ones.
 
 use super::{Definition, Times};
 use crate::calendar;
@@ -10,6 +11,7 @@ use crate::time::{Rfc3339, TimestampMs};
 /// The number of dropped or waiting times from which a schedule is reported. One slow run causes fewer.
 const TIMES_MIN: u64 = 3;
 
+/// Returns the warnings that follow from the name and the timing alone.
 fn of_definition(name: &str, timing: &Timing) -> Vec<String> {
     let mut warnings = Vec::new();
     if name.split(':').any(|part| part != part.trim()) {
@@ -43,7 +45,7 @@ impl Schedule {
         self.dropped_in_a_row().is_ok_and(|count| count >= TIMES_MIN)
     }
 
-    /// Returns its warnings, each with its name. It has none while it has no next time.
+    /// Returns the schedule's warnings, each of which starts with its name. There are none while it has no next run.
     pub fn warnings(&self, now: TimestampMs) -> Vec<String> {
         if self.timer_at.is_none() {
             return Vec::new();
@@ -59,6 +61,7 @@ impl Schedule {
         self.delay(now).unwrap_or_else(|error| Some(format!("cannot be read: {error}")))
     }
 
+    /// Describes the runs that were skipped, or that are waiting, because the last run has not finished.
     fn delay(&self, now: TimestampMs) -> Result<Option<String>, EngineError> {
         let command = match self.last_run {
             Some(RunId::Execution(id)) => format!("leasehold explain {}", id.plain()),
@@ -70,6 +73,7 @@ impl Schedule {
                 "has skipped {count} runs in a row, because its previous run had not finished; see `{command}`"
             )));
         }
+        // `queued_ms` is 0 unless a due run is waiting for the previous one.
         if self.queued_ms == 0 {
             return Ok(None);
         }

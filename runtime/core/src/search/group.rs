@@ -1,4 +1,5 @@
-//! Decides which failures are equal. The counts of errors and the filter of a group both use this rule.
+//! Sorts failures into *groups* of similar ones, so that `leasehold errors` can count them and a search can find all
+//! executions of one group. Both use this rule, so they agree. It is unrelated to the policy option `group`.
 
 use super::mask::pattern;
 use crate::envelope::readable;
@@ -18,7 +19,7 @@ pub struct Group {
     pub kind: Arc<str>,
     /// The category.
     pub category: Option<String>,
-    /// The masked reason.
+    /// The error message with its ids, numbers and quoted texts replaced by `…`.
     pub pattern: String,
     /// True for undos.
     pub is_undo: bool,
@@ -40,7 +41,8 @@ impl Group {
     pub fn last_failure(execution: &Execution) -> (Option<&str>, &str) {
         let attempt = execution.attempt.as_ref();
         let reason = execution.failure_reason.as_deref().or_else(|| attempt?.failure_reason.as_deref());
-        // A deadline may pass after an attempt has failed for another reason.
+        // A deadline may pass after an attempt has failed for another reason. That attempt's category then does not
+        // apply.
         let failed = attempt.filter(|attempt| attempt.failure_reason.as_deref() == reason);
         (failed.and_then(|attempt| attempt.failure_category.as_deref()), reason.unwrap_or_default())
     }

@@ -9,10 +9,10 @@ const MASK: char = '…';
 /// The most bytes of a line that count.
 const LINE_BYTES_MAX: usize = 240;
 
-/// Opens a trace of Python, which has its cause in the last line that is not indented.
+/// The first line of a Python traceback, whose cause is in the last line that is not indented.
 const TRACEBACK: &str = "Traceback (most recent call last)";
 
-/// The signs between the parts of a step's name.
+/// The characters that separate the parts of a step's name.
 const JOINTS: [char; 7] = ['"', '-', '_', ':', '/', '#', ' '];
 
 /// Returns the line of a reason that names its cause.
@@ -89,7 +89,7 @@ fn is_in_word(letter: char) -> bool {
     letter == '_' || letter.is_alphanumeric() && letter < '\u{e00}'
 }
 
-/// Returns the length of the word that opens a text. Hyphens, dots and `@` join its parts.
+/// Returns the length of the word at the start of a text. Hyphens, dots and `@` join its parts.
 fn word(text: &str) -> usize {
     let is_joint = |at: usize, letter| matches!(letter, '-' | '.' | '@') && text[at + 1..].starts_with(is_in_word);
     text.char_indices()

@@ -1,4 +1,8 @@
-//! The dimensions of the state vector and their wire names.
+//! Defines the enums that make up an execution's state, and their names in JSON.
+//!
+//! The *state vector* stores six of them, its *dimensions*: the lifecycle phase, the ownership, the eligibility, the
+//! blocking reason, the outcome and the attempt's state. `PublicState` is the single label that is computed from those.
+//! The states of attempts and lanes are here too.
 
 use serde::{Deserialize, Serialize};
 

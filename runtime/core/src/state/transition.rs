@@ -1,4 +1,6 @@
-//! Defines the legal state vectors, and the transitions between them.
+//! Defines the *state vector*, the six dimensions in which an execution's state is stored, with its legal values and
+//! the transitions between them. Rules change a state only through these transitions, so they cannot build a
+//! contradictory one.
 //!
 //! Each transition builds a complete vector. The commands check whether it is allowed from the previous state. `check`
 //! lists the combinations that each lifecycle phase allows, and runs on every vector that is decoded.
@@ -26,6 +28,7 @@ pub enum BlockedBy {
 }
 
 impl BlockedBy {
+    /// Returns the eligibility and the blocking reason that stand for this block.
     const fn dimensions(self) -> (EligibilityState, BlockingReason) {
         match self {
             Self::Dependencies => (EligibilityState::BlockedByDependencies, BlockingReason::WaitingForChildren),
@@ -135,6 +138,7 @@ impl StateVector {
         Self::runnable(park, AttemptState::PendingFirstAttempt)
     }
 
+    /// Returns the vector of an execution that has no lease and no suspension, and has not ended.
     const fn runnable(park: Park, attempt_state: AttemptState) -> Self {
         let (eligibility_state, blocking_reason) = match park {
             Park::Eligible => (EligibilityState::EligibleNow, BlockingReason::WaitingForWorker),
@@ -173,6 +177,7 @@ impl StateVector {
         Self::lost(OwnershipState::LeaseRevoked)
     }
 
+    /// Returns the vector of an execution that has lost its lease. It stays active until a worker reclaims it.
     const fn lost(ownership_state: OwnershipState) -> Self {
         Self {
             lifecycle_phase: LifecyclePhase::Active,

@@ -1,4 +1,8 @@
-//! Defines the arguments and the outcomes of the operations on a journal.
+//! Defines the arguments and the outcomes of the operations on a journal: writing and listing steps, sending a message
+//! to a workflow, and replaying from a step.
+//!
+//! Each entry has a number, its `seq`. A *spawn* is an entry that starts a child. A *restart* begins the workflow again
+//! and raises the journal's *floor*, below which entries no longer count.
 
 use super::value::{Binary, JsonText, either, present, spell};
 use super::{EntryKind, NewEntry, StepEntry};

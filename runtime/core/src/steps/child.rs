@@ -1,4 +1,5 @@
-//! Defines the request for a child or an undo.
+//! Defines the request with which a workflow describes a child or an undo. It is like a submit, but the engine chooses
+//! the id, and takes the defaults from the parent.
 
 use super::value::{Binary, JsonText, either, present, spell};
 use crate::error::{EngineError, ValidationKind};
@@ -13,7 +14,7 @@ use utoipa::ToSchema;
 
 /// An execution that a step creates, in its parent's namespace. It lies in its parent's partition, unless its policy
 /// has `mailbox` or `"spread": true`.
-// Stores keep the fields of an undo by position. A further one goes into a tag of `StoredStep`.
+// Stores encode an undo's fields by position, so add a new one as an extension of `StoredStep` instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, Encode, Decode)]
 #[non_exhaustive]
 pub struct ChildRequest {
@@ -55,7 +56,7 @@ pub struct ChildRequest {
     pub detached: bool,
 }
 
-/// The members of a child's policy that choose its partition.
+/// The options of a child's policy that can put it into another partition than its parent.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Routing {
@@ -64,14 +65,15 @@ pub(crate) struct Routing {
 }
 
 impl Routing {
-    /// Returns true if a post creates the child.
+    /// Returns true if the child may be in another partition, so that a post must create it.
     pub const fn is_posted(&self) -> bool {
         self.spread || self.mailbox.is_some()
     }
 }
 
 impl ChildRequest {
-    /// Reads those members. It leaves a policy that is no object for the create to refuse.
+    /// Parses the options that choose the child's partition. A policy that is not a JSON object gives the defaults
+    /// here, and the create rejects it later.
     pub(crate) fn routing(&self) -> Result<Routing, EngineError> {
         let Some(json) = self.policy.as_ref().map(JsonText::bytes).filter(|json| json.starts_with(b"{")) else {
             return Ok(Routing::default());

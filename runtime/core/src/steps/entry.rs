@@ -1,4 +1,9 @@
-//! Defines entries as a worker writes them and as everybody reads them.
+//! Defines the entries of a journal: `NewEntry` as a worker writes one, and `StepEntry` as the engine stores and
+//! returns it.
+//!
+//! Entries are only appended, and each has a number, its `seq`. So an earlier step is invalidated by a later `forget`
+//! entry, and then runs again. A *restart* is a `forget` that also raises the *floor*, below which entries are deleted.
+//! A `spawn` starts a child, or *adopts* one that an earlier, forgotten spawn started.
 
 use super::ChildRequest;
 use super::value::{Binary, JsonText, either, present, spell};
@@ -136,7 +141,7 @@ pub struct NewEntry {
     pub topic: Option<String>,
 }
 
-/// Returns true for an entry that the first version of journals lacks.
+/// Returns true for an entry that only workers with the capability `leasehold.steps.2` understand.
 pub(crate) const fn is_of_version_2(kind: EntryKind, of: Option<u64>) -> bool {
     use EntryKind::{Close, Forget, GaveUp, Kept, Spawn};
     matches!((kind, of), (GaveUp | Close | Kept, _) | (Spawn | Forget, Some(_)))
@@ -167,7 +172,7 @@ impl NewEntry {
 }
 
 /// An entry of a journal. It never changes.
-// Stores keep the fields by position. A further one goes into a tag of `StoredStep`.
+// Stores encode these fields by position, so add a new one as an extension of `StoredStep` instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, Encode, Decode)]
 #[non_exhaustive]
 pub struct StepEntry {

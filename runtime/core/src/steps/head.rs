@@ -1,6 +1,9 @@
-//! Defines the two extensions that tie an execution to its journal and to its parent.
+//! Defines the two extensions (optional fields) that tie an execution to its journal and to its parent.
 //!
-//! The *head* of a journal is its summary in the execution's record. The parent module defines the other terms.
+//! The *head* of a journal is its summary in the execution's record, which lets rules decide without reading entries.
+//! An entry's number is its `seq`, and a *spawn* is an entry that starts a child. A `forget` entry makes earlier steps
+//! run again. A *restart* raises the *floor*, below which entries no longer count and are deleted. A workflow that
+//! finishes without success *unwinds*: the engine cancels its children and runs its undos.
 
 use super::{EntryKind, StepEntry, StepPark};
 use crate::error::{EngineError, RefusalCause, StateKind};
@@ -28,14 +31,15 @@ pub struct Journal {
     pub park: Option<StepPark>,
     /// The messages from the floor on.
     pub(crate) messages: u64,
-    /// The sums of the entries below the floor.
+    /// The total bytes and messages of the entries below the floor.
     pub(crate) below: Sums,
     /// The number of entries below the floor that are deleted.
     pub(crate) trimmed: u64,
     /// The `seq` of the last entry that a worker must have seen before it writes (see `EntryKind::is_news`).
     pub(crate) last_step: u64,
-    /// True if a step was stored since all were forgotten.
+    /// True if the journal has a step, which is false at first and after a `forget` of all steps.
     pub(crate) has_steps: bool,
+    /// The last write of a worker, by which a retry of it is recognised.
     pub(crate) last_write: Option<LastWrite>,
     /// The length at the last park or restart.
     pub(crate) parked_at: u64,
@@ -48,11 +52,11 @@ pub struct Journal {
     pub(crate) undos: Option<Span>,
     /// Set while the execution unwinds.
     pub(crate) unwinding: Option<Unwinding>,
-    /// True while its timer is stored.
+    /// True while the timer that trims the journal and continues the unwinding is stored.
     pub(crate) has_timer: bool,
 }
 
-/// The bytes and the messages of the entries before some place.
+/// The total bytes and the number of messages of all entries before some position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Sums {
     pub bytes: u64,
@@ -70,7 +74,9 @@ pub(crate) struct Span {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct LastWrite {
     pub lease_epoch: LeaseEpoch,
+    /// The worker's number for the write.
     pub sequence: u64,
+    /// A hash of the write, which tells a retry from another write with the same number.
     pub digest: u64,
     pub has_parked: bool,
 }
@@ -94,7 +100,7 @@ impl Span {
         (first <= last).then_some(Self { first, last })
     }
 
-    /// Returns a span that ends at `last`.
+    /// Returns the span extended to `last`, or a span of only that entry if there was none.
     pub(crate) fn grown(span: Option<Self>, last: u64) -> Option<Self> {
         Self::of(span.map_or(last, |span| span.first), last)
     }
@@ -116,6 +122,7 @@ impl Journal {
         self.unwinding.is_some()
     }
 
+    /// Returns the totals of all entries so far, including those below the floor.
     pub(crate) const fn sums(&self) -> Sums {
         Sums { bytes: self.below.bytes + self.bytes, messages: self.below.messages + self.messages }
     }
@@ -125,6 +132,7 @@ impl Journal {
         self.length = entry.seq;
         self.bytes += entry.size() as u64;
         self.messages += u64::from(entry.kind == EntryKind::Message);
+        // A child's result, a message or a wake-up is not a step, and affects no undo.
         if entry.kind.is_news() {
             return;
         }
@@ -164,7 +172,7 @@ pub struct Parent {
     pub created_at: TimestampMs,
     /// The `seq` of the spawn.
     pub seq: u64,
-    /// The tie.
+    /// The child's relation to its parent.
     pub role: ChildRole,
     /// The number of the child's ancestors. An undo has the same depth as its parent, and a detached child starts again
     /// at 0.
@@ -189,6 +197,7 @@ impl Parent {
     }
 }
 
+/// Returns the name of the timer that trims an execution's journal and continues its unwinding.
 pub(crate) fn timer_name(id: ExecutionId) -> Vec<u8> {
     [id.uuid().as_bytes(), b"steps".as_slice()].concat()
 }
@@ -209,7 +218,7 @@ impl Execution {
         self.extension()
     }
 
-    /// Returns true if a child's end is about to change it. An unreadable head counts as none.
+    /// Returns true if it has children or undos that have not finished. An unreadable head counts as having none.
     pub fn has_open_children(&self) -> bool {
         matches!(self.journal(), Ok(Some(journal)) if journal.open_children > 0)
     }
@@ -232,7 +241,8 @@ impl Execution {
         Ok(())
     }
 
-    /// Refuses a replay that would repeat the work of its parent's replay, or that would cut its unwinding short.
+    /// Rejects the replay of an attached child, which only its parent's replay may run again, and that of an execution
+    /// which is still unwinding.
     pub(crate) fn check_replay(&self) -> Result<(), EngineError> {
         if let Some(parent) = self.parent()?.filter(|parent| parent.role == ChildRole::Attached) {
             return Err(RefusalCause::AttachedChild.error(&[&self.id, &parent.id]));

@@ -1,4 +1,8 @@
-//! Picks the entries that travel with a task or with the answer to a write. Nothing here waits for a load.
+//! Selects the journal entries that are sent with a claimed task or with the response to a write, which saves the
+//! worker a separate read.
+//!
+//! It uses only entries that are already in memory, so that no claim waits for a load. The worker fetches the rest with
+//! `list_steps`. The *floor* is the first entry that still counts.
 
 use super::{Journal, StepEntry, StoredStep, TaskSteps};
 use crate::error::EngineError;
@@ -8,7 +12,7 @@ use crate::view::Source;
 use std::ops::RangeInclusive;
 use uuid::Uuid;
 
-/// The most bytes of the items.
+/// The most bytes of entries that one task or response carries.
 const ITEMS_BYTES_MAX: usize = 64 << 10;
 
 /// The most bytes of a journal that a task carries whole.
@@ -41,7 +45,7 @@ pub(crate) fn items(
     items
 }
 
-/// Returns the steps of the task of a claimed execution.
+/// Returns the part of a claimed task that describes its journal.
 pub fn task_steps(execution: &Execution, source: &dyn Source) -> Result<TaskSteps, EngineError> {
     let journal = execution.journal()?.unwrap_or_else(Journal::empty);
     let from = |first: u64| {

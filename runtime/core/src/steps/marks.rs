@@ -1,7 +1,12 @@
-//! Defines the extensions for an execution's unwinding and its successors, and says when it has settled.
+//! Defines the extensions (optional fields) that track what is left to do after an execution has finished, and says
+//! when it has settled.
 //!
-//! `Marks` extends the head of the journal, which is stored and cannot gain fields. The parent module defines the
-//! terms.
+//! An execution that finishes without success *unwinds*: the engine cancels its children and runs its undos. If an undo
+//! fails, its step is *kept*. The lease of a cancelled handler *lingers* while that handler may still be running. A
+//! *successor* is an execution that must wait until its *predecessor*, an earlier one with the same key or schedule,
+//! has settled.
+//!
+//! `Marks` extends the journal's *head*, its summary in the execution's record, which is stored and cannot gain fields.
 
 use super::{EntryKind, Journal, KEPT_MAX, StepEntry};
 use crate::error::EngineError;
@@ -14,7 +19,9 @@ use bincode::{Decode, Encode};
 /// The lease of a cancelled or timed-out attempt whose handler may still be running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Linger {
+    /// The lease, whose worker may still store late results.
     pub lease: (LeaseId, LeaseEpoch),
+    /// The time at which the engine stops waiting for that worker.
     pub until: TimestampMs,
 }
 
@@ -37,12 +44,14 @@ pub struct KeptStep {
 /// The rest of a journal's head.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Marks {
+    /// The steps whose undos have failed, at most `KEPT_MAX`.
     pub kept: Vec<KeptStep>,
-    /// True once a kept step has found no room in that list.
+    /// True if there were more such steps than `kept` has room for.
     pub keeps_more: bool,
-    /// The `seq` and the topic of each `close`.
+    /// The topics that are closed to new messages, each with the `seq` of its `close` entry.
     pub closed: Vec<(u64, String)>,
-    /// The untaken messages. It misses those from before format 5, and those that a `forget` has freed.
+    /// The number of messages that no step has consumed. It misses those from before format 5, and those that a
+    /// `forget` has made available again.
     pub untaken: u64,
 }
 
@@ -59,6 +68,7 @@ impl Marks {
             (EntryKind::Close, ..) => self.closed.extend(entry.topic.clone().map(|topic| (entry.seq, topic))),
             (EntryKind::Kept, ..) if self.kept.len() == KEPT_MAX => self.keeps_more = true,
             (EntryKind::Kept, Some((seq, undo_id)), _) => self.kept.push(KeptStep { seq, undo_id, is_due: false }),
+            // The undo has started again, so its step is no longer kept.
             (EntryKind::Spawn, Some((seq, _)), _) => self.kept.retain(|kept| kept.seq != seq),
             (EntryKind::Forget, _, Some(from)) => {
                 self.kept.retain(|kept| kept.seq < from);
@@ -86,7 +96,9 @@ impl Extension for Predecessor {
 /// All that waits until an execution has settled.
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
 pub(crate) struct Awaiting {
+    /// The executions that start afterwards.
     pub successors: Vec<ExecutionId>,
+    /// A command to run then.
     pub command: Option<StoredCommand>,
 }
 
@@ -99,7 +111,7 @@ impl Execution {
         Ok(self.extension()?.unwrap_or_default())
     }
 
-    /// Returns the time up to which its unwinding or its retry waits for the worker that ran it at its end.
+    /// Returns the time up to which its undos or its retry wait for the handler that was running at its end.
     pub fn lingers_until(&self) -> Result<Option<TimestampMs>, EngineError> {
         Ok(self.extension::<Linger>()?.map(|linger| linger.until))
     }
@@ -119,7 +131,7 @@ impl Execution {
         Ok(self.marks()?.untaken)
     }
 
-    /// Returns true once it has ended, its worker has let go, and it and all its predecessors have unwound.
+    /// Returns true once it has ended, its lease no longer lingers, and it and all its predecessors have unwound.
     pub fn is_settled(&self) -> Result<bool, EngineError> {
         Ok(self.vector().is_terminal()
             && !self.has_extension::<Linger>()
@@ -132,7 +144,8 @@ impl Execution {
         self.vector().is_terminal() && self.vector().public_state() != PublicState::Completed
     }
 
-    /// Returns true if it has finished without success, and still has to wait for a child, run an undo or yield.
+    /// Returns true if it has finished without success, and still has to wait for a child or run an undo. A message
+    /// that must run again after a deadlock also unwinds first.
     pub(crate) fn must_unwind(&self, journal: &Journal, marks: &Marks) -> bool {
         self.is_lost()
             && (journal.open_children > 0 || journal.undos.is_some() || marks.next_due().is_some() || self.must_yield())

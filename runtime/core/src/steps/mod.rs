@@ -51,22 +51,22 @@ pub(crate) use posted::{BlocksMailbox, Posted, Remains, Tie};
 pub use stored::{MessageKey, PART_BYTES, StepBytes, StoredStep};
 pub use value::{Binary, JsonText};
 
-/// The capability that an execution requires from a worker's first write on.
+/// The capability that a worker needs to run an execution once any worker has written to its journal.
 pub const STEPS_CAPABILITY: &str = "leasehold.steps";
 
-/// The capability that an execution requires from its first entry that a worker of 0.2.0 would misread.
+/// The capability that a worker needs once the journal has an entry that a worker of version 0.2.0 would misread.
 pub const STEPS_2_CAPABILITY: &str = "leasehold.steps.2";
 
 /// The category of the error that a worker stores for a child or a step which the server has refused.
 pub const STEP_REFUSED: &str = "step_refused";
 
-/// Opens the reason of a posted child that its partition has refused.
+/// The start of the failure reason of a posted child whose partition has rejected its create.
 pub(crate) const NOT_STARTED: &str = "the child could not be started: ";
 
 /// The key and the value of the tag by which a search finds undos.
 pub const UNDO_TAG: (&str, &str) = ("leasehold.role", "undo");
 
-/// The longest time for which one write keeps an ended lease.
+/// The longest time by which one write extends a lingering lease.
 pub const LINGER_MS_MAX: u64 = 3_600_000;
 
 /// The most closed topics of an execution.

@@ -1,8 +1,8 @@
 //! Defines what a parent and a *posted* child store about each other.
 //!
 //! Such a child may be in another partition, so the two never share a commit and communicate only by posts. The parent
-//! keeps a `PostedSpawn` with the spawn entry, from which it decides cancellations and adoptions without asking the
-//! child.
+//! keeps a `PostedSpawn` with the *spawn*, the journal entry that started the child. From that it decides, without
+//! asking the child, whether to cancel it, and whether a replay can *adopt* it: run it again with its finished steps.
 
 use super::{ChildRole, Parent};
 use crate::error::EngineError;
@@ -20,7 +20,8 @@ impl Extension for Posted {
     const TAG: u16 = Tag::Posted as u16;
 }
 
-/// Marks a child that a message waits for through its parents. Only such a child can be part of a deadlock.
+/// Marks a child for which a mailbox's message waits, directly or through other ancestors. Only such a child can be
+/// part of a deadlock.
 #[derive(Encode, Decode)]
 pub(crate) struct BlocksMailbox;
 
@@ -28,7 +29,7 @@ impl Extension for BlocksMailbox {
     const TAG: u16 = Tag::BlocksMailbox as u16;
 }
 
-/// The part of an ended child that a later spawn could resume.
+/// Says what is left of an ended child, which decides whether a later spawn can adopt it or must start a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Remains {
     /// Its spawn was refused.
@@ -52,15 +53,16 @@ impl Remains {
     }
 }
 
-/// All that a parent knows of a posted child. It is a tag of the spawn's record.
+/// All that a parent knows of a posted child. It is an extension of the spawn's record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PostedSpawn {
-    /// The tie. An undo becomes detached if it is part of a deadlock.
+    /// The child's relation to its parent. An undo becomes detached if it is part of a deadlock.
     pub(crate) role: ChildRole,
     /// A digest of the child's kind and mailbox in the upper half, and one of its payload in the lower.
     pub(crate) identity: u128,
     /// The digest of its lane and its policy.
     pub(crate) options: u128,
+    /// The child's final state and what is left of it, once it has reported its end.
     pub(crate) end: Option<(PublicState, Remains)>,
     /// True once a later spawn has adopted or undone the child.
     pub(crate) is_superseded: bool,
@@ -104,7 +106,8 @@ impl Execution {
 
     /// Refuses the replay of a posted child that this execution, its parent, still waits for or relies on.
     ///
-    /// No rule can read both, so the service of a replay calls this first.
+    /// No rule can read both executions, because they may be in different partitions. So the service that handles a
+    /// replay calls this before it sends the command.
     #[doc(hidden)]
     pub fn check_replay_of(&self, child: &Self) -> Result<(), EngineError> {
         let journal = self.journal()?.unwrap_or_default();

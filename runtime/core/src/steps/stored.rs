@@ -1,6 +1,7 @@
-//! Defines the records of a journal. Their keys begin with the execution's uuid.
+//! Defines the records of a journal. Their keys begin with the execution's uuid, so retention finds them by a prefix.
 //!
-//! Each entry is one `StoredStep`. A value over 64 KiB continues in `StepBytes` records, its further *parts*.
+//! Each entry is one `StoredStep`, so an append rewrites no earlier entry. Records have a size limit, so a value over
+//! 64 KiB continues in `StepBytes` records, its further *parts*.
 
 use super::head::Sums;
 use super::{Binary, EntryKind, JsonText, PostedSpawn, StepEntry};
@@ -14,7 +15,7 @@ use std::sync::Arc;
 /// The most bytes of a value that one record holds.
 pub const PART_BYTES: usize = 64 << 10;
 
-/// The record of an entry, with the first part of its value. Only its tags change.
+/// The record of an entry, with the first part of its value. Apart from an erasure, only its extensions change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredStep {
     execution_id: ExecutionId,
@@ -22,7 +23,8 @@ pub struct StoredStep {
     pub(crate) entry: StepEntry,
     /// The bytes of the value in further parts.
     rest: u32,
-    /// The sums of all earlier entries, so that a restart reads only the entry at its floor.
+    /// The total bytes and messages of all earlier entries. A workflow's restart discards the entries before some
+    /// position, and can then update the journal's totals by reading only one entry.
     pub(crate) before: Sums,
     extensions: Extensions,
 }
@@ -36,7 +38,7 @@ pub struct StepBytes {
     bytes: Binary,
 }
 
-/// The record of a message's idempotency key. It outlasts the message.
+/// Maps the idempotency key of a message to the message's entry. It stays even after a restart has deleted that entry.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MessageKey {
     pub(crate) execution_id: ExecutionId,
@@ -55,7 +57,7 @@ impl StoredStep {
         self.entry.child_id
     }
 
-    /// Returns the records of an entry.
+    /// Returns the records of an entry: its `StoredStep` first, and then any further parts.
     pub(crate) fn records(execution_id: ExecutionId, mut entry: StepEntry, before: Sums) -> Vec<Record> {
         let seq = entry.seq;
         let mut rest = Bytes::new();
@@ -87,11 +89,12 @@ impl StoredStep {
         self.entry.kind
     }
 
-    /// Returns what is known of its child, if it is a spawn whose child a post creates.
+    /// Returns what the parent knows of its child, if the entry started a child that may be in another partition.
     pub fn posted(&self) -> Result<Option<PostedSpawn>, EngineError> {
         self.extensions.get()
     }
 
+    /// Returns a copy with this knowledge of the child.
     pub(crate) fn with_posted(&self, tag: &PostedSpawn) -> Result<Self, EngineError> {
         let mut next = self.clone();
         next.extensions.set(tag)?;
@@ -103,7 +106,8 @@ impl StoredStep {
         self.entry.size() + self.rest as usize
     }
 
-    /// Returns records without content that have the keys of the further parts.
+    /// Returns records without content that have the keys of the further parts, so that those can be deleted without a
+    /// load.
     pub(crate) fn hollow_parts(&self) -> impl Iterator<Item = Record> {
         (0..self.rest.div_ceil(PART_BYTES as u32)).map(|part| StepBytes::hollow(self.execution_id, self.seq(), part))
     }
@@ -113,7 +117,7 @@ impl StoredStep {
         self.hollow_parts().map(|part| part.key()).collect()
     }
 
-    /// Returns the entry, given the records of [`Self::part_keys`].
+    /// Returns the entry with its whole value, given the records of [`Self::part_keys`].
     ///
     /// # Errors
     ///
@@ -150,6 +154,7 @@ impl Named for StoredStep {
 }
 
 impl StepBytes {
+    /// Returns a part without content, which stands for the real one in a deletion.
     fn hollow(execution_id: ExecutionId, seq: u64, part: u32) -> Record {
         Arc::new(Self { execution_id, seq, part, bytes: Binary(Bytes::new()) }).into_record()
     }

@@ -1,7 +1,9 @@
-//! Decides which runs belong to the trace of their submit.
+//! Decides whether a run's span belongs to the distributed trace of its submit, or starts a new trace. Work that can go
+//! on for ever must start new ones, or a single trace would grow without bound.
 //!
-//! A client's `ask` starts a new trace if you set its `on_failure` option to pause the mailbox. Messages that an actor
-//! handles in one batch share the span of the first message.
+//! A *tell* to an actor, whose sender does not wait for the result, starts a new trace. It is recognised by its
+//! `on_failure` option. So a client's `ask` also starts a new trace if you set that option to pause the mailbox.
+//! Messages that an actor handles in one batch share the span of the first message.
 
 use super::head::ChildRole;
 use crate::error::EngineError;

@@ -1,4 +1,5 @@
-//! Carries bytes in the two forms that JSON has for them. Between nodes and in a store both are plain bytes.
+//! Defines the two forms in which the HTTP API carries a user's value: embedded as it is if it is JSON, which keeps it
+//! readable, and otherwise as base64. Between nodes and in a store, both are plain bytes.
 
 use base64::Engine as _;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
@@ -14,7 +15,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 
 /// The text of one JSON value. JSON embeds it unchanged, so numbers keep all their digits.
 ///
-/// It cannot be read below `flatten`, `tag` or `untagged`.
+/// It cannot be deserialised inside a type with serde's `flatten`, `tag` or `untagged`, which buffer their input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JsonText(pub(super) Bytes);
 
@@ -61,7 +62,7 @@ pub(super) fn either<'a>(json: Option<&'a JsonText>, binary: Option<&'a Binary>)
     json.map(JsonText::bytes).or(binary.map(Binary::bytes))
 }
 
-/// Reads a field for which `null` is a value.
+/// Deserialises a field in which `null` is a value, and so differs from an absent field.
 pub(super) fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<JsonText>, D::Error> {
     JsonText::deserialize(deserializer).map(Some)
 }
@@ -106,6 +107,7 @@ impl<'de> Deserialize<'de> for Binary {
     }
 }
 
+/// Implements the stored encoding of these types as a plain byte string.
 macro_rules! stored_as_bytes {
     ($($name:ident),+) => {$(
         impl bincode::Encode for $name {

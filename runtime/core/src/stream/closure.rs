@@ -1,4 +1,6 @@
-//! Derives the closed marker of a stream from its attempt.
+//! Decides whether an attempt's output stream is closed, and why, so that a reader knows when to stop waiting for more
+//! *frames* (pieces of output). This is derived from the attempt's record, so no rule has to remember to close a
+//! stream.
 
 use crate::backoff::FailureClass;
 use crate::record::{Attempt, Execution};
@@ -52,7 +54,7 @@ impl Closure {
     /// Returns the marker of an attempt, or `None` if it has not ended.
     pub fn of_ended(attempt: &Attempt) -> Option<Self> {
         let at = attempt.ended_at?;
-        // A worker's failure always has a category.
+        // A failure that a worker reports always has a category. So a reason without one comes from the engine.
         let category = attempt.failure_category.as_deref();
         let reason = match (attempt.lifecycle, attempt.failure_reason.as_deref(), category) {
             (AttemptLifecycle::EndedSuccess, ..) => StreamCloseReason::AttemptSuccess,

@@ -1,4 +1,5 @@
-//! Names frames and positions in a stream.
+//! Identifies the *frames* of an attempt's output stream, which are its pieces of output, and the positions from which
+//! a reader continues.
 //!
 //! A position is `start`, `end`, `<ms>` or `<ms>-<seq>`, and ranges include both ends. To page through a stream, add 1
 //! to the last frame's `seq` and continue from there while `has_more` is true.
@@ -42,6 +43,7 @@ impl FromStr for FrameId {
     }
 }
 
+/// Parses a decimal number. Rust's parser would also accept a leading `+`.
 fn number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| !text.starts_with('+'))
 }
@@ -80,7 +82,7 @@ impl StreamCursor {
         }
     }
 
-    /// Returns the id after which a tail begins. Refuses `start` and `end`.
+    /// Returns the id after which a reader that follows the stream begins. Rejects `start` and `end`.
     pub fn concrete(self) -> Result<FrameId, EngineError> {
         if matches!(self, Self::Start | Self::End) {
             return Err(EngineError::invalid_input("after: give a frame's id, or 0-0 for the beginning"));

@@ -1,4 +1,8 @@
-//! Defines a frame as a worker sends it, as a store keeps it and as a reader sees it.
+//! Defines a *frame*, one piece of an attempt's output stream: as a worker sends it, as a store keeps it and as a
+//! reader sees it.
+//!
+//! A frame's *mode* says how long it is kept. One mode makes it a patch of the *summary*, a JSON object that holds the
+//! attempt's accumulated output. A frame's *place* is its number among the frames of its mode.
 
 use super::cursor::FrameId;
 use crate::error::EngineError;
@@ -159,7 +163,7 @@ pub struct StreamId {
 }
 
 impl StreamId {
-    /// Returns the key of its head or its summary.
+    /// Returns the key of the stream's record of this kind: its counters (`StreamHead`) or its summary.
     pub fn key(self, kind: RecordKind) -> RecordKey {
         kind.key(&[self.execution_id.uuid().as_bytes(), &self.attempt_index.0.to_be_bytes()])
     }
@@ -200,6 +204,7 @@ impl Named for StoredFrame {
         self.stream.frame_key(self.mode, self.place)
     }
 
+    // Estimates the bytes that the frame takes in memory.
     fn weight(&self) -> usize {
         200 + self.payload.len() + self.frame_type.len() + self.correlation_id.as_ref().map_or(0, String::len)
     }
@@ -221,7 +226,7 @@ impl StoredFrame {
         Arc::new(Self::empty(self.stream, self.mode, self.place)).into_record()
     }
 
-    /// Returns it as readers see it.
+    /// Returns the frame as readers see it. `fenced` is true if its attempt was cut off, so that the output is partial.
     pub fn shown(&self, fenced: bool) -> StreamFrame {
         let (payload, encoding) = FrameEncoding::spell(&self.payload);
         StreamFrame {

@@ -1,5 +1,9 @@
-//! Counts the frames of a stream, and decides which are kept. A frame's *place* is its number among the frames of its
-//! mode.
+//! Counts the *frames* (pieces of output) of an attempt's stream, and decides which are kept, so that a stream cannot
+//! grow without bound.
+//!
+//! The *head* is the record with those counters, and lets an append proceed without reading any frame. Each *mode* of
+//! frames (durable, summary patch or best effort) has its own `Track`. A frame's *place* is its number among the frames
+//! of its mode.
 
 use super::cursor::FrameId;
 use super::frame::{Frame, StoredFrame, StreamId, StreamMode};
@@ -8,7 +12,7 @@ use crate::record::{Extensions, Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 use std::ops::Range;
 
-/// The patches that stay readable as frames.
+/// The number of the newest summary patches that stay readable as frames.
 const PATCHES_KEPT: u64 = 64;
 
 /// The frames of one mode, by their places.
@@ -22,7 +26,7 @@ pub struct Track {
     pub next: u64,
     /// The id of the newest.
     pub last_id: FrameId,
-    /// The largest weight so far, by which readers size their loads.
+    /// The largest size of a frame so far, from which readers work out how many to load at once.
     pub weight_max: u32,
 }
 
@@ -35,7 +39,7 @@ pub struct StreamHead {
     pub tracks: [Track; 3],
     /// The average rate of best-effort frames.
     pub rate_hz: f64,
-    /// The end of a stream that has had only best-effort frames.
+    /// The time at which the stream appears empty, if it has had only best-effort frames.
     pub expires_at: Option<TimestampMs>,
     /// The last append that had a sequence number, so that its retry gets the same response: the lease epoch, that
     /// number, the last frame's id and the summary's version.
@@ -108,6 +112,7 @@ impl StreamHead {
     fn measure(&mut self, frame: &Frame, ttl_ms: u32, at_ms: u64) -> u64 {
         let track = self.tracks[StreamMode::BestEffort as usize];
         if track.next > 0 {
+            // The rate is an exponential moving average, in which the latest interval has the weight `alpha`.
             let alpha = frame.ema_alpha.filter(|alpha| *alpha > 0.0 && *alpha <= 1.0).unwrap_or(0.2);
             self.rate_hz = alpha * 1000.0 / (at_ms - track.last_id.ms).max(1) as f64 + (1.0 - alpha) * self.rate_hz;
         }

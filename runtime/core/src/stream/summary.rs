@@ -1,6 +1,7 @@
-//! Folds JSON merge patches into the summary of an attempt.
+//! Applies JSON merge patches to the *summary* of an attempt, a JSON object that holds its accumulated output. A reader
+//! that joins late can then get the current state without reading every patch.
 //!
-//! Numbers keep their text, because a parsed one holds only 64 bits.
+//! Values are handled as raw text, so that numbers keep all their digits. A parsed number holds only 64 bits.
 //!
 //! A patch may nest 16 objects, or 32 levels including arrays. A summary over 256 KiB is rejected with
 //! `retention_limit_exceeded`.
@@ -67,7 +68,7 @@ impl StreamSummary {
     pub(crate) fn patched(&self, patches: &[&[u8]], now: TimestampMs) -> Result<Self, EngineError> {
         let mut document: Members = serde_json::from_str(&self.document).map_err(corrupt)?;
         for patch in patches {
-            // Readers parse the document, so a patch must have a parsed form too.
+            // Readers parse the whole document, so reject a patch that cannot be parsed into a `Value`.
             if !serde_json::from_slice::<Value>(patch).map_err(not_json)?.is_object() {
                 return Err(EngineError::invalid_input("payload: a patch must be a JSON object"));
             }

@@ -1,4 +1,5 @@
-//! Resume conditions: trees over waitpoint keys.
+//! Defines *resume conditions*, which say which signals end a suspension. A condition is a tree. Its leaves name
+//! waitpoints by their keys, and its composite nodes ask for all of their members or for a number of signals.
 
 use bincode::error::DecodeError;
 use serde::{Deserialize, Serialize};
@@ -110,7 +111,7 @@ impl ResumeCondition {
         })
     }
 
-    /// The keys a node itself names.
+    /// Returns the waitpoint keys that this node names itself, without those of its members.
     pub(crate) fn own_keys(&self) -> &[String] {
         match self {
             Self::Single { waitpoint_key, .. } => std::slice::from_ref(waitpoint_key),
@@ -119,7 +120,7 @@ impl ResumeCondition {
         }
     }
 
-    /// The matcher a node itself has; none accepts every signal.
+    /// Returns this node's own matcher. `None` means that a node which names waitpoints accepts every signal.
     pub(crate) const fn own_matcher(&self) -> Option<&SignalMatcher> {
         match self {
             Self::Single { matcher, .. } => Some(matcher),
@@ -161,8 +162,8 @@ impl ResumeCondition {
     }
 }
 
-/// Stored trees come from outside as well: their depth is bounded while they
-/// are read, since a decoder recurses.
+/// Decodes by hand to bound the depth. A derived decoder would recurse as deep as damaged bytes say, and could overflow
+/// the stack.
 impl<Context> bincode::Decode<Context> for ResumeCondition {
     fn decode<D: bincode::de::Decoder<Context = Context>>(decoder: &mut D) -> Result<Self, DecodeError> {
         decode_node(decoder, 0)
@@ -170,6 +171,8 @@ impl<Context> bincode::Decode<Context> for ResumeCondition {
 }
 bincode::impl_borrow_decode!(ResumeCondition);
 
+/// Decodes a condition below `depth` composite nodes. The numbers are the variants' indexes, as the derived encoder
+/// writes them.
 fn decode_node<D: bincode::de::Decoder>(decoder: &mut D, depth: usize) -> Result<ResumeCondition, DecodeError> {
     use bincode::Decode;
     match u32::decode(decoder)? {
@@ -182,6 +185,7 @@ fn decode_node<D: bincode::de::Decoder>(decoder: &mut D, depth: usize) -> Result
     }
 }
 
+/// Decodes the content of a composite node, in the same way.
 fn decode_body<D: bincode::de::Decoder>(decoder: &mut D, depth: usize) -> Result<CompositeBody, DecodeError> {
     use bincode::Decode;
     match u32::decode(decoder)? {

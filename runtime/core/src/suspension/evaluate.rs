@@ -187,8 +187,8 @@ impl Progress {
         (count, &keys - &self.rejecting(condition))
     }
 
-    /// Returns the keys of the waitpoints that have voted against a quorum. Such a vote is a satisfier, but its key is
-    /// not counted.
+    /// Returns the keys of the waitpoints that have voted against a *quorum*, a condition that counts distinct
+    /// waitpoints. Such a vote is listed among the satisfiers, but its key is not counted.
     pub(crate) fn rejecting<'a>(&self, condition: &'a ResumeCondition) -> BTreeSet<&'a str> {
         match (condition, self.seen.first()) {
             (
@@ -230,6 +230,7 @@ impl Progress {
         }
 
         match (matched, has_advanced) {
+            // A single condition reports every unmatched signal alike. Only a composite one says why.
             (false, _) if !condition.is_composite() => SignalEffect::NoOp,
             (false, _) if named => SignalEffect::SignalIgnoredMatcherFailed,
             (false, _) => SignalEffect::SignalIgnoredNotInCondition,
@@ -247,6 +248,7 @@ fn listening(condition: &ResumeCondition) -> impl Iterator<Item = &ResumeConditi
     })
 }
 
+/// Returns the state of a listening node before its first signal.
 const fn untouched(node: &ResumeCondition) -> Seen {
     if matches!(node, ResumeCondition::Single { .. }) { Seen::Single(false) } else { Seen::Count(BTreeSet::new()) }
 }
@@ -284,6 +286,7 @@ fn counted_as(node: &ResumeCondition, signal: &SignalFields<'_>) -> [u8; 16] {
     }
 }
 
+/// Hashes two texts into a sixteen-byte id, so that a counted value has a fixed size.
 fn digest(parts: [&str; 2]) -> [u8; 16] {
     let mut hash = Sha1::new();
     hash.update((parts[0].len() as u64).to_le_bytes());

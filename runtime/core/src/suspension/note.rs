@@ -1,4 +1,5 @@
-//! Packs a wait's subject and options into one string with the worker's pointer.
+//! Packs a wait's subject and options into one string with the worker's *pointer*, its own note on where to continue.
+//! The *subject* tells people what they are asked to approve.
 //!
 //! The arguments and the record of a suspension are released and cannot gain fields, so `continuation_metadata_pointer`
 //! carries them all. A pointer never contains a NUL, so each other part starts with one. Responses show the parts as
@@ -10,10 +11,10 @@ pub const SUBJECT_BYTES_MAX: usize = crate::text::REASON_BYTES_MAX;
 /// Precedes the subject, which comes last.
 const SEPARATOR: &str = "\0subject:";
 
-/// Precedes the pointer, from format 6 on.
+/// The flag for `Note::until_rejected`, from format 6 on. It comes directly before the pointer.
 const UNTIL_REJECTED: &str = "\0until_rejected:";
 
-/// Precedes [`UNTIL_REJECTED`], from format 7 on.
+/// The flag for `Note::is_step`, from format 7 on. It comes before [`UNTIL_REJECTED`].
 const IS_STEP: &str = "\0is_step:";
 
 /// A worker's progress in notifying the senders of signals.
@@ -84,7 +85,7 @@ impl<'a> Note<'a> {
         Self { pointer, subject, until_rejected, notification, is_step }
     }
 
-    /// Returns the value of that field without options.
+    /// Returns the value of `continuation_metadata_pointer` for a pointer and a subject without options.
     pub fn join(pointer: Option<&str>, subject: Option<&str>) -> Option<String> {
         match subject {
             Some(subject) => Some(format!("{}{SEPARATOR}{subject}", pointer.unwrap_or_default())),
@@ -92,7 +93,7 @@ impl<'a> Note<'a> {
         }
     }
 
-    /// Returns the value of that field.
+    /// Returns the value of `continuation_metadata_pointer` that holds this note.
     pub fn field(self) -> Option<String> {
         let rest = Self::join(self.pointer, self.subject);
         let prefixes = [
@@ -100,6 +101,7 @@ impl<'a> Note<'a> {
             self.is_step.then_some(IS_STEP),
             self.notification.map(Notification::prefix),
         ];
+        // Each prefix goes before the previous ones, so `read` strips them in the reverse order.
         prefixes.into_iter().flatten().fold(rest, |rest, prefix| Some(format!("{prefix}{}", rest.unwrap_or_default())))
     }
 }

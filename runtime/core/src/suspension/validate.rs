@@ -1,4 +1,8 @@
-//! Validates the arguments of a suspension before any record is read.
+//! Validates the arguments of a suspension before any record is read, so that an execution cannot be left waiting for a
+//! condition that no signal can satisfy.
+//!
+//! A *binding* names one of the suspension's waitpoints. A *fresh* one is created with the suspension, and a *pending*
+//! one was created earlier. The condition refers to waitpoints by their keys.
 
 use super::condition::{CompositeBody, CountKind, MAX_COMPOSITE_DEPTH, ResumeCondition};
 use crate::error::{EngineError, RefusalCause};
@@ -111,8 +115,8 @@ pub fn validate(
     sizes(bindings, condition)
 }
 
-/// Every key that the condition names has a waitpoint, and the other way
-/// round. The key of a pending waitpoint is not known here.
+/// Checks that every key in the condition has a waitpoint, and that every waitpoint is in the condition. The key of a
+/// pending waitpoint is not known here, so only a suspension with one waitpoint may use a pending one.
 fn keys(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<(), EngineError> {
     let refuse = |detail: String| Err(EngineError::invalid_input(detail));
     let several = bindings.len() > 1;
@@ -143,6 +147,7 @@ fn keys(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<()
     Ok(())
 }
 
+/// A check of one composite node. It also gets the node's depth, and its path for the error.
 type NodeCheck = fn(&CompositeBody, usize, &str) -> Result<(), EngineError>;
 
 /// Applies a check to every composite node, parents first. Stops at the first
@@ -162,6 +167,7 @@ fn each_composite(condition: &ResumeCondition, check: NodeCheck) -> Result<(), E
     Ok(())
 }
 
+/// Rejects a composite node that is nested too deeply.
 fn depth(_body: &CompositeBody, level: usize, path: &str) -> Result<(), EngineError> {
     if level > MAX_COMPOSITE_DEPTH {
         let detail = format!("depth {level} exceeds cap {MAX_COMPOSITE_DEPTH} at path {path}");
@@ -170,6 +176,7 @@ fn depth(_body: &CompositeBody, level: usize, path: &str) -> Result<(), EngineEr
     Ok(())
 }
 
+/// Rejects a composite node that is empty, or whose count is 0 or cannot be reached.
 fn shape(body: &CompositeBody, _level: usize, path: &str) -> Result<(), EngineError> {
     let refuse = |detail: String| Err(EngineError::invalid_input(detail));
     match body {
@@ -188,6 +195,7 @@ fn shape(body: &CompositeBody, _level: usize, path: &str) -> Result<(), EngineEr
     }
 }
 
+/// Rejects a waitpoint id or key that is bound twice.
 fn repeats(bindings: &[WaitpointBinding]) -> Result<(), EngineError> {
     let refuse =
         |what: &dyn std::fmt::Display| Err(EngineError::invalid_input(format!("duplicate_waitpoint_binding: {what}")));
@@ -206,6 +214,7 @@ fn repeats(bindings: &[WaitpointBinding]) -> Result<(), EngineError> {
     Ok(())
 }
 
+/// Checks the signal names and the keys, and the number of waitpoints and of nodes.
 fn sizes(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<(), EngineError> {
     condition.names().try_for_each(check_signal_name)?;
     condition.keys().try_for_each(|key| text::name("waitpoint_key", key))?;

@@ -267,10 +267,12 @@ impl Keyring {
 impl RingKey {
     /// Returns true if a key that is no longer current still verifies tokens.
     fn verifies(&self, now: TimestampMs) -> bool {
+        // A key without a positive expiry time verifies nothing once it is no longer the current one.
         self.expires_at.is_some_and(|at| at.0 > 0 && at >= now)
     }
 }
 
+/// Returns the secret, or `corruption` if it is empty, because anyone could forge a token with an empty secret.
 fn usable(secret: &Secret) -> Result<&Secret, EngineError> {
     if secret.is_empty() {
         return Err(EngineError::validation(ValidationKind::Corruption, "invalid_secret"));
@@ -283,10 +285,12 @@ fn refused(kind: ValidationKind) -> EngineError {
     EngineError::validation(kind, "")
 }
 
+/// Returns the error for seeding a ring that already has another key.
 fn use_rotate() -> EngineError {
     EngineError::invalid_input("another kid is installed; use rotate_waitpoint_hmac_secret_all")
 }
 
+/// Validates a key id. It cannot contain a colon, because that ends the id in a token.
 fn check_kid(kid: &str) -> Result<(), EngineError> {
     if kid.is_empty() || kid.len() > KID_BYTES_MAX || kid.contains([':', '\0']) {
         let detail = format!("use 1 to {KID_BYTES_MAX} bytes without ':' or NUL");

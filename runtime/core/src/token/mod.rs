@@ -93,6 +93,7 @@ pub struct Bound<'a> {
 }
 
 impl Bound<'_> {
+    /// Returns the text that is signed.
     fn message(&self) -> String {
         format!("{}|{}|{}", self.waitpoint_id, self.waitpoint_key, self.created_at)
     }

@@ -1,4 +1,5 @@
-//! The secret of one key.
+//! Defines the secret with which one key signs waitpoint tokens, and computes the signature (HMAC-SHA1). These types
+//! hide their bytes from `Debug`, so that a secret cannot end up in a log.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha1::{Digest, Sha1};
@@ -60,6 +61,7 @@ impl Secret {
     }
 }
 
+/// Returns the value of a hexadecimal digit.
 const fn nibble(digit: u8) -> Option<u8> {
     match digit {
         b'0'..=b'9' => Some(digit - b'0'),

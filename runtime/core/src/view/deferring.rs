@@ -1,4 +1,6 @@
-//! Stages commands for a later time or for another partition.
+//! Lets a rule stage the work that it cannot do in its own commit: a *timer*, which is a command for a later time, and
+//! an intent or a post for another partition. They are committed together with the rule's other changes, so a crash
+//! cannot lose them.
 
 use super::View;
 use crate::ids::ExecutionId;
@@ -7,7 +9,8 @@ use crate::time::TimestampMs;
 use std::sync::Arc;
 
 impl View<'_> {
-    /// Stages a timer without a read, so its time may depend on the present one.
+    /// Stages a timer without checking for an existing one. The key may therefore depend on the current time: a read
+    /// would need a load, after which the rule would run again with another time.
     ///
     /// No stored timer may have its time and name. Cancel the earlier timer first to replace it.
     pub fn set_timer(&mut self, timer: Timer) {

@@ -1,4 +1,5 @@
-//! Keeps new values out of an erased execution, whichever rule has staged them.
+//! Keeps new values out of an *erased* execution, whose personal data has been removed. It checks what every rule has
+//! staged, so that no rule can bring such data back.
 //!
 //! For example, a detached child may finish after its parent was erased, and a replayed upstream passes its result on
 //! again.
@@ -13,6 +14,7 @@ impl View<'_> {
         let staged = self.staged().filter_map(|change| change.new.as_ref()?.as_execution());
         let erased: Vec<_> = staged.filter(|execution| execution.is_erased()).map(|execution| execution.id).collect();
         for id in erased {
+            // The keys of an execution's steps and stream records begin with its uuid.
             let is_own = |key: &RecordKey| match key {
                 RecordKey::Named(key) => key.name.starts_with(id.uuid().as_bytes()),
                 _ => false,

@@ -1,4 +1,5 @@
-//! Stages the entries of a partition's log.
+//! Lets a rule stage entries for its partition's event log, which are committed together with the changes that they
+//! report. *Facts* and *notices* are the older and the newer kinds of events.
 
 use super::View;
 use crate::event::{Event, EventId, Fact};
@@ -25,15 +26,16 @@ impl View<'_> {
         self.entry(execution_id, at).notices.push(notice);
     }
 
-    /// Logs a notice about something else, in a partition of any family.
+    /// Logs a notice that is not about an execution, such as one about a lane or a budget. Any partition can log one.
     pub fn notify(&mut self, at: TimestampMs, notice: Notice) {
-        // No store has a partition of this number.
+        // An entry needs an execution id, so use one in a partition that no store has.
         let execution_id = ExecutionId::from_parts(u16::MAX, Uuid::nil());
         let mut entry = LogEntry::from(Event { execution_id, at, facts: Vec::new() });
         entry.notices.push(notice);
         self.set.events.push(entry);
     }
 
+    /// Returns the staged entry about an execution, and adds one if there is none.
     fn entry(&mut self, execution_id: ExecutionId, at: TimestampMs) -> &mut LogEntry {
         let entries = &mut self.set.events;
         let known = entries.iter().rposition(|entry| entry.execution_id == execution_id);
@@ -44,7 +46,8 @@ impl View<'_> {
         &mut entries[index]
     }
 
-    /// Gives each staged entry the labels of its execution.
+    /// Copies each execution's namespace, lane, kind and tags into its staged entry, so that subscribers can filter by
+    /// them.
     pub(crate) fn label_entries(&mut self) {
         for index in 0..self.set.events.len() {
             let id = self.set.events[index].execution_id;

@@ -1,17 +1,20 @@
-//! Carries a resume condition as a flat list, each parent before its members.
+//! Encodes a suspension's resume condition, which is a tree, for a command between nodes. It travels as a flat list,
+//! with each parent before its members.
 //!
-//! The JSON form does not fit. Serde buffers its tagged part, which hides unknown fields. And a tree that is too deep
-//! would fail the whole request, where the owner's rule must refuse one command.
+//! The condition's JSON form would not do. Serde buffers an internally tagged enum, which hides unknown fields. And a
+//! tree that is too deep would fail the whole request with all its commands, whereas the partition's owner should
+//! reject only that one command.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 use crate::suspension::{CompositeBody, CountKind, ResumeCondition, SignalMatcher};
 
-/// The deepest tree that travels. Dropping a tree takes stack for each level.
+/// The deepest tree that can be sent. Dropping a tree uses stack space for each level.
 const LEVELS_MAX: usize = 1024;
 
 const TOO_DEEP: &str = "the resume condition is nested too deeply";
 
+/// One node of the tree. An `AllOf` has only the number of its members, which follow it in the list.
 #[derive(Serialize, Deserialize)]
 enum Item {
     Single { waitpoint_key: String, matcher: SignalMatcher },
@@ -29,6 +32,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     build(Vec::deserialize(deserializer)?).map_err(de::Error::custom)
 }
 
+/// Lists the nodes of a tree, without recursion.
 fn flatten(condition: &ResumeCondition) -> Result<Vec<Item>, &'static str> {
     let mut items = Vec::new();
     let mut pending = vec![(condition, 1)];
@@ -54,6 +58,7 @@ fn flatten(condition: &ResumeCondition) -> Result<Vec<Item>, &'static str> {
     Ok(items)
 }
 
+/// Rebuilds the tree from the list that `flatten` made, without recursion.
 fn build(items: Vec<Item>) -> Result<ResumeCondition, &'static str> {
     const NO_TREE: &str = "the items of the resume condition are not one tree";
     // The finished trees with their heights. The list is read backwards, so a parent finds its members on top.

@@ -1,4 +1,7 @@
-//! Carries the policy of a join. Its JSON form refuses an invalid quorum, which is the task of the owner's rule here.
+//! Encodes the policy of a flow's *join*, which says how many dependencies must succeed, for a command between nodes.
+//!
+//! The type's own deserialiser rejects an invalid quorum, which would fail the whole request. This form checks nothing,
+//! so that the rule on the partition's owner rejects only that command.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

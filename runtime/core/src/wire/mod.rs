@@ -43,6 +43,7 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EngineError> {
     encode_erased(&value)
 }
 
+/// Does the work of `encode`. It is not generic, so that the encoder is compiled only once.
 fn encode_erased(value: &dyn erased_serde::Serialize) -> Result<Bytes, EngineError> {
     rmp_serde::to_vec_named(value).map(Bytes::from).map_err(|error| {
         EngineError::invalid_input(fault("a value that fails to serialize cannot be sent to another node", &error))
@@ -91,6 +92,7 @@ fn unreadable(error: &dyn std::fmt::Display) -> EngineError {
     EngineError::Transport { backend: "peer", kind: BackendErrorKind::Protocol, message }
 }
 
+/// Formats an error with the thing that it is about, and cuts the text to `FAULT_CHARS_MAX`.
 fn fault(subject: &str, error: &dyn std::fmt::Display) -> String {
     format!("{subject}: {error}").chars().take(FAULT_CHARS_MAX).collect()
 }

@@ -16,9 +16,11 @@ type Names = &'static [&'static str];
 /// The unknown fields that a reader skips. Any other is an error.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Skips {
+    /// Every unknown field is an error.
     Nothing,
     /// Only unknown fields whose value is nil.
     Nil,
+    /// Every unknown field is ignored.
     All,
 }
 
@@ -26,7 +28,8 @@ pub(super) enum Skips {
 pub(super) struct Reader<'de> {
     rest: &'de [u8],
     skips: Skips,
-    /// The open arrays and maps: the number of their unread entries, and the name of the present one.
+    /// The arrays and maps that are being read, outermost first. Each has the number of its unread entries, and the
+    /// name of the field that is being read.
     open: Vec<(u64, &'de str)>,
 }
 
@@ -41,18 +44,22 @@ impl<'de> Reader<'de> {
         shape::head(&mut self.rest).map_err(Error::custom)
     }
 
+    /// Returns what `head` would, without consuming it.
     fn peek(&self) -> Option<Head<'de>> {
         shape::head(&mut { self.rest }).ok()
     }
 
+    /// Returns the error for a value of the wrong type at the current field.
     fn unexpected(&self, expected: &dyn Expected) -> Error {
         Error::custom(format_args!("`{}` is not {expected}", self.path()))
     }
 
+    /// Returns the names of the current field and its parents, joined by dots.
     fn path(&self) -> String {
         self.open.iter().map(|(_, name)| *name).filter(|name| !name.is_empty()).collect::<Vec<_>>().join(".")
     }
 
+    /// Reads the name of a field or a variant, and remembers it for `path`.
     fn name(&mut self) -> Result<&'de str, Error> {
         let Head::Text(name) = self.head()? else { return Err(self.unexpected(&"a name")) };
         let name = str::from_utf8(name).map_err(Error::custom)?;
@@ -77,6 +84,7 @@ impl<'de> Reader<'de> {
         if has_data {
             self.head()?;
         }
+        // This level only holds the variant's name for `path`. `deserialize_enum` removes it.
         self.open.push((0, ""));
         Ok(Variant { reader: self, has_data })
     }
@@ -158,6 +166,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
+        // `rmp_serde` writes a unit struct as an empty array.
         self.enter(false, &visitor)?;
         self.leave()?;
         visitor.visit_unit()
@@ -238,6 +247,7 @@ struct Variant<'r, 'de> {
 }
 
 impl<'r, 'de> Variant<'r, 'de> {
+    /// Returns the reader at the variant's data, or fails if the message has only the name.
     fn data(self) -> Result<&'r mut Reader<'de>, Error> {
         if self.has_data { Ok(self.reader) } else { Err(self.reader.unexpected(&"a variant with data")) }
     }

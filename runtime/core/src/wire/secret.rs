@@ -1,4 +1,5 @@
-//! Carries a secret. The type itself has no serde form, so that no settings or report can print it by accident.
+//! Encodes a signing secret for a command between nodes. The type itself does not implement `Serialize`, so that no
+//! settings or report can print it by accident. A field opts in with `#[serde(with)]`.
 
 use serde::{Deserialize, Deserializer, Serializer};
 

@@ -1,6 +1,7 @@
-//! Splits a message into its values, and checks its lengths and nesting before anything is allocated for it.
+//! Splits a MessagePack message from another node into its values. It checks all lengths and the nesting before the
+//! message is deserialised, so that a damaged one cannot cause a huge allocation or overflow the stack.
 
-/// The deepest nesting of arrays and maps. An error takes two levels for each context.
+/// The deepest nesting of arrays and maps. An `EngineError` takes two levels for each context that wraps it.
 const DEPTH_MAX: usize = 64;
 
 const CUT_SHORT: &str = "it is shorter than its lengths say";
@@ -51,9 +52,11 @@ pub(super) fn skip(bytes: &mut &[u8]) -> Result<(), &'static str> {
     }
 }
 
-/// Takes the next head.
+/// Consumes the next scalar, or the header of the next array or map.
 pub(super) fn head<'a>(bytes: &mut &'a [u8]) -> Result<Head<'a>, &'static str> {
     let marker = number(bytes, 1)?;
+    // The first byte is the marker of the MessagePack specification. Within a range such as `0xcc..=0xcf`, each further
+    // marker doubles the size of the number or length that follows.
     Ok(match marker {
         0x00..=0x7f => Head::Unsigned(marker),
         0x80..=0x8f => Head::Map(marker - 0x80),
@@ -84,6 +87,7 @@ fn counted<'a>(bytes: &mut &'a [u8], size: u64) -> Result<&'a [u8], &'static str
     number(bytes, size).and_then(|length| take(bytes, length))
 }
 
+/// Consumes a big-endian number of `size` bytes.
 fn number(bytes: &mut &[u8], size: u64) -> Result<u64, &'static str> {
     Ok(take(bytes, size)?.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
 }

@@ -1,4 +1,5 @@
-//! Carries a record as the bytes that a store keeps, version included.
+//! Encodes a record in a message between nodes as the bytes that a store keeps, including the version. A record thus
+//! needs only one encoding that stays compatible across releases.
 //!
 //! Write `#[serde(with = "leasehold_core::wire::stored")]` on a field of type `T` or `Arc<T>`. The records that
 //! commands and replies contain implement `Serialize` and `Deserialize` in this way themselves.

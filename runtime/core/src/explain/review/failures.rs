@@ -1,4 +1,7 @@
-//! Finds what a handler did after one of its steps had failed.
+//! Finds what a handler did after one of its steps had failed, to warn an operator before a replay.
+//!
+//! A replay repeats failed steps and *keeps* the finished ones, which do not run again. Journal entries are identified
+//! by their number, `seq`, and `from` is the entry from which a replay runs all steps again.
 //!
 //! A handler may catch the failure of `ship`, and refund the earlier step `charge`. A replay would then ship again
 //! without charging again. If the refund declares `undoes`, `reversed_after_failure` knows which step to replay from.
@@ -45,6 +48,7 @@ impl Review {
 
         let reversals = self.steps.iter().flat_map(|(seq, step)| step.reverses.iter().map(move |it| (*seq, step, it)));
         let found = reversals.filter_map(|(seq, reversal, name)| {
+            // Look for a failure between the reversed step and the step that reversed it.
             let reversed_at = self.names.get(name).copied().filter(|at| *at < seq.min(end))?;
             let span = reversed_at..seq;
             // True if the execution failed because of this step's error, and no step has failed since the reversal.

@@ -1,4 +1,10 @@
-//! Dependencies between members of a flow.
+//! Defines the records of a flow's dependencies (*edges*). Each makes a *downstream* execution wait for an *upstream*
+//! one.
+//!
+//! An `Edge` is the full record. Both of its ends also list it, as an `OutEdge` and an `InEdge`, so that a rule can go
+//! from a member to its neighbours without a scan. A member lists its first few dependencies in its own record, and the
+//! rest in *pages*. A dependency's *slot* is its index among those of its downstream. Here, a dependency is *staged*
+//! when it is added to the graph.
 
 use crate::flow::SUCCESS_ONLY;
 use crate::ids::{EdgeId, ExecutionId, FlowId};
@@ -14,14 +20,14 @@ pub const PAGE_EDGES: u32 = 128;
 /// The location of a dependency's entry, derived from its position among a member's outbound or inbound dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Listed {
-    /// By the member itself, at this index.
+    /// In the member's own record, at this index.
     Own(usize),
     /// On this page, at this index.
     Page(u32, usize),
 }
 
 impl Listed {
-    /// Of the dependency at `place`.
+    /// Returns the location of the member's dependency with this index.
     pub const fn at(place: u32) -> Self {
         match place.checked_sub(OWN_EDGES) {
             None => Self::Own(place as usize),
@@ -35,8 +41,8 @@ impl Listed {
     }
 }
 
-/// One dependency. It never changes; whether it is applied or resolved stands
-/// in the edge group of its downstream.
+/// One dependency. The record never changes: the downstream's `EdgeGroup` tracks whether the dependency is in force and
+/// whether its upstream has finished.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Edge {
     /// Its identity.
@@ -49,7 +55,7 @@ pub struct Edge {
     pub downstream: ExecutionId,
     /// Its place among the dependencies of the downstream.
     pub slot: u32,
-    /// Not empty: the upstream's result becomes the downstream's payload.
+    /// If this is set, the upstream's result becomes the downstream's payload.
     pub data_passing_ref: Option<String>,
     /// When it was staged.
     pub created_at: TimestampMs,

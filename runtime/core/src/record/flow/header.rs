@@ -1,4 +1,8 @@
-//! The header of a flow and its counts.
+//! Defines the two records that describe a flow as a whole: its header, and the summary that counts its members
+//! (executions) by state.
+//!
+//! A large flow is *built* from its *declaration* in several parts, one commit each. It is *sealed* after the last
+//! part, and only then may its members run.
 
 use crate::error::EngineError;
 use crate::flow::{PublicFlowState, StateCounts};
@@ -99,7 +103,7 @@ pub struct Flow {
     pub tags: Arc<BTreeMap<String, String>>,
     /// True if its members may run; false only while the flow is built from a declaration.
     pub sealed: bool,
-    /// Of the declaration it is built from, so that a repeat is recognised.
+    /// The digest of the declaration that it is built from, by which a repeated submit is recognised.
     pub digest: Option<u64>,
 }
 
@@ -131,12 +135,13 @@ pub struct FlowSummary {
     pub work_left: bool,
     /// When it last changed.
     pub last_summary_update_at: TimestampMs,
-    /// Its own time and its removal. It stays the last field.
+    /// The flow's own retention period, and the progress of its deletion. The encoding requires this to be the last
+    /// field.
     pub retention: Tail<FlowRetention>,
 }
 
 impl FlowSummary {
-    /// Of a flow without members.
+    /// Returns the summary of a flow without members.
     pub fn new(flow_id: FlowId, now: TimestampMs) -> Self {
         Self {
             flow_id,
@@ -150,7 +155,7 @@ impl FlowSummary {
 }
 
 impl Flow {
-    /// A flow without members, sealed: it takes whatever is added.
+    /// Returns a flow without members. It is already sealed, so members that are added one by one can run at once.
     pub fn new(flow_id: FlowId, partition: u16, flow_kind: String, namespace: Namespace, now: TimestampMs) -> Self {
         Self {
             flow_id,

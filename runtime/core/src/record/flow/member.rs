@@ -1,5 +1,7 @@
-//! Defines the record of a flow's member, and the hold or delay that is saved while an execution waits for something
-//! else.
+//! Defines the record of a flow's *member*, which links an execution to its flow and to its dependencies.
+//!
+//! It also defines `Beneath`, which saves a delay or a *hold* (an operator's order not to run the execution) while the
+//! execution waits for something else.
 
 use super::{FlowKey, InEdge, Listed, OutEdge};
 use crate::error::EngineError;
@@ -42,6 +44,7 @@ impl Beneath {
         matches!(self, Self::Hold(_) | Self::HoldOverDelay(..))
     }
 
+    /// Returns the time at which the saved delay ends, if there is one.
     pub(crate) const fn wake_at(&self) -> Option<TimestampMs> {
         match self {
             Self::Delay(at) | Self::RetryBackoff(at) | Self::ResumeDelay(at) | Self::HoldOverDelay(_, at) => Some(*at),
@@ -49,12 +52,13 @@ impl Beneath {
         }
     }
 
-    /// Returns the part that outlasts an end: a hold, or a requested date that is still ahead.
+    /// Returns the value if it still applies after the execution has finished: a hold, or a requested start time that
+    /// is still ahead.
     pub(crate) fn standing(self, now: TimestampMs) -> Option<Self> {
         (self.is_hold() || matches!(self, Self::Delay(at) if at > now)).then_some(self)
     }
 
-    /// Returns the hold alone.
+    /// Returns the hold without its delay, or `None` if there is no hold.
     pub(crate) fn without_date(self) -> Option<Self> {
         match self {
             Self::Hold(detail) | Self::HoldOverDelay(detail, _) => Some(Self::Hold(detail)),
@@ -70,6 +74,7 @@ impl Extension for Beneath {
 impl Execution {
     /// Returns the hold or the date that an ended execution keeps for its replay.
     pub(crate) fn standing(&self, member: Option<&Member>, now: TimestampMs) -> Result<Option<Beneath>, EngineError> {
+        // An execution keeps it as an extension, or else in its member record.
         let tagged = self.extras.get().map_or(Ok(None), |extras| extras.extensions.get::<Beneath>())?;
         Ok(tagged.or_else(|| member?.beneath.clone()).and_then(|kept| kept.standing(now)))
     }
@@ -96,14 +101,14 @@ pub struct Member {
     pub beneath: Option<Beneath>,
     /// The member's name, if the flow was declared as a whole.
     pub name: Option<String>,
-    /// The revision its last dependency was applied at, as the caller says.
+    /// The flow's revision at which the last dependency was applied, as the caller gave it.
     pub last_flow_graph_revision: u64,
     /// When its dependencies last changed.
     pub last_dependency_update_at: TimestampMs,
 }
 
 impl Member {
-    /// A member that nothing leaves and nothing enters yet.
+    /// Returns a member without dependencies in either direction.
     pub fn new(flow_id: FlowId, execution_id: ExecutionId, ordinal: u32, now: TimestampMs) -> Self {
         Self {
             flow_id,

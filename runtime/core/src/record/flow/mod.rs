@@ -88,6 +88,7 @@ impl FlowKey {
     }
 }
 
+/// Generates `FlowRecord` from rows of a variant, its type, its name in errors, its doc comment and its key.
 macro_rules! flow_records {
     ($($name:ident, $type:ident, $kind:literal, $doc:literal, |$record:ident| $key:expr;)+) => {
         /// A record of a flow, of any kind.

@@ -1,7 +1,12 @@
 //! Defines the records of flow work that one commit leaves for later commits.
 //!
-//! A change of one member can affect all others. The same commit stores whatever does not fit as the flow's
-//! *continuation*, which later commits work through. So a crash in between loses nothing.
+//! A change of one member (an execution of the flow) can affect all others, but the size of a commit is bounded. So the
+//! same commit stores whatever does not fit as the flow's *continuation*, which later commits work through. A crash in
+//! between thus loses nothing.
+//!
+//! A member's *join* tracks its dependencies on its *upstreams*, and *fires* once it has decided whether the member
+//! runs. To *resolve* a dependency is to count its upstream's outcome in that join. A member's *ordinal* is its number
+//! in the order of joining the flow.
 
 use crate::ids::{ExecutionId, FlowId};
 use crate::state::TerminalOutcome;
@@ -58,20 +63,21 @@ pub struct Replays {
 pub struct ReplayStep {
     /// The member.
     pub execution_id: ExecutionId,
-    /// Its replay count at planning; none when it had not ended and only its join is reset.
+    /// The member's replay count when the replay was planned. `None` if it had not ended, so that only its join is
+    /// reset.
     pub replay_count: Option<u32>,
     /// True when it waits for its dependencies anew.
     pub resets_join: bool,
-    /// True when an upstream has ended and is not replayed.
+    /// True if an upstream has ended and is not replayed, so its outcome must be counted again after the reset.
     pub rechecks: bool,
 }
 
-/// The work left of a flow; the last piece is done first.
+/// The deferred work of a flow. The last item of the list is done first.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Continuation {
     /// The flow.
     pub flow_id: FlowId,
-    /// Not empty.
+    /// The items that are left. The list is never empty.
     pub work: Vec<Work>,
 }
 
@@ -94,9 +100,10 @@ pub struct SiblingCancels {
 pub struct PendingCancels {
     /// The flow.
     pub flow_id: FlowId,
-    /// Not empty; members by their ordinals.
+    /// The ordinals of the members. The set is never empty.
     pub members: Ordinals,
-    /// From then on the engine ends them, whoever else was to do it.
+    /// The time from which the engine cancels these members itself, in case the caller's request has not finished the
+    /// job.
     pub due_at: TimestampMs,
 }
 
@@ -107,7 +114,7 @@ pub struct Ordinals {
 }
 
 impl Ordinals {
-    /// Puts one in.
+    /// Adds an ordinal.
     pub fn insert(&mut self, ordinal: u32) {
         let byte = ordinal as usize / 8;
         if byte >= self.bits.len() {
@@ -116,7 +123,7 @@ impl Ordinals {
         self.bits[byte] |= 1 << (ordinal % 8);
     }
 
-    /// Takes one out, if it is there.
+    /// Removes an ordinal, if the set has it.
     pub fn remove(&mut self, ordinal: u32) {
         if let Some(byte) = self.bits.get_mut(ordinal as usize / 8) {
             *byte &= !(1 << (ordinal % 8));
@@ -138,7 +145,7 @@ impl Ordinals {
         self.bits.iter().map(|byte| byte.count_ones()).sum()
     }
 
-    /// Those that are there, in order.
+    /// Iterates over the ordinals in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         let bits = |(index, byte): (usize, &u8)| {
             let index = index as u32 * 8;

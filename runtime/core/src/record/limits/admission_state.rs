@@ -1,5 +1,8 @@
-//! Defines the id of a limit, and what an execution stores about its admission by its limits. The parent module defines
-//! the terms.
+//! Defines the id of a limit, and what an execution stores about its *admission*: the permission from its budgets and
+//! its quota that each claim needs.
+//!
+//! A quota admits an execution by storing a *slot*, one unit of concurrency, with a numbered *ticket*. The quota is in
+//! another partition and commits separately, so the execution keeps its own record of which tickets are used up.
 
 use crate::ids::{BudgetId, LeaseEpoch, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig, PartitionFamily};

@@ -1,5 +1,9 @@
 //! Defines what budgets and quotas have in common: the executions that wait for them (*waiters*), and their timers
 //! (*alarms*).
+//!
+//! An alarm wakes waiters, resets a budget or deletes an expired record. Besides the limit itself, a budget's
+//! *receipts* (which make a report idempotent), *reservations* and *ledgers* (one execution's spending) have alarms. To
+//! *call* a waiter means to wake it.
 
 use super::admission_state::LimitId;
 use crate::ids::ExecutionId;
@@ -28,7 +32,7 @@ pub struct Head {
 pub struct Waiter {
     /// The limit.
     pub limit: LimitId,
-    /// The rank of the execution.
+    /// The execution's position in its lane, by priority and then by age. A lower rank is woken first.
     pub rank: i64,
     /// The execution.
     pub execution_id: ExecutionId,
@@ -69,6 +73,7 @@ impl About {
         kind.key(&[limit.uuid().as_bytes(), &name])
     }
 
+    /// Returns the kind of the record, and the part of its key that follows the limit's id.
     fn parts(&self, limit: LimitId) -> (RecordKind, Vec<u8>) {
         match self {
             Self::Limit => (limit.kind(), Vec::new()),

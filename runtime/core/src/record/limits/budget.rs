@@ -1,5 +1,9 @@
-//! Defines a budget and the records that depend on it: receipts, reservations and ledgers. The parent module defines
-//! these terms.
+//! Defines a budget, which caps the amounts that executions spend in named *dimensions* such as tokens, and the records
+//! that depend on it.
+//!
+//! A *receipt* makes a report of usage idempotent. A *reservation* sets amounts aside before they are spent. A *ledger*
+//! records what one execution has spent, so that it can be refunded. A *waiter* is an execution that waits for the
+//! budget, and the budget's *alarm* is its timer.
 //!
 //! `closure.rs` has the methods that block new work after an overspend, and `queue.rs` those that decide how many
 //! waiters to wake.
@@ -81,7 +85,7 @@ pub struct BudgetTerms {
     pub reset_interval_ms: u64,
     /// The fate of an execution that breaches a hard limit.
     pub stop_work: StopWork,
-    /// A label.
+    /// The kind of thing that the budget is for. Like the four fields below, it is a label that has no effect.
     pub scope_type: String,
     /// A label.
     pub scope_id: String,
@@ -119,7 +123,7 @@ pub struct Breach {
     pub dimension: String,
     /// The limit.
     pub limit: u64,
-    /// The order that it caused.
+    /// The order to end the execution's lease, if the breach caused one.
     pub stop: Option<Stop>,
 }
 
@@ -132,7 +136,7 @@ pub struct Budget {
     pub head: Head,
     /// Its definition.
     pub terms: BudgetTerms,
-    /// Grows with each deletion. Dependent records of an earlier generation count as absent.
+    /// Counts the deletions of the budget. A dependent record from an earlier generation counts as absent.
     pub generation: u64,
     /// The usage since the last reset.
     pub usage: Amounts,
@@ -150,9 +154,9 @@ pub struct Budget {
     pub reset_count: u64,
     /// The time of the next reset.
     pub next_reset_at: Option<TimestampMs>,
-    /// The time until which it is kept without a definition. No dependent record lasts longer.
+    /// The time until which a budget without a definition is kept. No dependent record lasts longer.
     pub kept_until: TimestampMs,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -253,6 +257,7 @@ impl Budget {
             *held = held.saturating_sub(amounts.get(dimension).copied().unwrap_or(0));
             *held > 0
         });
+        // The freed amounts may make room. `Budget::review` closes the budget again if they are not enough.
         self.closed.take_if(|dimension| amounts.contains_key(dimension.as_str()));
     }
 }
@@ -262,6 +267,7 @@ impl Named for Budget {
         LimitId::Budget(self.id).key()
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         2000 + 200 * (self.usage.len() + self.terms.hard_limits.len()) + self.extensions.weight()
     }
@@ -273,6 +279,7 @@ impl Timed for Budget {
     }
 }
 
+/// Declares the records that belong to a budget. Each has a name and an expiry time, at which its alarm deletes it.
 macro_rules! dependents {
     ($($(#[$doc:meta])* $kind:ident($name:ty) { $($(#[$about:meta])* $field:ident: $type:ty,)* })*) => {$(
         $(#[$doc])*
@@ -305,20 +312,21 @@ macro_rules! dependents {
 }
 
 dependents! {
-    /// The proof that a report or a settlement was counted.
+    /// The proof that a report of usage, or the settlement of a reservation, was counted. A retry then is not counted
+    /// again.
     Receipt(String) {}
     /// Amounts that are set aside.
     Reservation(String) {
         /// The amounts.
         amounts: Amounts,
-        /// Its tagged fields. It stays the last field.
+        /// Optional fields that newer releases have added. The encoding requires this to be the last field.
         extensions: Extensions,
     }
     /// The recorded spending of one execution.
     Ledger(ExecutionId) {
         /// The amounts.
         amounts: Amounts,
-        /// Its tagged fields. It stays the last field.
+        /// Optional fields that newer releases have added. The encoding requires this to be the last field.
         extensions: Extensions,
     }
 }

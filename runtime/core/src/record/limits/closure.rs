@@ -1,4 +1,4 @@
-//! Decides whether a budget admits new work.
+//! Decides whether a budget admits new work, so that executions wait instead of starting work that they cannot pay for.
 //!
 //! A budget's usage never exceeds its hard limit, so spending that does not fit is recorded separately as *refused*.
 //! The usage alone might then never reach the limit. So the budget is also *closed* to new starts until that amount
@@ -74,6 +74,7 @@ impl Budget {
         self.extensions.contains::<FinishStarted>()
     }
 
+    /// Sets whether executions that have started may continue while the budget is used up.
     pub(crate) fn finish_started(&mut self, finishes: bool) -> Result<(), EngineError> {
         self.extensions.keep(finishes.then_some(&FinishStarted))
     }
@@ -111,7 +112,7 @@ impl Budget {
         self.extensions.keep((!sums.is_empty()).then_some(&Refused(sums)))
     }
 
-    /// Closes it until these amounts would fit.
+    /// Closes the budget until these amounts would fit.
     pub(crate) fn close(&mut self, amounts: &Amounts) -> Result<(), EngineError> {
         let Closure(mut needs) = self.extensions.get()?.unwrap_or_default();
         for (dimension, amount) in amounts.iter().filter(|(name, _)| self.terms.hard_limits.contains_key(*name)) {
@@ -128,13 +129,13 @@ impl Budget {
         self.close(&needs)
     }
 
-    /// Opens it, whatever it has refused.
+    /// Opens the budget, whatever amounts it has refused.
     pub(crate) fn open(&mut self) {
         self.closed = None;
         self.extensions.remove::<Closure>();
     }
 
-    /// Opens it if the refused amounts would fit now.
+    /// Opens the budget if the refused amounts would fit now. Otherwise sets `closed` to a dimension that lacks room.
     pub(crate) fn review(&mut self) -> Result<(), EngineError> {
         let Some(Closure(needs)) = self.extensions.get()? else { return Ok(()) };
         match needs.into_iter().find(|(dimension, need)| !self.fits(dimension, self.taken(dimension), *need)) {
@@ -144,7 +145,7 @@ impl Budget {
         Ok(())
     }
 
-    /// Drops all that belongs to the period before a reset.
+    /// Clears the refused amounts, the closure and the queue of rejected reservations, when the budget is reset.
     pub(crate) fn forget_refusals(&mut self) {
         self.open();
         self.extensions.remove::<Refused>();

@@ -1,4 +1,5 @@
-//! Counts the executions that compete for a quota by priority, so that none overtakes a more urgent one.
+//! Counts the executions that compete for a quota by priority, so that none overtakes a more urgent one. A *waiter* is
+//! an execution that waits for the quota, and a *slot* is one unit of the quota's concurrency.
 //!
 //! These *contenders* are the waiters, and the woken waiters that have not asked for their slot yet. A *band* is the
 //! ranks of one priority, and a lower band is more urgent.
@@ -10,14 +11,16 @@ use crate::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
-/// Counts by [band].
+/// The number of contenders in each [band].
 type Counts = BTreeMap<i64, i64>;
 
 /// Splits a quota's counters `waiting` and `called` by priority. Waiters from before format 4 are left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub(crate) struct Contenders {
+    /// The waiters.
     waiting: Counts,
-    /// A count is negative if its executions ask before their waking is counted.
+    /// The woken waiters that have not asked for a slot yet. A count is negative if its executions ask before their
+    /// waking is counted.
     woken: Counts,
 }
 
@@ -31,12 +34,13 @@ fn add(counts: &mut Counts, rank: i64, by: i64, least: i64) {
     counts.extend((count != 0).then_some((band(rank), count)));
 }
 
+/// Adds up the counts of these bands. A negative count is taken as 0.
 fn sum(counts: &Counts, bands: impl RangeBounds<i64>) -> u64 {
     counts.range(bands).map(|(_, count)| u64::try_from(*count).unwrap_or(0)).sum()
 }
 
 impl Contenders {
-    /// Counts a waiter that comes or goes.
+    /// Adds `by` to the waiters of this rank's band: 1 for a waiter that arrives, and -1 for one that leaves.
     pub fn count_waiter(&mut self, rank: i64, by: i64) {
         add(&mut self.waiting, rank, by, 0);
     }
@@ -75,6 +79,7 @@ impl Contenders {
         if was_woken {
             sum(&self.waiting, ..own).min(waiting) + sum(&self.woken, ..own).min(expected)
         } else {
+            // Subtract the less urgent ones from the totals, so that waiters without a band count as being ahead.
             let behind = own + 1..;
             waiting.saturating_sub(sum(&self.waiting, behind.clone()))
                 + expected.saturating_sub(sum(&self.woken, behind))

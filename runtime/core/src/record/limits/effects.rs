@@ -1,7 +1,8 @@
 //! Derives intents from staged changes: what an execution's change means for its limits, and what a budget's breach
 //! means for an execution.
 //!
-//! Deriving them means that no rule has to remember to free a slot or to register a waiter.
+//! Deriving them means that no rule has to remember to free a *slot* (one unit of a quota's concurrency) or to register
+//! a *waiter* (an execution that waits for a limit). A budget's *ledger* records what one execution has spent.
 
 use super::admission_state::{AdmissionState, LimitId, Lingering};
 use super::alarm::Waiter;
@@ -13,6 +14,7 @@ use crate::state::OwnershipState;
 
 /// Appends the effects that one changed record has on other partitions.
 pub fn effects(change: &Change, list: &mut Vec<Effect>) {
+    // A new record holds no slot and waits for nothing yet.
     let Some(before) = &change.old else { return };
     if let Some(old) = before.as_execution() {
         let Some(new) = change.new.as_ref().and_then(Record::as_execution) else {
@@ -21,7 +23,7 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
         };
 
         if old.admission().seated && new.admission().turn < old.admission().turn {
-            // The claim was undone, so its ticket is unused.
+            // The claim was undone, so the slot may be unused. Ask the quota to check it.
             list.extend(old.quota_id().map(|id| Effect::Doubt(id, old.id)));
         } else if old.holds_slot() && !new.holds_slot() {
             list.extend(old.quota_id().map(|id| Effect::Release(id, old.id, old.admission().turn)));

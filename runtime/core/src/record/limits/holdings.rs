@@ -49,7 +49,9 @@ impl Extension for Owner {
 /// An extension of an execution: the budgets in which its current lease has made reservations.
 #[derive(Encode, Decode)]
 pub(crate) struct Ties {
+    /// The lease that made the reservations.
     pub lease_epoch: LeaseEpoch,
+    /// The budgets, each with its partition.
     pub budgets: Vec<(Partition, BudgetId)>,
 }
 

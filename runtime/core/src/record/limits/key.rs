@@ -1,11 +1,13 @@
 //! Gives each *quota key*, such as a customer, its own `Quota` record under an id derived from the policy and the key.
+//! A policy's limits then apply to each key separately.
 //!
 //! ```text
 //! 6 bytes of SHA-1(policy) │ 8 bytes of SHA-1(policy, key) │ 2 bytes that give it the policy's CRC
 //! ```
 //!
-//! The first part makes a policy's keys adjacent in the store, and the last puts them in the policy's partition. Slots,
-//! waiters and alarms know only this id, so they work as for any quota.
+//! The first part makes a policy's keys adjacent in the store, and the last puts them in the policy's partition.
+//! *Slots* (units of concurrency), *waiters* (executions that wait for the quota) and *alarms* (its timers) know only
+//! this id, so they work as for any quota. The *total* is the policy's limit across all its keys.
 //!
 //! A key's record has a copy of the policy's limits, which `Quota::follow` refreshes on each change. The record is
 //! deleted when the key is idle.
@@ -80,7 +82,7 @@ impl KeyRange {
         Self(std::array::from_fn(|at| id.as_uuid().as_bytes()[at]))
     }
 
-    /// Returns its lowest id, under which the policy's pooled slots lie.
+    /// Returns the lowest id of the range. The keys of the policy's `PooledSlots` records begin with it.
     pub fn uuid(self) -> uuid::Uuid {
         uuid::Uuid::from_bytes(std::array::from_fn(|at| self.0.get(at).copied().unwrap_or(0)))
     }
@@ -90,13 +92,13 @@ impl KeyRange {
         id.as_uuid().as_bytes().starts_with(&self.0)
     }
 
-    /// Returns the name after which the records of these keys begin.
+    /// Returns the record key after which a scan finds these quota keys' records of this kind.
     pub fn start(self, kind: RecordKind) -> RecordKey {
         kind.key(&[&self.0])
     }
 }
 
-/// The key of an execution, with the id of its quota.
+/// An extension of an execution: the id of its quota key's `Quota`, and the key itself.
 #[derive(Encode, Decode)]
 struct Keyed(QuotaPolicyId, Arc<str>);
 
@@ -107,11 +109,11 @@ impl Extension for Keyed {
 /// The limits that override the policy's for one key. Each is independent of the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct OwnTerms {
-    /// The length of the window.
+    /// The length of the rate's sliding window.
     pub window_seconds: Option<u64>,
-    /// The most admissions within the window, or 0.
+    /// The most admissions within the window, or 0 for no limit.
     pub rate: Option<u64>,
-    /// The most slots, or 0.
+    /// The most concurrent executions, or 0 for no limit.
     pub cap: Option<u64>,
 }
 
@@ -161,7 +163,8 @@ impl Execution {
         Ok(both.map(|(policy_id, Keyed(_, name))| QuotaKey { policy_id, name }))
     }
 
-    /// Returns the id of its key's quota. An unreadable key has none here; its admission fails in [`Self::quota_key`].
+    /// Returns the id of its key's quota. An unreadable key gives `None` here, and [`Self::quota_key`] reports the
+    /// error when the execution asks for admission.
     pub(super) fn key_id(&self) -> Option<QuotaPolicyId> {
         self.extension::<Keyed>().ok().flatten().map(|keyed| keyed.0)
     }
@@ -191,7 +194,7 @@ impl Quota {
         self.is_of_key().then(|| RecordKind::Quota.key(&[&id.as_bytes()[..6], &[u8::MAX; 10]]))
     }
 
-    /// Returns the terms that its key has for itself.
+    /// Returns the limits that override the policy's for this key.
     ///
     /// # Errors
     ///
@@ -200,7 +203,7 @@ impl Quota {
         Ok(self.extensions.get()?.unwrap_or_default())
     }
 
-    /// Returns true if its key has terms for itself.
+    /// Returns true if this key overrides any of the policy's limits.
     pub fn has_own_terms(&self) -> bool {
         self.extensions.contains::<OwnTerms>()
     }

@@ -1,5 +1,8 @@
-//! Stores *pooled* slots: those of quota keys that are below their limit, and so need no record of their own. They
-//! share pages that belong to the policy. See `docs/design/limits.md#pooled-slots`.
+//! Stores *pooled* slots. A *slot* is one unit of a quota's concurrency, and a policy can apply its limits separately
+//! to each *quota key*, such as a customer.
+//!
+//! A record for each key would cost a write for each key in a claim. So keys that are below their limit have no record,
+//! and their slots share *pages* that belong to the policy. See `docs/design/limits.md#pooled-slots`.
 
 use super::key::{KeyRange, QuotaKey};
 use super::quota::{Quota, Slot};
@@ -19,7 +22,7 @@ pub struct PooledSlot {
     pub quota_id: QuotaPolicyId,
     /// The key.
     pub name: Arc<str>,
-    /// The holder.
+    /// The execution that holds the slot.
     pub execution_id: ExecutionId,
     /// The slot.
     pub slot: Slot,
@@ -43,12 +46,13 @@ pub struct PooledSlots {
 }
 
 impl PooledSlots {
-    /// Returns the key of a page. An effect names only a key's quota, from which the range follows but not the policy.
+    /// Returns the key of a page. It uses the range of the policy's keys instead of the policy's id, because an intent
+    /// names only a key's quota, from which only that range can be derived.
     pub fn key_of(range: KeyRange, partition: u16) -> RecordKey {
         RecordKind::PooledSlots.key(&[range.uuid().as_bytes(), &partition.to_be_bytes()])
     }
 
-    /// Returns the places of a key's slots.
+    /// Returns the indexes in `held` of a key's slots.
     pub(crate) fn places(&self, id: QuotaPolicyId) -> Range<usize> {
         let start = self.held.partition_point(|held| held.quota_id < id);
         start..start + self.held[start..].iter().take_while(|held| held.quota_id == id).count()
@@ -70,6 +74,7 @@ impl Named for PooledSlots {
         Self::key_of(KeyRange::of(self.policy_id), self.partition)
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         100 + self.held.iter().map(|held| 120 + held.name.len()).sum::<usize>()
     }

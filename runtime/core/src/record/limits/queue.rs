@@ -1,4 +1,5 @@
-//! Decides how many waiters a budget wakes after it has rejected reservations.
+//! Decides how many *waiters* (executions that wait for it) a budget wakes after it has rejected *reservations*, which
+//! are requests to set an amount aside.
 //!
 //! A rejected reservation does not close the budget, so its waiters would all wake at once and be rejected again.
 //! Instead, the budget remembers the smallest rejected amount, and wakes as many waiters as that amount fits into its
@@ -38,7 +39,7 @@ impl Extension for Queue {
 }
 
 impl Queue {
-    /// Returns the number of times that a refused amount fits.
+    /// Returns how many of the smallest rejected amounts fit into the budget's remaining capacity, at most `CALLS_MAX`.
     fn fitting(&self, budget: &Budget) -> u64 {
         let times = self.least.iter().map(|(dimension, amount)| budget.room(dimension) / amount);
         times.max().unwrap_or(CALLS_MAX).min(CALLS_MAX)
@@ -88,6 +89,7 @@ impl Budget {
 
     /// Notes that an execution is about to wait for room for this amount.
     pub(crate) fn expect_waiter(&mut self, dimension: &str, amount: u64) -> Result<(), EngineError> {
+        // Executions that already wait when the queue is created wait for something else, so it starts as mixed.
         let mixed_since = (self.head.waiting > 0).then_some(self.head.version);
         let mut queue = self.extensions.get()?.unwrap_or(Queue { mixed_since, ..Queue::default() });
         let least = queue.least.entry(dimension.to_owned()).or_insert(u64::MAX);
@@ -99,6 +101,7 @@ impl Budget {
     /// Notes a new entry in the list of waiters.
     pub(crate) fn note_waiter(&mut self) -> Result<(), EngineError> {
         self.change_queue(|queue, budget| {
+            // A waiter that no rejected reservation has announced may be waiting for something else.
             if queue.expected == 0 || !budget.admits() {
                 queue.mixed_since = Some(budget.head.version);
             }

@@ -1,8 +1,11 @@
 //! Defines a quota: its concurrency slots, its sliding window for the rate, and how many waiters it wakes.
 //!
-//! A woken waiter holds no slot until a worker claims it. So the quota counts it as *expected* and keeps capacity for
-//! it, but only for `PATIENCE_MS`. After that it is *absent*, and more waiters are woken in its place. In this file, to
-//! *call* a waiter means to wake it. The parent module defines the other terms.
+//! A *slot* is one unit of concurrency, and a *waiter* is an execution that waits for the quota. A woken waiter holds
+//! no slot until a worker claims it. So the quota counts it as *expected* and keeps capacity for it, but only for
+//! `PATIENCE_MS`. After that it is *absent*, and more waiters are woken in its place.
+//!
+//! In this file, to *call* a waiter means to wake it. An *admission* is the start of one execution under the quota, and
+//! an *audit* frees the slots that no lease uses.
 
 use super::admission_state::LimitId;
 use super::alarm::{About, Alarm, CALLS_MAX, Head, Timed};
@@ -29,24 +32,24 @@ const WINDOW_PARTS: u64 = 64;
 /// The definition of a quota policy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct QuotaTerms {
-    /// The length of the window.
+    /// The length of the rate's sliding window.
     pub window_seconds: u64,
-    /// The most admissions within the window, or 0.
+    /// The most admissions within the window, or 0 for no limit.
     pub rate: u64,
-    /// The most slots, or 0.
+    /// The most slots, which is the most concurrent executions, or 0 for no limit.
     pub cap: u64,
-    /// The most that is added to the advised wait.
+    /// The most that is randomly added to the wait that a rejected caller is advised.
     pub jitter_ms: u64,
 }
 
-/// A quota policy with its load.
+/// A quota policy, or one key of a policy, with its current usage.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Quota {
     /// Its id.
     pub id: QuotaPolicyId,
     /// The fields of every limit.
     pub head: Head,
-    /// Its definition, or else the limits of the last `check_admission`.
+    /// Its limits. Without a definition, these are the limits that the last call of `check_admission` gave.
     pub terms: QuotaTerms,
     /// Admissions by time, oldest first. A shared entry has the time of its newest admission.
     pub window: Vec<(TimestampMs, u64)>,
@@ -59,9 +62,10 @@ pub struct Quota {
     pub called_until: Option<TimestampMs>,
     /// The time of the next audit of its slots.
     pub audit_at: Option<TimestampMs>,
-    /// Counts the requests for an audit, so that one during an audit is not lost.
+    /// Counts the requests for an *audit*, which frees slots that no lease uses. A request that arrives during an audit
+    /// changes the count, and so is not lost.
     pub doubts: u64,
-    /// Its tagged fields. It stays the last field.
+    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -153,6 +157,7 @@ impl Quota {
     /// Adds newly woken waiters to `called`, and removes the absent ones.
     pub(crate) fn count_calls(&mut self, woken: u64, absent: u64, now: TimestampMs) {
         self.called = (self.called + woken as i64 - absent as i64).max(0);
+        // The time for which capacity is kept starts again only if the absent waiters were just replaced.
         let running = self.called_until.filter(|_| absent == 0);
         self.called_until = (self.called > 0).then(|| running.unwrap_or(now.plus(PATIENCE_MS)));
     }
@@ -219,6 +224,7 @@ impl Named for Quota {
         LimitId::Quota(self.id).key()
     }
 
+    // Estimates the bytes that the record takes in the partition's cache.
     fn weight(&self) -> usize {
         200 + 16 * self.window.len() + self.extensions.weight()
     }

@@ -1,12 +1,14 @@
-//! Defines the total of a quota policy: a concurrency and a rate over all its keys.
+//! Defines the *total* of a quota policy: a concurrency and a rate limit across all its *quota keys*, such as
+//! customers, each of which also has its own limits.
 //! See `docs/design/limits.md#a-total-across-keys`.
 //!
 //! ```text
 //! execution ── Waiter ──▶ quota of its key ── WaitingKey ──▶ total
 //! ```
 //!
-//! An execution always waits at its key. A key that has waiters and room for them waits in the queue of the total.
-//! The executions without a key count as one key, whose record is the policy.
+//! An execution that cannot start always waits at its key, as a *waiter*. A key that has waiters and capacity for them
+//! waits in the queue of the total. The executions without a key count as one key, whose record is the policy. A *slot*
+//! is one unit of concurrency.
 
 use super::closure::StopOrder;
 use super::contenders::Contenders;
@@ -50,7 +52,7 @@ impl Extension for TotalPart {
     const TAG: u16 = Tag::TotalPart as u16;
 }
 
-/// The stored form of a [`Total`].
+/// The stored form of a [`Total`], as an extension of its policy. It keeps only the needed fields of `Total::load`.
 #[derive(Default, Encode, Decode)]
 struct Stored {
     terms: QuotaTerms,
