@@ -32,6 +32,7 @@ impl Flag {
             if self.is_set() {
                 return Poll::Ready(());
             }
+            // This task's waker is registered already, so skip the lock inside `Notify`.
             if registered.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
                 return Poll::Pending;
             }

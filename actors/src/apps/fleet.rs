@@ -4,6 +4,10 @@
 //! this module implements. A remote fleet polls for tasks. An embedded fleet instead registers its *credits*, one for
 //! each task that it can accept, directly with the dispatcher. So the commit of a completion can also claim the next
 //! task.
+//!
+//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
+//! has lost its own lease in the store, or after an essential component has failed. The dispatcher is replaced with
+//! each incarnation, and the fleet then registers again.
 
 pub use leasehold_fleet::{
     Asking, CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, DrainReport, FleetHandle, FleetHealth, FleetOptions,
@@ -74,6 +78,7 @@ impl Host for EngineHandle {
         self.env.time.now()
     }
 
+    // *Steady time* is the node's time without the jumps of the store's clock. The fleet measures leases in it.
     fn steady_now(&self) -> TimestampMs {
         let moment = self.env.time.moment();
         moment.steady(moment.now)
@@ -83,6 +88,7 @@ impl Host for EngineHandle {
         Some(self.env.time.moment().steady(date))
     }
 
+    // The fleet looks for due renewals six times within the duration of a lease.
     fn renewal_rounds(&self) -> u64 {
         6
     }
@@ -103,6 +109,7 @@ impl Host for EngineHandle {
         self.env.tasks.background().clone()
     }
 
+    // The node logs an outage of the store itself, so the fleet need not.
     fn logs_outage(&self) -> bool {
         self.store_trouble().is_some()
     }
@@ -115,8 +122,10 @@ impl Host for EngineHandle {
         if !self.runs() {
             return Err(EngineError::Unavailable { op: "fleet" });
         }
+        // Start the one-time search for executions that an old release left blocked for lack of a capable worker.
         self.requeue_stranded(&fleet.options().capabilities);
         self.node.fleets.add(fleet);
+        // A *single* fleet runs on every node, but claims on only one. It starts on standby, until that task decides.
         if fleet.is_on_standby() {
             self.env.tasks.spawn(Role::Request, crate::apps::fleet_control::follow_name(self.clone(), fleet.clone()));
         }
@@ -127,6 +136,7 @@ impl Host for EngineHandle {
         self.router.submit(EnlistWorker { worker, node: self.identity() }).await.map(drop)
     }
 
+    // Wait briefly until the partitions have read these lanes, so that the first claims get the most urgent work.
     async fn ready(&self, options: &FleetOptions) {
         self.router.read_lanes(&options.lanes).ordered(self.clock()).await;
     }
@@ -139,6 +149,7 @@ impl Host for EngineHandle {
         Arc::new(StandingCredits { dispatcher, dispatchers, key })
     }
 
+    // The ids in `args` were just generated. `Minted` tells the partition that it need not look them up.
     async fn suspend_anew(&self, claimed: &ClaimedExecution, args: SuspendArgs) -> EngineResult<SuspendOutcome> {
         let suspend = args.into_command(
             claimed.execution_id,
@@ -172,6 +183,7 @@ impl Intake for StandingCredits {
         }
     }
 
+    // `ahead.count` of the fleet's credits are for prefetching, and have no free slot yet.
     fn grant_ahead(&self, credits: u32, ahead: Ahead) {
         if let Some(key) = self.key {
             self.dispatcher.credit_ahead(key, credits, ahead.count, ahead.is_wanted);
@@ -184,6 +196,7 @@ impl Intake for StandingCredits {
         }
     }
 
+    // Waits until the node has a new dispatcher.
     async fn replaced(&self) {
         // The sender lives as long as the engine, which the fleet holds.
         self.dispatchers.clone().changed().await.unwrap_or_default();

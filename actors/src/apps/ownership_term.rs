@@ -12,6 +12,9 @@
 //! ```
 //!
 //! A term keeps the epoch with which it began. Every later owner has a higher one, so that epoch stays a valid fence.
+//!
+//! The *lease* here is the node's own registration in the store. A *single* fleet claims on only one node of a cluster.
+//! When a partition *moves*, the previous owner *forwards* the queued messages of its live actors to the next one.
 
 use super::flag::Flag;
 use crate::node::lease::NodeLease;
@@ -38,11 +41,14 @@ pub struct OwnershipTerm(Arc<Term>);
 /// The state that all clones of an [`OwnershipTerm`] share.
 pub struct Term {
     pub(crate) partition: Partition,
+    /// The partition's epoch when the term began.
     pub(crate) epoch: u64,
+    /// Set once another node may own the partition.
     pub(crate) ended: Flag,
     pub(crate) lease: Arc<NodeLease>,
     pub(crate) departure: Departure,
     pub(crate) predecessors: Arc<Predecessors>,
+    /// True while no partition actor on this node serves the partition.
     is_paused: AtomicBool,
     /// The number of leases that the node had lost when it last took the partition.
     lease_losses: AtomicU64,
@@ -88,6 +94,7 @@ impl OwnershipTerm {
         self.lease.holds() && !self.has_lost_a_lease()
     }
 
+    /// Returns true if the node has lost its lease since it last took the partition.
     fn has_lost_a_lease(&self) -> bool {
         self.lease.losses() != self.lease_losses.load(Ordering::Acquire)
     }
@@ -118,7 +125,7 @@ pub(crate) struct Departure {
 pub(crate) struct DepartureTimes {
     /// The monotonic time until which the previous owner counts as still forwarding messages here.
     pub forwarding_until: Duration,
-    /// The time at which a move that does more than balance was first considered.
+    /// The time at which a move was first considered that cannot wait for ever, such as one that an operator asked for.
     pub needed_since: Option<Duration>,
 }
 
@@ -138,6 +145,7 @@ impl Departure {
 pub(crate) struct Issued {
     pub term: OwnershipTerm,
     terms: Arc<OwnershipTerms>,
+    /// The value of `Entry::issues` when this guard was made. Only the latest guard pauses the term.
     number: u64,
 }
 
@@ -218,6 +226,7 @@ impl OwnershipTerms {
         self.end_if(owner.partition, |entry| owner.node != entry.holder && owner.epoch > entry.term.epoch);
     }
 
+    /// Ends the term of a partition, because it is about to be handed over.
     pub fn end(&self, partition: Partition) {
         self.end_if(partition, |_| true);
     }

@@ -1,4 +1,8 @@
 //! Drains a node's fleets and live actors, and shuts the node down gracefully.
+//!
+//! To *drain* a fleet is to stop its claims, and to wait for its running handlers. A graceful shutdown drains the
+//! fleets while it hands the partitions to other nodes. It then stops the live actors, waits for the calls in flight,
+//! and stops the engine. All phases share one *grace period*.
 
 use super::live::{self, Shutdown};
 use crate::engine::EngineHandle;
@@ -105,6 +109,7 @@ impl EngineHandle {
         }
     }
 
+    /// Drains all fleets concurrently, and sums their reports.
     async fn drain_fleets(&self, grace: Duration) -> DrainReport {
         let fleets = self.fleets();
         let reports = join_all(fleets.iter().map(|fleet| fleet.drain(grace))).await;

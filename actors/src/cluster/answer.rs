@@ -1,4 +1,8 @@
-//! Answers the requests of other nodes.
+//! Answers the requests of other nodes: checks the caller, and passes each request to the code for its route.
+//!
+//! A *route* here is the name of a request, and `protocol.rs` defines them all. Only nodes in the *roster*, the list of
+//! registered nodes in this node's own store, are served. That keeps out a node that runs on a copy of the store.
+//! `Member` is this node's own context in the cluster.
 
 use super::callers::NOT_A_MEMBER;
 use super::caused::{self, CAUSED_ROUTE};
@@ -30,6 +34,8 @@ pub(super) fn handler(member: Arc<Member>) -> Handler {
             return answer(member.clone(), from, route, &body).unwrap_or_else(failure);
         }
 
+        // The caller may just have joined, so `answer_unknown` waits for a new roster. The transport must know now
+        // whether the response is a stream, and only these routes have one.
         let has_many = [Listen::ROUTE, FollowLog::ROUTE, OpenFeed::ROUTE, Subscribe::ROUTE].contains(&route);
         let answers = answer_unknown(member.clone(), from, route.to_owned(), body).flatten_stream().boxed();
         if has_many {
@@ -42,15 +48,17 @@ pub(super) fn handler(member: Arc<Member>) -> Handler {
     })
 }
 
+/// Returns a response that fails the call at the transport level, with the error's text.
 fn failure(error: EngineError) -> Answer {
     Answer::One(ready(Err(text(error))).boxed())
 }
 
+/// Encodes an error as a regular response, which the caller can decode whatever type it expects.
 fn encoded_error(error: EngineError) -> EngineResult<Bytes> {
     wire::encode(&EngineResult::<()>::Err(error))
 }
 
-/// Answers a caller that the last roster does not list.
+/// Answers a caller that the last roster does not list, once a new roster has shown whether it is a member.
 async fn answer_unknown(
     member: Arc<Member>,
     from: NodeId,
@@ -110,12 +118,14 @@ fn text(error: EngineError) -> String {
     error.to_string()
 }
 
+/// Decodes the request of a member, and starts its handler.
 fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> EngineResult<Answer> {
     let engine = &member.engine;
     let router = member.engine.router.clone();
 
     match route {
         COMMANDS_ROUTE | CAUSED_ROUTE => {
+            // These commands deliver an intent. They must commit only if the store still has the sender's commit.
             let (commands, cause) = caused::decode(route, body)?;
             let router = cause.map(|cause| router.caused_by(cause)).unwrap_or(router);
             let decide = async move {

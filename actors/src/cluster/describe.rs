@@ -1,4 +1,8 @@
-//! Implements `describe_cluster` from the in-memory directory, without calling the store or a peer.
+//! Implements `describe_cluster`, which shows operators each node's state and its share of the partitions.
+//!
+//! It answers from the *directory*, this node's cached view of the cluster, without calling the store or a peer. So it
+//! also works during an outage. A node's *share* is the number of partitions that it should own. *Flow* partitions are
+//! those that hold executions, and a *hold* is an operator's pause of rebalancing.
 
 use super::Cluster;
 use super::node_info::NodeInfo;
@@ -9,6 +13,7 @@ use leasehold_core::partition::PartitionFamily;
 use leasehold_core::time::Rfc3339;
 use std::future::{Ready, ready};
 
+/// Describes the cluster. A node without one describes itself as the only member.
 pub(crate) fn describe_cluster(engine: &EngineHandle, _: DescribeCluster) -> Ready<EngineResult<ClusterDescription>> {
     let env = &engine.env;
     let mut view = ClusterDescription::default();
@@ -62,6 +67,7 @@ fn add_nodes(engine: &EngineHandle, cluster: &Cluster, view: &mut ClusterDescrip
         node.trouble = if let Some(Reachability::Unreachable(cause)) = reach { Some(cause) } else { None };
         let is_drained = directory.overrides.drained.contains(id);
         node.state = match info {
+            // It uses the store, but has published no cluster address.
             None => NodeState::Outside,
             Some(info) if info.leaving || is_leaving => NodeState::Leaving,
             Some(_) if node.trouble.is_some() => NodeState::Silent,

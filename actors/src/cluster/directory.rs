@@ -1,6 +1,11 @@
 //! A node's cached view of the cluster: the members, the owner of each partition and the moves in progress.
 //!
 //! The view may be stale. That is safe, because the store checks ownership on every commit.
+//!
+//! The *members* are the nodes in the *roster*, the store's list of registered nodes. A *move* hands a partition from
+//! one live node to another, and begins with an *offer*. An *incarnation* is the period in which a node runs under one
+//! node id. The node registers under a new id after it has lost its own lease in the store, or after an essential
+//! component has failed.
 
 use super::Cluster;
 use super::callers::Callers;
@@ -35,13 +40,16 @@ pub(super) enum Moving {
 pub(super) struct Directory {
     /// This node's id, or `None` between incarnations.
     pub node: Option<NodeId>,
-    /// The live nodes, this one included.
+    /// The live nodes, this one included. The value is `None` for a node that has not published its node info.
     pub members: BTreeMap<NodeId, Option<NodeInfo>>,
     /// The other members that have published their node info.
     pub peers: BTreeMap<NodeId, Arc<Peer>>,
+    /// The operators' pins, drains and pause of rebalancing.
     pub overrides: PlacementOverrides,
+    /// The last known owner and epoch of each partition.
     pub owners: BTreeMap<Partition, Owner>,
-    /// Counts the partitions that this node has gained.
+    /// Counts the partitions that this node has gained. When it changes, the peers are sent the node's partitions
+    /// again.
     pub gains: u64,
     pub moving: BTreeMap<Partition, Moving>,
     /// The monotonic time at which rebalancing may start.
@@ -76,7 +84,7 @@ impl Directory {
         self.members.iter().map(|(node, info)| (*node, role(*node, info.as_ref()))).collect()
     }
 
-    /// Builds the placement table for the current members, owners and pins.
+    /// Builds the placement table for the current members, owners and pins. A *pin* assigns a partition to one node.
     pub fn table(&self, config: &PartitionConfig) -> PlacementTable {
         let infos = self.members.iter().filter_map(|(node, info)| Some((*node, info.as_ref()?)));
         let owner_of = |partition| self.owners.get(&partition).map(|owner| owner.node);
@@ -121,7 +129,8 @@ impl Cluster {
             }
         }
 
-        // Update the partitions in which this node places new ids, and notify the peers.
+        // New executions get ids in this node's own partitions (its *homes*), so that they need no forwarding. Update
+        // that list, and notify the peers.
         if let Some(node) = directory.node.filter(|_| affects_this_node) {
             let own = directory.owned(node).map(|owner| owner.partition);
             self.homes.set(own.filter(|at| at.holds_executions()).map(|at| at.index).collect());

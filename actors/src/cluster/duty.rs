@@ -1,6 +1,9 @@
-//! Runs the cluster's background tasks: the server for peers, remote claims and the rebalancer.
+//! Runs the cluster's background tasks: the server for peers, the claims at other nodes, and the *rebalancer*, which
+//! tracks the members and moves partitions.
 //!
-//! A node that loses its lease registers again under a new id. The tasks restart for each such incarnation.
+//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
+//! has lost its own lease in the store, or after an essential component has failed. The tasks restart for each
+//! incarnation, with an empty *directory*, which is the cached view of the cluster.
 
 use super::directory::Directory;
 use super::member::Member;
@@ -39,7 +42,7 @@ impl Cluster {
     }
 }
 
-/// Waits until the node has tried to take its first partitions.
+/// Waits until the node has tried to take its first partitions. Returns at once without a cluster.
 pub(crate) async fn first_round(engine: &EngineHandle) {
     if let Some(cluster) = &engine.env.cluster {
         cluster.has_begun.cancelled().await;
@@ -86,7 +89,8 @@ impl Drop for DirectoryGuard<'_> {
     }
 }
 
-/// Runs until the incarnation ends. Returns the partitions that it owned, which the next one gets as `former`.
+/// Runs until the incarnation ends. Returns the partitions that it owned, which the next one gets as `former` and tries
+/// to take back first.
 async fn run_incarnation(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> BTreeSet<Partition> {
     let cluster = &*member.cluster;
     let node = member.incarnation.node;
@@ -101,7 +105,8 @@ async fn run_incarnation(member: Arc<Member>, former: Option<BTreeSet<Partition>
         () = Rebalancer::new(member.clone(), former).run() => {}
     }
 
-    // Restart the throughput window, as the peers do when this incarnation disappears from the roster.
+    // The cluster's throughput is only accurate from now on. The peers restart their measurement too, once this
+    // incarnation disappears from the store's list of nodes.
     member.env().meters.restart_window(member.now());
     cluster.directory().owned(node).map(|owner| owner.partition).collect()
 }

@@ -2,6 +2,9 @@
 //! callers wait for a limited time.
 //!
 //! A command is sent again only if it was certainly not decided. Otherwise its caller gets `outcome_unknown`.
+//!
+//! This lets any node accept any request. A waiting caller is *held*. The *directory* is this node's cached view of the
+//! members and of each partition's owner. A partition has a *route* if its actor runs on this node.
 
 use super::peer::{Peer, unanswered};
 use super::timeouts::StoreTimeout;
@@ -33,7 +36,7 @@ const HELD_MAX: usize = 10_000;
 const RETRY_EVERY: Duration = Duration::from_millis(100);
 /// The encoded bytes after which a request takes no more commands.
 const REQUEST_BYTES: usize = 8 << 20;
-/// The difference that the partition times of two nodes may have.
+/// The difference that the clocks of two nodes may have. A forwarded deadline is extended by this much.
 const TOLERANCE_MS: u64 = 1000;
 
 /// One caller's wait for an owner. From the first wait until it is dropped, it counts toward [`HELD_MAX`].
@@ -77,6 +80,7 @@ impl Drop for Holding<'_> {
     }
 }
 
+/// Sends an error to the caller of each command.
 fn fail(submits: Vec<Submit>, error: impl Fn(&Command) -> EngineError) {
     for submit in submits {
         drop(submit.port.send(Err(error(&submit.command))));
@@ -94,11 +98,13 @@ fn count_for_request(submits: &[Submit]) -> usize {
         bytes < REQUEST_BYTES
     };
     let of_one_cause = submits.iter().take_while(|submit| submit.cause == submits[0].cause).count();
+    // The first command always goes. Each one that leaves room lets one more follow.
     1 + submits[..of_one_cause - 1].iter().take_while(leaves_room).count()
 }
 
 impl Router {
-    /// Routes commands again that an actor has returned undecided.
+    /// Routes commands again that an actor has returned undecided, because it has stopped or is handing its partition
+    /// over. Their permits belong to that actor, so they are released.
     pub(crate) fn pass_on(&self, mut submits: Vec<Submit>) {
         for submit in &mut submits {
             submit.permit = None;
@@ -186,6 +192,7 @@ impl Router {
         let op = submits[0].command.name();
         let time_left = submits[0].deadline.saturating_sub(sent);
         let commands: Vec<_> = submits.iter().map(|submit| &submit.command).collect();
+        // Renewals use the control connection, so that large payloads on the data connection cannot delay them.
         let renews = commands.iter().all(|command| matches!(command, Command::RenewLease(_)));
         let deadline = env.time.now().plus(time_left.as_millis() as u64);
         let request = leasehold_protocol::encode_commands(deadline, &commands)
@@ -220,6 +227,7 @@ impl Router {
                     match outcome {
                         Outcome::Decided(reply) => drop(submit.port.send(Ok(reply))),
                         Outcome::Failed(error) => drop(submit.port.send(Err(error))),
+                        // The peer does not serve the partition. It may name the current owner.
                         Outcome::Elsewhere(owner) => {
                             let partition = self.partition_of(&submit.command);
                             cluster.learn(owner.map(|(node, epoch)| Owner { partition, node, epoch }));
@@ -228,6 +236,7 @@ impl Router {
                     }
                 }
             }
+            // The request never left this node, so all commands can be sent again.
             Err(Failure::Unsent(_)) => {}
             Err(Failure::Broken(cause)) => {
                 tracing::debug!(node = %peer.node, cause, "forwarded commands got no answer");
@@ -249,6 +258,7 @@ impl Router {
         for command in request.commands {
             let partition = self.partition_of(&command);
             outcomes.push(if time_left.is_zero() {
+                // The sender's deadline has passed.
                 Some(Outcome::Failed(unserved(partition)))
             } else if self.routes().get(partition).is_none() {
                 Some(Outcome::Elsewhere(cluster.directory().owners.get(&partition).map(|at| (at.node, at.epoch))))

@@ -1,4 +1,8 @@
 //! The cluster methods of `EngineHandle`: reporting this node's view, and leaving the cluster gracefully.
+//!
+//! The *directory* is this node's cached view of the members and of each partition's owner. A *move* hands a partition
+//! to another node. A node that leaves first moves all its partitions away, so that no caller has to wait for its lease
+//! to expire.
 
 use super::directory::Moving;
 use super::peer::Reachability;
@@ -65,7 +69,8 @@ impl EngineHandle {
         })
     }
 
-    /// Returns the flow partitions in which this node places new ids, or `None` without a cluster.
+    /// Returns the partitions in which this node places new executions, or `None` without a cluster. They are the
+    /// node's own, so that submits need no forwarding.
     pub fn homes(&self) -> Option<Arc<Homes>> {
         self.env.cluster.as_ref().map(|cluster| cluster.homes.clone())
     }
@@ -80,6 +85,7 @@ impl EngineHandle {
     pub async fn leave_cluster(&self, grace: Duration) -> EngineResult<()> {
         let Some(cluster) = &self.env.cluster else { return Ok(()) };
 
+        // Tell the live actors first, because they can postpone the move of their partition.
         crate::apps::live::begin_leaving(self, grace);
         cluster.is_leaving.store(true, Ordering::Release);
         // Wake the status streams, which tell the peers that this node is leaving.
@@ -92,6 +98,7 @@ impl EngineHandle {
             let changed = cluster.changed.notified();
             {
                 let directory = cluster.directory();
+                // The node has lost its lease, so it owns nothing.
                 let Some(own) = directory.node else { return Ok(()) };
                 let roles = directory.roles();
                 // Only a `Sharing` node accepts partitions.

@@ -1,4 +1,8 @@
 //! The context that the cluster's tasks share during one incarnation, and the steps that follow acquiring a partition.
+//!
+//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
+//! has lost its own lease in the store, or after an essential component has failed. Each incarnation has its own
+//! `Member`, so a task that outlives it cannot act under the new id.
 
 use super::{Cluster, Incarnation};
 use crate::engine::EngineHandle;
@@ -11,7 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// If an acquired partition's time is further ahead of this node's time than this, the store's clock is read again.
+/// If an acquired partition's last commit is more than this far ahead of this node's time, the store's clock is read
+/// again.
 const AHEAD_MAX_MS: u64 = 100;
 
 /// One incarnation of this node as a member of its cluster.
@@ -19,6 +24,7 @@ pub(super) struct Member {
     pub engine: EngineHandle,
     pub cluster: Arc<Cluster>,
     pub incarnation: Incarnation,
+    /// This node's id and credentials for connections to its peers.
     pub endpoint: Endpoint,
     pub dispatcher: DispatcherHandle,
 }
@@ -28,10 +34,12 @@ impl Member {
         &self.engine.env
     }
 
+    /// Returns the store's operations for clusters.
     pub fn store(&self) -> &dyn Membership {
         self.env().backend.membership().expect("the start refuses a store without membership")
     }
 
+    /// Returns the monotonic time.
     pub fn now(&self) -> Duration {
         self.env().clock.monotonic()
     }
@@ -45,7 +53,8 @@ impl Member {
         }
     }
 
-    /// Catches up with the time and the store format of newly acquired partitions. If it fails, do not serve them.
+    /// Catches up with the time and the store format of newly acquired partitions, because their previous owner may
+    /// have been ahead in both. If it fails, do not serve them.
     pub async fn note_taken(&self, taken: &[Taken]) -> StoreResult<()> {
         let env = self.env();
         // The store's clock may have jumped since our last heartbeat, and the former owner has already seen that.

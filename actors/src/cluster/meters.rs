@@ -1,4 +1,6 @@
 //! In-memory counters of partition moves and forwarded commands. `metrics.rs` exports them.
+//!
+//! A *move* hands a partition from one live node to another. The partition is *paused* meanwhile, and its callers wait.
 
 use super::{Cluster, lock};
 use crate::shared::meters::{CALL, Histogram};
@@ -21,20 +23,24 @@ pub(super) struct Meters {
 }
 
 impl Meters {
+    /// Counts partitions that were offered to another node.
     pub fn moved(&mut self, reason: &'static str, result: &'static str, count: usize) {
         if count > 0 {
             *self.moves.entry([reason, result]).or_default() += count as u64;
         }
     }
 
+    /// Counts partitions that this node has acquired.
     pub fn took(&mut self, reason: &'static str, count: usize) {
         *self.takeovers.entry(reason).or_default() += count as u64;
     }
 
+    /// Records that `count` partitions were unavailable for `pause` while they moved.
     pub fn paused(&mut self, pause: Duration, count: usize) {
         (0..count).for_each(|_| self.pause.observe(&CALL, pause.as_micros() as u64));
     }
 
+    /// Counts one forwarded request of `count` commands.
     pub fn forwarded(&mut self, op: &'static str, result: &'static str, count: usize, took: Duration) {
         *self.forwarded.entry([op, result]).or_default() += count as u64;
         self.forward.observe(&CALL, took.as_micros() as u64);
@@ -44,6 +50,7 @@ impl Meters {
         self.forwarded.values().sum()
     }
 
+    /// Returns the number of partitions that this node has given away. Each has one sample of its pause.
     pub fn moved_total(&self) -> u64 {
         self.pause.count()
     }

@@ -8,7 +8,8 @@
 //! Router ── no local route ──▶ directory ──▶ peer ──▶ the owner's Router
 //! ```
 //!
-//! No node decides for another. Each applies the rule in `placement` to the store's tables and acts for itself.
+//! There is no leader. Each node applies the algorithm in `placement` to the store's tables, and takes or gives away
+//! only its own partitions.
 //!
 //! * **Membership.** Each heartbeat returns the *roster*, the list of registered nodes. Each node publishes a
 //!   `NodeInfo` with its addresses, weight and versions, which the store's API calls a *card*. An *incarnation* is the
@@ -129,7 +130,9 @@ impl std::fmt::Debug for ClusterOptions {
 #[derive(Clone)]
 pub(crate) struct Incarnation {
     pub node: NodeId,
+    /// A random number of this incarnation, which the store checks together with each partition's epoch.
     pub nonce: u64,
+    /// Cancelled when the incarnation ends.
     pub ended: CancellationToken,
     /// A panic in one of these tasks ends the incarnation.
     pub tasks: crate::supervision::Scope,
@@ -140,9 +143,11 @@ pub(crate) struct Cluster {
     options: ClusterOptions,
     /// Identifies the process across its incarnations.
     process: Uuid,
+    /// The secret with which nodes authenticate each other. It is set at startup.
     secret: OnceLock<Arc<[u8]>>,
-    /// The flow partitions in which new ids are placed.
+    /// The partitions in which this node places new executions. They are its own, so that submits need no forwarding.
     pub homes: Arc<Homes>,
+    /// The node's latest incarnation, for which the cluster's tasks restart.
     pub incarnation: watch::Sender<Option<Incarnation>>,
     directory: Mutex<Directory>,
     /// Wakes all who wait for an owner or a peer.
@@ -159,6 +164,7 @@ pub(crate) struct Cluster {
     doubts_roster: AtomicBool,
     /// True if the rebalancer should read the partition owners again.
     doubts_owners: AtomicBool,
+    /// True once the node has begun to hand its partitions over for a shutdown.
     is_leaving: AtomicBool,
     /// Cancelled after the rebalancer's first round, whatever its result.
     has_begun: CancellationToken,
@@ -168,7 +174,7 @@ pub(crate) struct Cluster {
     is_ready: AtomicBool,
     /// The nodes that were declared dead without a graceful shutdown, with the monotonic time of that, oldest first.
     lost: Mutex<VecDeque<(LostNode, Duration)>>,
-    /// The callers that wait for an owner.
+    /// The number of callers that wait for a partition to get a reachable owner.
     held: AtomicUsize,
     meters: Mutex<meters::Meters>,
 }
@@ -222,11 +228,13 @@ impl Cluster {
         self.wake.notify_one();
     }
 
+    /// Asks the rebalancer to read the roster from the store, without waiting for the next heartbeat.
     fn refresh_roster(&self) {
         self.doubts_roster.store(true, Ordering::Release);
         self.wake();
     }
 
+    /// Asks the rebalancer to read the partition owners from the store.
     fn refresh_owners(&self) {
         self.doubts_owners.store(true, Ordering::Release);
         self.wake();

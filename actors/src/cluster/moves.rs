@@ -10,6 +10,18 @@
 //! No records are transferred: `go` only permits the receiver to acquire the partition in the store. If no response
 //! arrives, the previous owner re-acquires the partition under a new epoch, which the store grants only while that node
 //! still owns it. So exactly one of the two nodes gets the partition.
+//!
+//! A move rebalances the cluster, or empties a node that is leaving, without failing any command. It is *needed* if the
+//! node is leaving or an operator has pinned the partition elsewhere. Other moves only balance, and the receiver
+//! refuses them beyond its *share*, the number of partitions that it should own.
+//!
+//! The previous owner runs `give`, which calls `release` to stop each partition and `hand_over` to send `go`. The
+//! receiver answers the offer in `consider`, and `go` in `receive`, which calls `take`.
+//!
+//! The *directory* is this node's cached view of the members and of each partition's owner. A *family* is one kind of
+//! partition: those for executions (called `Flow`), for budgets, for quotas, or the system partition for global
+//! records. An *incarnation* is the period in which a node runs under one node id. The node registers under a new id
+//! after it has lost its own lease in the store, or after an essential component has failed.
 
 use super::directory::Moving;
 use super::lock;
@@ -43,7 +55,7 @@ const STEP: StoreTimeout = StoreTimeout { min: Duration::from_secs(1), calls: 8 
 const GATHER: StoreTimeout = StoreTimeout { min: Duration::from_millis(100), calls: 3 };
 /// The time that the response to `Go` waits for the load. This limits the rate of moves on a fast store.
 const LOAD_MAX: Duration = Duration::from_millis(250);
-/// The maximum number of full-size moves whose partitions a node awaits or loads at once.
+/// A node awaits or loads at most as many partitions at once as fit into this many moves.
 const ARRIVING_MOVES: usize = 2;
 /// The first backoff before a receiver gets another offer after an unsuccessful move. It doubles each time.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -117,6 +129,7 @@ impl MoveRunner {
 
             let now = member.now();
             let mut backoffs = lock(&mover.backoffs);
+            // Forget the backoffs that ended long ago, so that they start from the minimum again.
             backoffs.retain(|_, (until, _)| now < *until + BACKOFF_MAX);
             let last_backoff = backoffs.remove(&peer.node).map(|(_, length)| length);
 
@@ -144,7 +157,8 @@ impl MoveRunner {
     }
 }
 
-/// Runs one move. Adds the number of partitions that the peer has taken to `moved`, even if a later step fails.
+/// Runs one move. Adds the number of partitions that the peer has taken to `moved`, even if a later step fails. Sets
+/// `is_postponed` if live actors have kept a partition here.
 async fn give(
     member: &Member,
     peer: &Peer,
@@ -242,6 +256,7 @@ pub(super) fn consider(member: &Member, previous_owner: NodeId, offer: Offer) ->
 
     let mut directory = member.cluster.directory();
     let table = directory.table(config);
+    // Only a node with the role `Sharing` takes part in the division of partitions.
     if member.cluster.is_leaving() || !matches!(table.role(node), Some(NodeRole::Sharing(_))) {
         return Vec::new();
     }
@@ -303,6 +318,7 @@ async fn take(member: &Member, previous_owner: NodeId, go: Go) -> EngineResult<V
     let given: Vec<_> = go.given.iter().map(|held| held.by(previous_owner)).collect();
     #[cfg(any(test, feature = "chaos"))]
     env.observe_move(MoveStep::Consented, [previous_owner, incarnation.node], given.iter().map(|one| one.partition));
+    // The new epoch is at least the current time in milliseconds.
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let failed = |error| {
         env.store_health.note(&error);
@@ -316,6 +332,7 @@ async fn take(member: &Member, previous_owner: NodeId, go: Go) -> EngineResult<V
     #[cfg(any(test, feature = "chaos"))]
     env.observe_move(MoveStep::Taken, [previous_owner, incarnation.node], taken.iter().map(|one| one.partition));
 
+    // Catch up with the previous owner's time and format, and then start the actors. "given" labels the metric.
     member.note_taken(&taken).await.map_err(failed)?;
     member.serve(&taken, "given").await;
     Ok(taken.iter().map(|one| PartitionEpoch { partition: one.partition, epoch: one.epoch }).collect())

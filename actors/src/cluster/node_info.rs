@@ -2,6 +2,11 @@
 //!
 //! The store's API and some messages call node info a *card*, and the overrides *wishes*.
 //!
+//! Nodes find each other only through the store. The node info tells peers how to reach a node, the overrides tell all
+//! nodes where operators want partitions, and the secret authenticates connections between nodes. An *incarnation* is
+//! the period in which a node runs under one node id. The node registers under a new id after it has lost its own lease
+//! in the store, or after an essential component has failed.
+//!
 //! Node info and overrides are JSON. Readers ignore unknown fields, so different versions can run side by side.
 
 use leasehold_backend::{Entropy, Membership, Setting, StoreError, StoreResult};
@@ -30,7 +35,7 @@ pub struct NodeInfo {
     pub http_address: String,
     /// A name that stays the same across restarts.
     pub label: String,
-    /// The zone.
+    /// The node's zone. Workers prefer the work of nodes in their own zone.
     pub zone: String,
     /// The size of its share, relative to other nodes.
     pub weight: f64,

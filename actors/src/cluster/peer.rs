@@ -1,4 +1,7 @@
 //! The client for another node: sends typed requests to it and tracks whether it is reachable.
+//!
+//! Each peer has a *control* connection for small, urgent requests, and a *data* connection for the others. A *route*
+//! is the name of a request. A node that registers again under a new id (a new *incarnation*) is a new `Peer`.
 
 use super::{NodeInfo, lock};
 use bytes::Bytes;
@@ -23,7 +26,7 @@ pub(crate) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 }
 
-/// The reachability of a peer.
+/// The reachability of a peer. It is `Up` while it responds, with `is_leaving` once it has begun to shut down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reachability {
     /// The first connection is being made.
@@ -41,14 +44,17 @@ pub(crate) struct Peer {
     pub address: String,
     /// True if it is in another zone than this node.
     pub(super) is_other_zone: bool,
+    /// The connections to the peer.
     pub(super) link: Link,
     reach: Mutex<Reachability>,
+    /// True if the peer has ever announced that it is leaving.
     has_left: AtomicBool,
 }
 
 /// Converts the failure of a request that got no response into an engine error.
 pub(super) fn unanswered(failure: Failure) -> EngineError {
     match failure {
+        // Too many calls to this peer are in flight.
         Failure::Crowded => {
             EngineError::ResourceExhausted { pool: "peer", max: CALLS_MAX as u64, retry_after_ms: Some(1000) }
         }
@@ -59,7 +65,8 @@ pub(super) fn unanswered(failure: Failure) -> EngineError {
     }
 }
 
-/// Decodes the response to a request that must not run twice.
+/// Decodes the response to a request that must not run twice. If the connection broke or the response is unreadable,
+/// the request may have run, so the outcome is unknown.
 fn decode_once<T: DeserializeOwned>(op: &'static str, response: Result<Bytes, Failure>) -> EngineResult<T> {
     let unknown = EngineError::OutcomeUnknown { op };
     match response {

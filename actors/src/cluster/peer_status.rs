@@ -1,6 +1,10 @@
 //! Exchanges status updates and pings with peers, and detects peers that stop responding.
 //!
 //! A status update says which partitions a node owns, what unclaimed work it has, and whether it is leaving.
+//!
+//! The store alone decides who is a member and who owns a partition, but it is read only with each heartbeat. These
+//! updates let routing and remote claims react at once. The *roster* is the store's list of nodes, and the *rebalancer*
+//! is the loop that reads it. The *directory* is this node's cached view of the members and of each partition's owner.
 
 use super::callers::NOT_A_MEMBER;
 use super::member::Member;
@@ -27,6 +31,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) fn stream_status(member: Arc<Member>, to: NodeId) -> impl Stream<Item = EngineResult<PeerStatus>> {
     let cluster = &member.cluster;
     let mut directory = cluster.directory();
+    // A peer has connected, so this node is reachable. If the peer is unknown, it has just joined.
     directory.is_reached = true;
     if directory.peers.contains_key(&to) {
         cluster.wake();
@@ -51,6 +56,8 @@ pub(super) fn stream_status(member: Arc<Member>, to: NodeId) -> impl Stream<Item
             let needs = member.dispatcher.needs();
             let is_leaving = cluster.is_leaving();
             let directory = cluster.directory();
+            // Send the list of partitions only after a gain or when the node begins to leave. A loss needs no message,
+            // because the new owner reports its gain.
             let current = (directory.gains, is_leaving);
             let has_changed = last_sent.replace(current) != Some(current);
             let owned = if has_changed {
@@ -125,6 +132,7 @@ async fn in_time<T>(member: &Member, every: Duration, work: impl Future<Output =
     )))
 }
 
+/// Pings a peer on one connection until a ping fails. `factor` multiplies the interval and the timeout.
 async fn ping(member: &Member, peer: &Peer, ping: &impl Request, factor: u32) -> EngineResult<Infallible> {
     let every = PING_EVERY * factor;
     loop {

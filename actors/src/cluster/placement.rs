@@ -1,8 +1,12 @@
 //! Decides which node should own which partition. The algorithm is pure, and every node runs it independently.
 //!
-//! Each partition family is divided separately among the nodes, in proportion to their weights. The number that a node
-//! should own is its *share*. A partition stays where it is unless its owner is above its share. Rendezvous hashing
-//! breaks ties. Every move brings both nodes closer to their shares, so rebalancing terminates.
+//! A *family* is one kind of partition: those for executions (called `Flow`), for budgets, for quotas, or the system
+//! partition for global records. Each family is divided separately among the nodes, in proportion to their weights. The
+//! number that a node should own is its *share*, and its *room* is how far it is below that. A partition stays where it
+//! is unless its owner is above its share. Rendezvous hashing, which gives each pair of node and partition a
+//! pseudo-random *score*, breaks ties. Every move brings both nodes closer to their shares, so rebalancing terminates.
+//!
+//! A partition is *free* while it has no live owner. An operator can *pin* a partition to a node, or *drain* a node.
 
 use super::node_info::{NodeInfo, PlacementOverrides};
 use leasehold_core::ids::NodeId;
@@ -35,6 +39,7 @@ impl NodeRole {
         match info {
             None => Self::Fixed,
             Some(info) if info.leaving || info.weight <= 0.0 || overrides.drained.contains(&node) => Self::Leaving,
+            // Weights become integers in thousandths, so that all nodes compute exactly the same shares.
             Some(info) => Self::Sharing(((info.weight * 1000.0).round() as u32).max(1)),
         }
     }
@@ -125,6 +130,7 @@ impl PlacementTable {
 
         for partition in config.of_family(family).filter(|at| !self.pins.contains_key(at)) {
             if let Some(owner) = self.owners[&partition] {
+                // An unreachable node keeps its partitions, so they are not part of the division.
                 if self.roles[&owner] == NodeRole::Fixed {
                     continue;
                 }
@@ -142,6 +148,7 @@ impl PlacementTable {
         }
     }
 
+    /// Iterates over the nodes that get a share, with their weights.
     fn sharing(&self) -> impl Iterator<Item = (NodeId, u32)> + '_ {
         self.roles.iter().filter_map(|(node, role)| match role {
             NodeRole::Sharing(weight) => Some((*node, *weight)),
@@ -253,6 +260,7 @@ impl PlacementTable {
 
             let can_move = |at: &Partition| at.family == family && (is_leaving || !self.pins.contains_key(at));
             let mut partitions: Vec<_> = self.owned(node).filter(can_move).collect();
+            // Give away the partitions for which this node has the lowest score.
             partitions.sort_by_key(|at| score(node, at.number()));
             partitions.truncate(count as usize);
             (!partitions.is_empty()).then_some(PlannedMove { to, partitions, is_needed: is_leaving })

@@ -2,6 +2,9 @@
 //!
 //! A request with an unknown field is rejected, while unknown fields in a response are ignored. A new field must
 //! therefore be optional, and is sent only once the node info of every member lists a protocol version that has it.
+//!
+//! Each request names its connection: `Control` for small, urgent requests, and `Data` for the others. Its *route* is
+//! its name on the wire. A *move* hands a partition to another node, first with `Offer` and then with `Go`.
 
 pub(crate) use super::peer::Request;
 
@@ -75,7 +78,8 @@ requests! {
     Control Go("go") { given: Vec<PartitionEpoch> } -> Vec<PartitionEpoch>;
     /// Claims ready work for a worker of the sender, without waiting for more.
     ///
-    /// With `searches`, it tries each partition for one task and skips work that a budget or quota blocks.
+    /// With `searches`, it tries each partition for one task and skips work that a budget or quota blocks. `credits` is
+    /// the most tasks to claim, and `floors` is the least urgent priority to take in each lane.
     Data Claim("claim") {
         worker: WorkerSpec,
         credits: u32,
@@ -99,9 +103,10 @@ requests! {
     Data Call("call") { name: String, arguments: Bytes } -> Bytes;
     /// The same for an operation that waits, or yields items over time.
     Data OpenFeed("feed") { name: String, arguments: Bytes } -> Bytes;
-    /// Delivers a message to a live actor. The answer to an ask holds the reply.
+    /// Delivers a message to a live actor. An *ask* waits for the actor's reply, which the answer holds. A *tell* does
+    /// not.
     ///
-    /// `forwarded_from` is the epoch that first accepted a tell.
+    /// `forwarded_from` is set if a previous owner passes a tell on. It is the epoch that first accepted the tell.
     Data ToActor("actor") {
         kind: String,
         key: String,
@@ -144,6 +149,7 @@ impl PartitionEpoch {
         Self { partition: owner.partition, epoch: owner.epoch }
     }
 
+    /// Returns the ownership of this partition and epoch by `node`.
     pub const fn by(self, node: NodeId) -> Owner {
         Owner { partition: self.partition, node, epoch: self.epoch }
     }
@@ -159,14 +165,15 @@ pub(crate) struct PeerStatus {
     pub needs: Needs,
 }
 
-/// The response to a claim. Task details are in optional lists parallel to `tasks`.
+/// The response to a claim. Task details are in optional lists parallel to `tasks`, so that an older node can ignore
+/// them.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Claimed {
     tasks: Vec<Task>,
     /// The steps of each task, or nothing if no task has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     steps: Vec<Option<TaskSteps>>,
-    /// The limits of each task.
+    /// The timeouts and other terms under which each task runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     terms: Vec<TaskTerms>,
     /// The mailbox of each task, or nothing if no task has one.
@@ -175,10 +182,12 @@ pub(crate) struct Claimed {
     /// The lanes of these tasks that use fair scheduling.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     fair: Vec<LaneId>,
+    /// The sender's remaining unclaimed work.
     needs: Needs,
 }
 
 impl Claimed {
+    /// Splits the tasks into the parallel lists.
     pub fn new(mut assignments: Vec<Assignment>, needs: Needs) -> Self {
         let terms = assignments.iter_mut().map_while(|one| one.terms.take()).collect();
         let mut actors: Vec<_> = assignments.iter_mut().map(|one| one.actor.take()).collect();
@@ -197,6 +206,7 @@ impl Claimed {
         Self { tasks, steps, terms, actors, fair, needs }
     }
 
+    /// Joins the parallel lists again. Also returns the sender's remaining unclaimed work.
     pub fn into_parts(self) -> (Vec<Assignment>, Needs) {
         let mut steps = self.steps.into_iter();
         let mut terms = self.terms.into_iter();
@@ -236,7 +246,8 @@ pub(crate) struct Entry {
     pub entry: LogEntry,
 }
 
-/// The next entries of a node's logs. `heads` is set if entries were skipped and must be read from the store.
+/// The next entries of a node's event logs. If entries were skipped, `heads` has the latest position of each log, and
+/// the receiver must read the gap from the store.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Logged {
     pub entries: Vec<Entry>,

@@ -9,6 +9,8 @@
 //! * Its lease has expired, although other nodes can still use the store.
 //!
 //! In the `/healthz` response, `unreachable_partitions` counts the partitions whose owner does not respond.
+//!
+//! The *lease* here is the node's own registration in the store, which its heartbeat renews.
 
 use super::Cluster;
 use super::directory::Directory;

@@ -3,6 +3,13 @@
 //! Every node runs this loop. The roster, which is the store's list of nodes, normally arrives with the heartbeat. A
 //! round reads the store itself only after a change, or when another task suspects stale data (`refresh_roster`,
 //! `refresh_owners`). An idle cluster therefore sends the store nothing but heartbeats.
+//!
+//! The *directory* is this node's cached view of the members and of each partition's owner. A partition is *free* while
+//! it has no live owner, and a node's *share* is the number of partitions that it should own. A *move* hands a
+//! partition to another live node. A *lease* here is a node's registration in the store. An *incarnation* is the period
+//! in which a node runs under one node id. The node registers under a new id after it has lost its own lease in the
+//! store, or after an essential component has failed. The store's API calls a node's published info its *card*, the
+//! operators' overrides *wishes*, and marking a node as dead *burying* it.
 
 use super::directory::Moving;
 use super::member::Member;
@@ -36,7 +43,9 @@ pub(super) struct Rebalancer {
     former: Option<BTreeSet<Partition>>,
     /// The node info that was last written to the store.
     published: Option<NodeInfo>,
+    /// Recognises dead nodes whose leases end far in the future, because the store's clock was set back.
     stretched_leases: StretchedLeases,
+    /// The start of this incarnation.
     began: Duration,
     /// When the request for the last applied roster was sent. Older rosters are ignored.
     roster_sent: Duration,
@@ -44,14 +53,17 @@ pub(super) struct Rebalancer {
     owners_read: Option<Duration>,
     /// The earliest time at which another node's lease can expire. The roster is read again then.
     next_expiry: Option<Duration>,
+    /// The time since which some partition has been free.
     free_since: Option<Duration>,
     /// The earliest time of the next attempt to acquire partitions.
     takes_again_at: Duration,
     /// The time of the next round.
     alarm: Option<Duration>,
+    /// The members' roles in the last round, to detect a change.
     roles: BTreeMap<NodeId, NodeRole>,
     /// When each member without node info was first seen, or `None` once the warning is logged.
     without_info: BTreeMap<NodeId, Option<Duration>>,
+    /// For each peer, the task that stays connected to it. Dropping the task stops it.
     listeners: BTreeMap<NodeId, Task>,
     move_runner: Arc<moves::MoveRunner>,
 }
@@ -78,6 +90,7 @@ impl Rebalancer {
         }
     }
 
+    /// Runs a round whenever the rebalancer is woken or its alarm is due. Never returns.
     pub async fn run(mut self) {
         let member = self.member.clone();
         let cluster = &member.cluster;
@@ -113,6 +126,7 @@ impl Rebalancer {
         is_due
     }
 
+    /// Refreshes what may be stale, acquires free partitions, and starts at most one move.
     async fn round(&mut self) -> StoreResult<()> {
         let member = self.member.clone();
         let cluster = &*member.cluster;
@@ -191,6 +205,7 @@ impl Rebalancer {
             let sent = member.now();
             let number = cluster.begin_roster();
             let roster = member.store().roster().await?;
+            // Use the store's time in the roster to correct this node's own.
             member.env().time.measured(sent, roster.now);
             self.apply_roster(roster, sent, member.now()).await?;
             cluster.finish_roster(number);
@@ -225,6 +240,7 @@ impl Rebalancer {
                 continue;
             }
 
+            // Convert the lease's expiry from the store's clock to this node's monotonic time.
             let at = received + Duration::from_millis(one.row.expires_at.since(roster.now) + 1);
             next_expiry = Some(next_expiry.map_or(at, |first| first.min(at)));
             members.insert(node, one.card.as_deref().and_then(NodeInfo::decode));
@@ -232,6 +248,7 @@ impl Rebalancer {
         self.roster_sent = sent;
         self.next_expiry = next_expiry;
 
+        // Unreadable overrides are reported, and then ignored so that they cannot stop the cluster.
         let overrides =
             PlacementOverrides::decode(roster.wishes.as_deref()).inspect_err(|error| env.store_health.note(error));
         self.warn_of_missing_info(&members);
@@ -260,6 +277,7 @@ impl Rebalancer {
     fn update_members(&mut self, members: BTreeMap<NodeId, Option<NodeInfo>>, overrides: PlacementOverrides) {
         let member = &self.member;
         let mut directory = member.cluster.directory();
+        // A node has joined or left, so partitions have probably changed owner.
         if !directory.members.keys().eq(members.keys()) {
             self.owners_read = None;
         }
@@ -286,6 +304,7 @@ impl Rebalancer {
         let before = directory.written().max(leasehold_core::codec::RECORD_VERSION);
         let former = std::mem::replace(&mut directory.members, members);
         directory.overrides = overrides;
+        // This node has just read the roster with a valid lease, so it reaches the store.
         directory.is_shut_out = false;
         if directory.written() > before {
             tracing::error!(
@@ -375,6 +394,7 @@ impl Rebalancer {
             return Ok(());
         }
 
+        // The new epoch is at least the current time in milliseconds.
         let epoch_floor = u64::try_from(env.time.now().0).unwrap_or(0);
         let taken = env.backend.take_partitions(node, member.incarnation.nonce, &wanted, epoch_floor).await?;
         member.note_taken(&taken).await?;
@@ -386,6 +406,7 @@ impl Rebalancer {
         if taken.len() < wanted.len() || !own.is_empty() {
             self.takes_again_at = member.now() + PAUSE;
         }
+        // Another node was faster, or this node's view is stale.
         if taken.len() < wanted.len() {
             self.owners_read = None;
             cluster.refresh_roster();
@@ -393,7 +414,8 @@ impl Rebalancer {
         Ok(())
     }
 
-    /// Starts the next move, unless one is under way.
+    /// Starts the next move, unless one is under way. Moves that only balance wait until the membership has been stable
+    /// for a while, and while an operator has paused rebalancing.
     fn give(&mut self, table: &PlacementTable) {
         let member = self.member.clone();
         let (settles_at, is_held) = {

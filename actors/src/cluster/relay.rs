@@ -1,5 +1,7 @@
 //! Streams each node's event log entries to the nodes that have subscribers.
 //!
+//! A subscriber on any node must see the events of all partitions, without polling the store for them.
+//!
 //! The *head* of a partition's log is its latest position. A stream sends the heads when it starts and after any gap. A
 //! subscriber that is behind a head reads the missing entries from the store, so a broken connection or a partition
 //! move loses none.
@@ -41,6 +43,7 @@ pub(super) fn stream_entries(member: Arc<Member>) -> impl Stream<Item = EngineRe
                 push => push.ok().flatten(),
             };
             match push.as_deref() {
+                // Skip the entries that were relayed from other nodes.
                 Some(Pushed { is_own: false, .. }) => {}
                 Some(Pushed { partition, logged: LoggedEvent { id, event }, .. }) => {
                     logged.entries.push(Entry { partition: *partition, id: *id, entry: event.clone() });
@@ -78,6 +81,7 @@ pub(super) async fn follow(member: &Member, peer: &Peer) -> EngineResult<Infalli
                 }
                 log.relayed(partition, LoggedEvent { id, event: entry });
             }
+            // Advance the known heads, so that subscribers read any gap from the store.
             log.raise(logged.heads);
         }
     }

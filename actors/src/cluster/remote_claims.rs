@@ -3,6 +3,9 @@
 //! Each node reports its unclaimed work (its `Needs`) in its status updates. A credit is a worker's capacity for one
 //! task. When a local worker has credits for a peer's work, the dispatcher deducts them and a claim goes to that peer.
 //! Unused credits are refunded after the response, so two nodes never spend the same credit.
+//!
+//! A claim's *floors* name the least urgent priority that it may take in each lane. Its *position* is its place in the
+//! node's admission queue, which lets more urgent claims ask a quota first. `sink` receives the claimed tasks.
 
 use super::member::Member;
 use super::peer::Peer;
@@ -143,6 +146,7 @@ pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<
         tokio::select! {
             biased;
             () = inbox.claimed() => {}
+            // Even after the time limit, each peer gets a minimal time to answer.
             () = clock.sleep_until(until.max(clock.monotonic() + IMMEDIATE_CLAIMS_WAIT)) => {}
         }
 

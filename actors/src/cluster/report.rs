@@ -1,4 +1,6 @@
 //! Defines a node's view of its cluster, as operators see it.
+//!
+//! Each node reports only what it knows itself, so comparing the reports shows which connections are broken.
 
 use leasehold_core::ids::NodeId;
 use serde::{Deserialize, Serialize};
@@ -29,7 +31,8 @@ pub struct LostNode {
     pub ago_ms: u64,
 }
 
-/// One node's view of its cluster. Counts of partitions cover all families.
+/// One node's view of its cluster. Counts of partitions include those for executions, budgets, quotas and global
+/// records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]

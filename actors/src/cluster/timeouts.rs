@@ -1,4 +1,7 @@
 //! Scales the timeouts and the size of partition moves with the store's latency.
+//!
+//! A *move* hands a partition to another node, which takes several calls to the store. With fixed timeouts, every move
+//! would fail on a distant store.
 
 use super::placement::MOVE_SIZE_MAX;
 use crate::env::Env;
@@ -9,6 +12,7 @@ const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// From this latency on, round trips dominate the cost of a move, so each move carries more partitions.
 const SLOW_STORE_LATENCY: Duration = Duration::from_millis(100);
+/// The maximum number of partitions in one move on such a store.
 const SLOW_STORE_MOVE_SIZE: usize = 128;
 
 /// A timeout for work that calls the store.

@@ -3,6 +3,9 @@
 //! The operations there are *derived*: their trait methods, routes and CLI commands are generated from a row. A row of
 //! the kind `command` goes straight to its execution's partition. Any other row calls the function of the same name in
 //! the service for its topic.
+//!
+//! `EngineHandle` thus gets each new operation without any code here. In the macros, `$concern` is the row's topic. The
+//! attribute `topic(..)` names another service for a single row.
 
 use super::EngineHandle;
 // Each topic of the table of operations, under its name there.
@@ -28,6 +31,7 @@ macro_rules! call {
         call!($kind [$($others)*] $($call)*)
     };
     ($kind:ident [] $topic:ident $name:ident, $engine:ident, $args:ident) => {
+        // Under overload, the reads of an operation that the table marks as needed are not rejected.
         tracing::Instrument::instrument(
             urgency::needed_if(
                 const { leasehold_operations::named(stringify!($name)) }.is_needed(),

@@ -14,6 +14,7 @@ const RELIEF_PAUSE: Duration = Duration::from_millis(100);
 /// Starts a duty. A duty that acts on timers returns immediately if the option `automatic` is off, as in some tests.
 type Loop = fn(EngineHandle) -> Job;
 
+/// Each duty, with its role in the supervision tree.
 const DUTIES: &[(Role, Loop)] = &[
     (Role::Cluster, crate::cluster::duty),
     (Role::Census, crate::services::stats::census::duty),
@@ -27,7 +28,8 @@ const DUTIES: &[(Role, Loop)] = &[
     (Role::Retention, crate::services::retention::run),
 ];
 
-/// Counts the findings for the metrics, and searches for the stranded work that they list.
+/// Counts the *findings*, which are problems that need an operator, for the metrics. Also searches for the stuck
+/// workflows that they list.
 async fn keep_findings(engine: EngineHandle) {
     let count = crate::services::stats::findings::duty(engine.clone());
     futures::future::join(count, crate::services::steps::stranded::watch(&engine)).await;
@@ -39,6 +41,7 @@ async fn relieve_cache(engine: EngineHandle) {
     loop {
         engine.env.cache.overflow.notified().await;
         while engine.env.cache.overflows() {
+            // This message makes each partition do its housekeeping, which includes eviction.
             crate::node::advertise(engine.router.routes());
             engine.env.clock.sleep(RELIEF_PAUSE).await;
         }

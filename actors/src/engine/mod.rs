@@ -55,11 +55,11 @@ pub struct EngineHandle {
     pub(crate) log_trimmer: Arc<tokio::sync::Mutex<Trimmer>>,
     /// Chooses the partition at which `claim_for_worker` starts to search.
     pub(crate) rotation: Arc<Rotation>,
-    /// True once `requeue_stranded` has started its search, which runs only once.
+    /// True once `requeue_stranded` has started its search for stuck work, which runs only once.
     pub(crate) stranded: Arc<AtomicBool>,
     /// The `finish_messages` calls in flight, which a poll may wait for.
     pub(crate) finishes: Finishes,
-    /// The shared readers behind `watch_actor`.
+    /// The readers behind `watch_actor`. All watchers of one durable actor share one.
     pub(crate) relays: Relays,
 }
 
@@ -84,7 +84,8 @@ impl EngineHandle {
         }
     }
 
-    /// Returns the kind of store that this engine runs on. Every worker's handle contains it.
+    /// Returns the kind of store that this engine runs on. A *handle*, the token with which a worker refers to its
+    /// lease, contains it.
     pub(crate) fn tag(&self) -> BackendTag {
         self.env.backend.tag()
     }
@@ -113,13 +114,15 @@ impl EngineHandle {
             (reply, _) => return reply,
         };
         Box::pin(async {
+            // Turn the inbox's entry into an execution now. `needed` keeps that read from being rejected under
+            // overload.
             urgency::needed(self.admit_from_inbox(command.name(), id)).await?;
             self.router.submit_command(command, false).await
         })
         .await
     }
 
-    /// Decodes a worker's handle, if this engine's store issued it.
+    /// Decodes a worker's handle, the token that identifies its lease. Rejects one from another kind of store.
     pub(crate) fn open(&self, handle: &Handle) -> EngineResult<HandlePayload> {
         handle.decode(self.tag())
     }
@@ -150,8 +153,8 @@ impl EngineHandle {
         )))
     }
 
-    /// Loads an execution and the given blobs from one snapshot. An execution that retention is removing counts as
-    /// absent.
+    /// Loads an execution and the given blobs, which are its payload or result, from one snapshot. An execution that
+    /// retention is removing counts as absent.
     pub(crate) async fn load(
         &self,
         op: &'static str,
@@ -164,6 +167,7 @@ impl EngineHandle {
         }
 
         let loaded = self.load_once(op, id, blobs).await?;
+        // `outside_writers` is true if applications can write to the store's inbox.
         if loaded.0.is_some() || !self.env.outside_writers {
             return Ok(loaded);
         }
@@ -173,6 +177,7 @@ impl EngineHandle {
         self.load_once(op, id, blobs).await
     }
 
+    /// Like [`Self::load`], without looking in the inbox.
     async fn load_once(
         &self,
         op: &'static str,
@@ -202,6 +207,7 @@ impl EngineHandle {
         let Some(lease) = execution.lease.as_ref().filter(|_| execution.vector().is_active()) else {
             return Ok(None);
         };
+        // The lease has expired or was revoked, so the owner has no later expiry for it.
         if execution.vector().ownership_state() != OwnershipState::Leased {
             return Ok(Some(lease.expires_at));
         }

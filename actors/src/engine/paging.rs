@@ -1,4 +1,7 @@
 //! Builds pages of results and detects whether another page follows.
+//!
+//! A list should return a cursor only if more items exist, so that callers never fetch an empty last page. The stores
+//! do not report that themselves.
 
 use leasehold_backend::{PAGE_MAX, StoreResult};
 

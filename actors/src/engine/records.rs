@@ -1,4 +1,7 @@
-//! Reads many records of one partition in bounded chunks.
+//! Reads many records of one partition from the store in bounded chunks, and converts them to their types.
+//!
+//! The services use these helpers for reads that need no partition actor. `op` is the public operation, which appears
+//! in the error if the store fails.
 //!
 //! Each chunk may come from a newer snapshot than the one before. Callers must read immutable data, or
 //! document that their result can mix snapshots.
@@ -39,6 +42,7 @@ pub(crate) trait FromRecord: Sized {
     fn of(record: Record) -> Option<Arc<Self>>;
 }
 
+// Implements `FromRecord` for the types in each variant of `Record` that wraps another enum.
 macro_rules! from_record {
     ($($wrap:ident $records:ident: $($kind:ident = $type:ty),+;)+) => {
         $($(impl FromRecord for $type {

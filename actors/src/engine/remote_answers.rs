@@ -1,5 +1,8 @@
 //! Serves the calls and feeds that peers start in `remote_calls.rs`.
 //!
+//! Some operations, such as statistics, need data that is only in the memory of other nodes. A *call* asks one node for
+//! its part and has one response. A *feed* is a stream of items. Both are identified by name and carry JSON.
+//!
 //! By convention, a function named `here` or `*_here` uses only this node's partitions and memory.
 
 use super::EngineHandle;
@@ -15,6 +18,7 @@ use futures::future::ready;
 use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
 
+/// Returns the error for a name that this version does not know, which a newer peer has sent.
 fn unknown(name: &str) -> EngineError {
     EngineError::invalid_input(format!(
         "operation {name:?}: not supported by the version of the node that owns the partition; upgrade that node"

@@ -1,7 +1,7 @@
-//! Chooses the order in which a scheduling call visits partitions.
+//! Chooses the order in which `claim_for_worker` searches the partitions for a task.
 //!
-//! Workers start at different partitions to reduce contention. The start rotates over time, so that no
-//! partition is always last.
+//! That call bypasses the dispatcher, and tries one partition after another. Workers start at different partitions to
+//! reduce contention. The start rotates over time, so that no partition is always last.
 
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::partition::fnv1a64;
@@ -22,6 +22,7 @@ pub(crate) struct Rotation(Mutex<Cursor>);
 struct Cursor {
     /// The period of `WINDOW_MS` in which the last call was made.
     window: Option<i64>,
+    /// The number of partitions by which every worker's start has rotated.
     offset: u16,
 }
 

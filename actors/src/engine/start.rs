@@ -1,4 +1,4 @@
-//! Starts and stops an engine.
+//! Starts and stops an engine, and gives the embedding application access to its status and its parts.
 
 use super::{EngineHandle, Node};
 use crate::env::Env;
@@ -26,7 +26,8 @@ impl EngineHandle {
     pub async fn start(env: Env) -> StoreResult<Self> {
         let env = Arc::new(env);
         let store = env.backend.prepare(&env.options.partitions).await?;
-        // This may wait for older nodes, so it comes before any actor starts.
+        // Adopt the store's format. This may wait for older nodes, so it comes before any actor starts. If it has
+        // upgraded the format, give the other nodes time to notice.
         if env.open_format().await? {
             env.let_peers_follow_format().await?;
         }
@@ -41,6 +42,7 @@ impl EngineHandle {
         let dispatcher = Arc::new(CurrentDispatcher::default());
         let identity = Arc::new(Identity::default());
         let router = Router::new(env.clone(), routes.clone());
+        // In a cluster, the node also distrusts its lease after the machine may have been paused.
         let lease = Arc::new(if env.cluster.is_some() { NodeLease::wary } else { NodeLease::new }(env.clock.clone()));
         let args = NodeArgs {
             env: env.clone(),
@@ -150,6 +152,7 @@ impl EngineHandle {
     /// Events of other nodes arrive only while this node is connected to them. Use `subscribe_events` to avoid gaps.
     pub fn subscribe(&self) -> Option<Subscription> {
         let mut subscription = self.node.events.as_ref()?.subscribe();
+        // While this guard exists, the node asks its peers to relay their events.
         subscription.attending = Some(self.env.log.audience.attend());
         Some(subscription)
     }

@@ -1,6 +1,8 @@
 //! Limits the size of one commit or load to what the store has recently handled in about a second.
 //! See `docs/design/storage.md#slow-stores`.
 //!
+//! On a slow store, a call of a fixed size could time out every time, and the node would make no progress.
+//!
 //! That limit is the *allowance*. It is in bytes, and a row counts as [`ROW`] bytes. It shrinks after a slow call or a
 //! timeout, and grows again after quick calls. Small calls measure the round trip to the store, so that a distant store
 //! is not mistaken for a slow one.
@@ -36,6 +38,7 @@ const UNUSED_BEATS_MAX: usize = 12;
 /// The size limit of one call. A single change that is larger is sent alone.
 pub(crate) struct Allowance {
     size: AtomicUsize,
+    /// The number of heartbeats since the reduction was last needed.
     unused_beats: AtomicUsize,
     /// The round-trip time, as recent small calls have measured it.
     trip: Mutex<Duration>,
@@ -90,7 +93,8 @@ impl Allowance {
         let before = self.size();
         let slow = slow_after(*trip);
         let after = match failure {
-            // Halves twice, because the call may have needed any time, and each try costs a timeout.
+            // Divide by four, because a timeout does not show how long the call needed, and each try costs another
+            // timeout.
             Some(error) if size > SMALL && is_timeout(error, took) => before.min(size / 4),
             Some(_) => before,
             None if size <= SMALL => {
@@ -99,6 +103,7 @@ impl Allowance {
                 // Grow by at least a sixteenth, and at most double.
                 scaled(size, slow, took).max(2 * SMALL).clamp(before + before / 16, 2 * before)
             }
+            // The call was slow, so halve its size.
             None if took > slow => before.min(size / 2),
             None if before == FULL => FULL,
             None => {

@@ -1,4 +1,7 @@
 //! Logs failures for operators, in a bounded number of lines per heartbeat.
+//!
+//! One bad deploy can fail thousands of executions a second. So only the first permanent failures get a line each, and
+//! the rest are counted. Each heartbeat of the node logs the counts and resets them.
 
 use leasehold_core::envelope::readable;
 use leasehold_core::record::Execution;
@@ -18,8 +21,11 @@ const REASON_CHARS: usize = 200;
 /// The counts since the last heartbeat.
 #[derive(Default)]
 struct Sums {
+    /// Executions that failed permanently.
     failed: u64,
+    /// Leases that expired.
     lapsed: u64,
+    /// The first few workers whose leases expired.
     workers: BTreeSet<String>,
     partitions_lost: u64,
 }
@@ -32,6 +38,7 @@ fn has_failed(execution: &Execution) -> bool {
     matches!(execution.vector().terminal_outcome(), TerminalOutcome::Failed | TerminalOutcome::Expired)
 }
 
+/// Returns true if the execution's lease has expired and no worker has claimed it again.
 pub(crate) fn has_lapsed(execution: &Execution) -> bool {
     execution.vector().ownership_state() == OwnershipState::LeaseExpiredReclaimable
 }
@@ -39,6 +46,7 @@ pub(crate) fn has_lapsed(execution: &Execution) -> bool {
 /// Returns true when a change is a permanent failure or the expiry of a lease.
 pub(crate) fn is_failure(old: &Execution, new: &Execution) -> bool {
     let is_final = has_failed(new) && !has_failed(old) && new.has_ended_for_good();
+    // A task that was given back may return to an earlier expired lease, which is not a new failure.
     is_final || (has_lapsed(new) && !has_lapsed(old) && !new.withdraws_attempt_of(old))
 }
 

@@ -5,6 +5,9 @@
 //! heartbeat and after each takeover, until that is the newest.
 //!
 //! The code calls the upgrade of a store's format a *switch*. A *member* is a node in a cluster.
+//!
+//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
+//! has lost its own lease in the store, or after an essential component has failed.
 
 use super::Env;
 use leasehold_backend::upgrade::{self, FORMAT, OLDEST_SERVED_FORMAT};

@@ -1,7 +1,10 @@
 //! Stores the damage that failovers have caused, so that every node lists the same findings, even after a restart.
 //!
-//! The list is a setting of the store. So a node can write it without owning a partition, and older releases never read
-//! it.
+//! A *finding* is a problem that is reported to operators. A failover to a replica can lose commits that the store had
+//! acknowledged, and only the nodes that saw those commits can tell.
+//!
+//! The list is a *setting* of the store, which is a value outside all partitions. So a node can write it without owning
+//! a partition, and older releases never read it.
 
 use leasehold_backend::{Backend, Setting, StoreError, StoreResult};
 use leasehold_core::error::EngineError;
@@ -33,9 +36,11 @@ pub(crate) struct ReplicaLag {
     pub reason: String,
 }
 
+/// The stored list.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Incidents {
+    /// The latest losses, oldest first.
     pub losses: Vec<LostCommits>,
     pub replica_lag: Option<ReplicaLag>,
     /// Parents that wait for a lost child, each with the journal position of one such spawn.

@@ -1,7 +1,11 @@
 //! Compares the commits that the store has acknowledged with those that it still has, and reports the difference.
 //!
-//! A node checks before each new incarnation, because every failover ends an incarnation. It also checks when a
-//! partition commits under a new epoch, because Valkey keeps the head of only one earlier epoch.
+//! A failover to a replica can lose the latest commits, and operators must learn which period that affects. The node
+//! remembers the last commit of each short period (a *span*) for each partition, and asks the store about those.
+//!
+//! A node checks before it registers under a new id (a new *incarnation*), because every failover ends an incarnation.
+//! It also checks when a partition commits under a new epoch, because Valkey keeps the commit count of only one earlier
+//! epoch.
 
 use super::Env;
 use super::incidents::{Incidents, LostCommits};
@@ -16,6 +20,7 @@ use tokio::sync::Mutex;
 /// Commits are checked for six days, because a store can tell whether it has a commit only for a week.
 const CHECKED_MS: u64 = 6 * 86_400_000;
 
+/// The pause before a failed check is repeated.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -44,6 +49,7 @@ impl Env {
         }
     }
 
+    /// Runs a check in the background after `delay`, unless one is scheduled already.
     fn schedule_loss_check(self: &Arc<Self>, delay: Duration) {
         if self.loss_check.is_scheduled.swap(true, SeqCst) {
             return;
@@ -57,6 +63,7 @@ impl Env {
 
     /// Looks for a loss, and stores all losses that are not stored yet.
     async fn report_losses(&self, unstored: &mut Vec<LostCommits>) -> StoreResult<()> {
+        // A loss is found only once, so it stays in `unstored` until storing it has succeeded.
         unstored.extend(self.find_loss().await?);
         while let Some(&loss) = unstored.first() {
             Incidents::update(&*self.backend, |incidents| incidents.add_loss(loss)).await?;

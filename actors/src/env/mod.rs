@@ -113,7 +113,7 @@ pub struct EngineOptions {
     pub automatic: bool,
     /// Bytes of records and payloads a node keeps in memory.
     pub cache_bytes: usize,
-    /// Ready executions kept in memory per partition and group.
+    /// The ready executions that a partition keeps in memory for each lane and set of required capabilities.
     pub ready_window: usize,
     /// Timers kept in memory per partition.
     pub due_window: usize,
@@ -127,7 +127,7 @@ pub struct EngineOptions {
     pub permits_node: usize,
     /// The most pending creates on the node in one namespace.
     pub permits_namespace: usize,
-    /// Maximum time that a caller waits for a permit.
+    /// The longest that a caller waits while one of the limits on pending commands is reached.
     pub permit_wait: Duration,
     /// After this long an undecided command is dropped.
     pub command_deadline: Duration,
@@ -141,7 +141,7 @@ pub struct EngineOptions {
     pub waitpoint_key: WaitpointKey,
     /// The most partitions that are merged into one commit.
     pub commit_parts: usize,
-    /// Interval between inbox sweeps without a hint, on stores with outside writers.
+    /// The interval at which the inbox is read even if no new entry was announced. It applies to stores with an inbox.
     pub inbox_sweep_every: Duration,
     /// Events a subscriber may lag behind before it loses some.
     pub event_buffer: usize,
@@ -192,7 +192,7 @@ pub struct Env {
     pub clock: Arc<dyn Clock>,
     /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
-    /// Partition time, shared by all partitions of the node.
+    /// The time that all partitions of the node use for their decisions. It follows the store's clock.
     pub time: PartitionClock,
     /// The format of the store, as far as this node knows.
     pub format: NodeFormat,
@@ -202,7 +202,7 @@ pub struct Env {
     pub new_flows: Runs,
     /// Chooses the partitions of executions outside flows whose caller gives no id.
     pub new_executions: Runs,
-    /// True if the store has an inbox for outside writers.
+    /// True if the store has an inbox, into which applications write submits themselves.
     pub outside_writers: bool,
     /// Announces new inbox entries from within this process.
     pub announcements: Hinter,
@@ -210,7 +210,7 @@ pub struct Env {
     pub heartbeat_runtime: Option<tokio::runtime::Handle>,
     /// True if retention removes nothing, so that a test that skips time can still read finished executions.
     pub keeps_all: bool,
-    /// The node's part in a cluster.
+    /// The node's membership in a cluster, or `None` if it runs alone.
     pub(crate) cluster: Option<Arc<Cluster>>,
 
     /// The running actors and tasks, and their failures.
@@ -223,7 +223,7 @@ pub struct Env {
     pub(crate) cache: Arc<Cache>,
     /// Orders the reads after a start.
     pub(crate) read_order: ReadOrder,
-    /// The loads that wait for a joint call.
+    /// The loads of records that wait to be merged into one call to the store.
     pub(crate) loads: LoadQueue,
     /// Has a receiver for each partition whose reconcilers are busy, so `closed()` waits until none is.
     pub(crate) outbound: tokio::sync::watch::Sender<()>,
@@ -231,7 +231,7 @@ pub struct Env {
     pub(crate) store_health: StoreHealth,
     /// The duration of recent commits.
     pub(crate) pace: pace::Pace,
-    /// The size limit of one commit.
+    /// The size limit of one commit, which shrinks while the store is slow.
     pub(crate) commit_allowance: allowance::Allowance,
     /// Holds new work back on a slow store.
     throttle: throttle::Throttle,
@@ -241,7 +241,7 @@ pub struct Env {
     pub(crate) stalls: stalls::Stalls,
     /// The ids under which this engine has owned partitions. Its fleets outlast each of them.
     pub(crate) incarnations: dashmap::DashSet<NodeId>,
-    /// The ownership terms of this node's partitions, under which live actors run.
+    /// The periods in which this node is the only owner of each of its partitions. Live actors run only within them.
     pub(crate) terms: Arc<crate::apps::ownership_term::OwnershipTerms>,
     /// The commits that the store has acknowledged.
     pub(crate) commit_history: CommitHistory,
@@ -375,12 +375,14 @@ impl Env {
         self.tree.plant_panics(*role.expect("a kind of the tree"), count);
     }
 
+    /// Passes an observation to the simulation's observer, if there is one.
     pub(crate) fn observe(&self, observation: impl FnOnce() -> Observation) {
         if let Some(observer) = &self.observer {
             observer(observation());
         }
     }
 
+    /// Reports that the move of some partitions has reached a step.
     pub(crate) fn observe_move(
         &self,
         step: MoveStep,

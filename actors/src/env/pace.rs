@@ -1,4 +1,4 @@
-//! Estimates the time of a call, so that waits for the store follow its speed.
+//! Estimates how long a call to the store takes, so that timeouts and waits can adapt to a slow or distant store.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -16,6 +16,7 @@ impl Pace {
         self.ms.store(faded.max(took.as_millis() as u64), Ordering::Relaxed);
     }
 
+    /// Returns the current estimate.
     pub fn call_time(&self) -> Duration {
         Duration::from_millis(self.ms.load(Ordering::Relaxed))
     }

@@ -1,6 +1,8 @@
 //! Detects *stalls*, the periods in which the node cannot store its workers' reports. A lease that becomes overdue in a
 //! stall gets a grace period.
 //!
+//! Without that, a slow store would make healthy workers lose their leases, and their tasks would run twice.
+//!
 //! A stall counts for all partitions, because a worker's batch waits for the slowest of them.
 
 use crate::shared::meters::lock;

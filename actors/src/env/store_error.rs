@@ -1,4 +1,7 @@
-//! Converts store errors to engine errors.
+//! Converts store errors to engine errors, which tell a caller whether and when to retry.
+//!
+//! Overload becomes `ResourceExhausted`, whose `pool` names what has run out. Its `max` is 0 here, because these two
+//! pools have no fixed size to report.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::{BackendErrorKind, ContentionKind, EngineError};
@@ -26,13 +29,15 @@ pub(crate) const fn full() -> EngineError {
 pub(crate) fn engine_error(op: &'static str, backend: BackendTag, error: StoreError) -> EngineError {
     match error {
         StoreError::Busy { .. } if error.is_surplus() => {
-            // The Rust and Python clients of 0.4.0 retry a read only under this name.
+            // The Rust and Python clients of 0.4.0 retry a read only if the pool is named "read queue".
             EngineError::ResourceExhausted { pool: "read queue", max: 0, retry_after_ms: Some(SURPLUS_RETRY_MS) }
         }
         StoreError::Busy { .. } => ContentionKind::RetryExhausted.into(),
         StoreError::Unknown { .. } => EngineError::OutcomeUnknown { op },
         StoreError::Full { .. } => full(),
         StoreError::Corrupt(error) => error,
+        // The same call would fail again. Callers can do nothing about either error, so they get the store's message as
+        // a general failure of the backend.
         StoreError::Permanent { message } | StoreError::Refused { message } => {
             EngineError::Transport { backend: backend.as_str(), kind: BackendErrorKind::Other, message }
         }

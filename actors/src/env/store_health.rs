@@ -1,6 +1,8 @@
 //! Keeps the cause of an ongoing store failure, and logs it once instead of on every call.
 //!
 //! Failed calls set the cause, and a successful commit or heartbeat clears it. A full store is special: it still
+//!
+//! Many errors for callers carry no text. This cause explains them to operators, for example in the node's health.
 //! accepts heartbeats and writes that add no work, so those do not clear the cause.
 
 use leasehold_backend::{Clock, StoreError};
@@ -24,6 +26,7 @@ const LINGER: Duration = Duration::from_secs(15);
 struct Health {
     /// The current cause, and the monotonic time at which it last occurred.
     cause: Option<(StoreError, Duration)>,
+    /// The monotonic time at which each kind of error was last logged.
     logged_at: HashMap<Discriminant<StoreError>, Duration>,
     /// Failed calls since the last line.
     failures: u64,
@@ -101,7 +104,8 @@ impl StoreHealth {
         self.health().missed_beat = true;
     }
 
-    /// Notes a successful heartbeat. It has a table and a connection of its own, so it proves only its own recovery.
+    /// Notes a successful heartbeat. Heartbeats use their own table and connection, so a success clears the cause at
+    /// once only if the last heartbeat had failed. Any other cause stays for [`LINGER`].
     pub(crate) fn beat(&self) {
         let now = self.clock.monotonic();
         let mut health = self.health();
@@ -116,6 +120,7 @@ impl StoreHealth {
         }
     }
 
+    /// Forgets the cause, and logs `line` if the log has reported a failure.
     fn clear(&self, health: &mut Health, line: &str) {
         health.cause = None;
         self.has_failed.store(false, Ordering::Release);

@@ -1,10 +1,12 @@
 //! Admits new work at the rate of a slow store, and leaves capacity for the work that is running.
 //! See `docs/design/storage.md#slow-stores`.
 //!
-//! The throttle is a leaky bucket, and acts only while the [allowance](super::allowance) of commits is reduced. New
-//! work adds its size in bytes, and the bucket drains at the store's commit rate. Callers queue in order, and the first
-//! one waits until the bucket is nearly empty. Each claim makes some of the following new work count twice, because the
-//! claimed task will need commits too.
+//! Without it, a flood of submits would fill a slow store's commits, and running tasks could not renew or finish.
+//!
+//! The throttle is a leaky bucket. It acts only while the size limit of commits, the [allowance](super::allowance), is
+//! reduced because the store is slow. New work adds its size in bytes, and the bucket drains at the store's commit
+//! rate. Callers queue in order, and the first one waits until the bucket is nearly empty. Each claim makes some of the
+//! following new work count twice, because the claimed task will need commits too.
 
 use super::Env;
 use super::allowance::CHANGE;
@@ -20,7 +22,7 @@ use tokio::sync::Notify;
 /// New work may be this far ahead of the rate, so that several callers share a commit.
 const BURST: Duration = Duration::from_millis(50);
 
-/// The longest wait that a persistent queue may promise. Further callers are rejected immediately.
+/// Once the queue has lasted longer than `permit_wait`, a caller is rejected at once if its wait would exceed this.
 const QUEUE_MAX: Duration = Duration::from_secs(2);
 
 /// Each claim makes this much new work count twice. Busy workers thus keep half of the store's capacity.
@@ -33,6 +35,7 @@ pub(crate) struct Throttle {
     turn: tokio::sync::Mutex<()>,
     /// The size of the work in the queue.
     queued: AtomicUsize,
+    /// Notified after each commit, which may have changed the rate.
     committed: Notify,
 }
 
@@ -72,8 +75,8 @@ pub(crate) fn new_work(command: &Command) -> usize {
 }
 
 impl Env {
-    /// Returns the number of executions that may change at once. Committers beyond `committers()` would share
-    /// one disk, and do not count.
+    /// Returns the number of executions whose changes fit into one commit of each committer. Committers beyond
+    /// `committers()` would share one disk, and do not count.
     pub(crate) fn changes_max(&self) -> usize {
         (self.commit_allowance.size() * self.backend.committers() / CHANGE).max(1)
     }
@@ -130,6 +133,7 @@ impl Env {
         while self.commit_allowance.is_reduced() {
             let committed = committed.notified();
             let Some(wait) = lock(bucket).add(size, self.commit_rate(), self.clock.monotonic()) else { return };
+            // A caller has to wait, so the reduced allowance is still needed and must not be reset.
             self.commit_allowance.confirm();
             tokio::select! {
                 biased;

@@ -1,6 +1,9 @@
 //! Provides *partition time*: the store's date, advanced between heartbeats by the monotonic clock.
 //! See `docs/design/write-path.md#clocks`.
 //!
+//! All nodes must agree on the time although their machines' clocks differ, so the store's clock is the reference. A
+//! *stamp* is a partition time that was stored in a record.
+//!
 //! Each heartbeat compares partition time with the store's clock. A lag of up to 100 ms is ignored. A *lead* of up to 1
 //! s is absorbed by running 10% slower. Any other difference is a *step*, a jump of the clock, which is unrelated to
 //! the steps of workflows. The period between two steps is an *era*.
@@ -37,9 +40,11 @@ struct Era {
 /// The steps that this process has seen.
 #[derive(Clone, Debug)]
 struct Steps {
+    /// The earlier eras, oldest first.
     past: Vec<Era>,
     /// The start of the present era.
     first_ms: i64,
+    /// The sum of all steps, in which a step back counts as negative.
     sum_ms: i64,
     count: StepCount,
 }
@@ -49,7 +54,8 @@ struct Steps {
 pub(crate) struct StepCount {
     /// Steps in either direction.
     pub(crate) all: u64,
-    /// Steps back, and one more once a stored time far ahead was found.
+    /// Steps back, and one more once a stored time far ahead was found. Each makes the partitions shift all their
+    /// timers.
     pub(crate) back: u64,
 }
 
@@ -120,6 +126,7 @@ impl Timeline {
         (self.time_ms + elapsed - slewed, self.lead_ms - slewed)
     }
 
+    /// Moves the mapping's reference point to this monotonic time.
     fn advance(&mut self, monotonic_ms: i64) {
         (self.time_ms, self.lead_ms) = self.at(monotonic_ms);
         self.monotonic_ms = monotonic_ms;
@@ -137,7 +144,8 @@ impl Timeline {
         if !self.in_use {
             return;
         }
-        // Another node may have seen a step back sooner, and stamped records since.
+        // Another node may have seen a step back sooner, and stamped records since. So the new era begins early enough
+        // to contain those stamps.
         let unseen_ms = if by_ms < 0 { self.monotonic_ms - self.measured_ms + LEAD_MAX_MS } else { 0 };
         let steps = self.steps_mut();
         if steps.past.len() == ERAS_MAX {
@@ -203,6 +211,7 @@ impl PartitionClock {
         let by_ms = behind(timeline.time_ms);
 
         timeline.lead_ms = 0;
+        // A small lag is ignored, and a small lead is absorbed gradually. Anything else is a step.
         if timeline.in_use && (-LEAD_MAX_MS..=NOISE_MS).contains(&by_ms) {
             timeline.lead_ms = (-by_ms).max(0);
         } else {
@@ -239,6 +248,7 @@ impl PartitionClock {
                 timeline.steps_mut().count.back += 1;
             }
         } else if ahead_ms > 0 {
+            // Jump ahead, so that the partition's time does not run backwards. The lead is then absorbed gradually.
             timeline.step(ahead_ms);
             timeline.lead_ms += ahead_ms;
         }

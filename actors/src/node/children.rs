@@ -3,6 +3,10 @@
 //! A duty or a partition restarts alone. If the dispatcher, the inbox or a committer stops, the incarnation ends.
 //! Nothing supervises the node, so it never gives up: after too many failures it keeps restarting, with the longest
 //! pause.
+//!
+//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
+//! has lost its own lease in the store, or after an essential component has failed. The *inbox* here is the actor that
+//! reads the store's inbox table.
 
 use super::{NodeMsg, NodeState};
 use crate::supervision::{Child, Job, Restarts, Role};
@@ -17,6 +21,7 @@ const HANDED_OVER: &str = "Drained";
 /// A background loop of the node.
 pub struct Duty {
     pub(crate) role: Role,
+    /// Creates the loop's future, for the first start and for each restart.
     pub(crate) start: Box<dyn Fn() -> Job + Send + Sync>,
 }
 
@@ -24,7 +29,9 @@ pub struct Duty {
 #[derive(Default)]
 pub(super) struct Children {
     duties: Vec<(Duty, Child)>,
+    /// The recent failures of each partition's actor.
     partitions: BTreeMap<Partition, Restarts>,
+    /// The recent failures that have ended an incarnation.
     incarnations: Restarts,
 }
 
@@ -62,6 +69,7 @@ impl NodeState {
         let env = &self.args.env;
         tracing::debug!(%partition, cause, "a partition's actor has stopped");
         env.failure_log.partition_lost();
+        // Losing the partition to another node is not a failure of its actor.
         if cause != TAKEN_BY_ANOTHER {
             env.tree.fail(Role::Partition, Some(partition), cause);
         }

@@ -3,6 +3,11 @@
 //! The task runs on a runtime of its own where the environment has one, so that load cannot delay it. It stops
 //! renewing once the node's actor has not handled a result for half a lease. A node that hangs therefore loses its
 //! partitions.
+//!
+//! The node's *lease* is its registration in the store, which lets it own partitions. It is unrelated to the leases of
+//! workers. In a cluster, each heartbeat also returns the *roster*, the list of registered nodes. An *incarnation* is
+//! the period in which a node runs under one node id. The node registers under a new id after it has lost its own lease
+//! in the store, or after an essential component has failed.
 
 use super::NodeMsg;
 use crate::env::Env;
@@ -26,6 +31,7 @@ pub(super) struct Heartbeat {
 }
 
 impl Heartbeat {
+    /// Starts sending heartbeats for `node`. Their results go to `supervisor`, the node's actor.
     pub fn start(
         tasks: &Scope,
         env: Arc<Env>,
@@ -83,6 +89,7 @@ async fn run(
         let result = env.tasks.guard(Role::Heartbeat, Box::pin(renew(&env, node, last))).await;
         let took = clock.monotonic().saturating_sub(last);
         env.meters.totals().beat(clock.monotonic(), took, result.is_ok());
+        // Use the store's time in the response to correct this node's own.
         if let Ok(Some(store)) = result {
             env.time.measured(last, store);
         }
@@ -103,6 +110,7 @@ async fn renew(env: &Env, node: NodeId, sent: Duration) -> StoreResult<Option<Ti
         return env.backend.heartbeat_node(node, ttl_ms).await;
     };
     let Some(roster) = store.heartbeat_member(node, ttl_ms).await? else { return Ok(None) };
+    // The store's inbox has entries, so wake its reader.
     if roster.has_inbox {
         env.announcements.hint();
     }

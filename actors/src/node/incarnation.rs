@@ -1,4 +1,11 @@
 //! Starts and ends one incarnation of a node: its identity, its lease and its actors.
+//!
+//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
+//! has lost its own lease in the store, or after an essential component has failed. Everything that acts under the old
+//! id stops with it, so that nothing can write under a lease that is gone. That *lease* is the node's registration in
+//! the store. The *nonce* is a random number that the node draws each time it registers, and that the store checks
+//! together with the epoch. *Partition time* is the time that the node uses for its decisions, which follows the
+//! store's clock.
 
 use super::heartbeat::Heartbeat;
 use super::{NodeArgs, NodeMsg};
@@ -33,8 +40,8 @@ pub(super) async fn register(env: &Arc<Env>, node: NodeId) -> StoreResult<()> {
     env.backend.register_node(node, ttl_ms).await
 }
 
-/// Marks the nodes that are gone as dead, and takes those of `partitions` that are free. A cluster has its rebalancer
-/// for this instead.
+/// Marks the nodes that are gone as dead (*buries* them), and takes those of `partitions` that are free. A cluster has
+/// its rebalancer for this instead.
 pub(super) async fn take(
     env: &Arc<Env>,
     stretched_leases: &StretchedLeases,
@@ -47,6 +54,7 @@ pub(super) async fn take(
     env.time.measured(sent, now);
 
     let rows = env.backend.nodes().await?;
+    // These nodes have stopped their heartbeats, but look alive because the store's clock has jumped back.
     let stretched = stretched_leases.dead(&rows, now, sent, env.options.node_lease);
     let last_lease = rows.iter().filter(|row| row.node != node).map(|row| row.expires_at).max();
     for row in rows {
@@ -57,13 +65,17 @@ pub(super) async fn take(
         }
     }
 
+    // The new epoch is at least the current time in milliseconds.
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let taken = env.backend.take_partitions(node, nonce, partitions, floor).await?;
     note_taken(env, &taken, now, last_lease);
     Ok(taken)
 }
 
-/// Advances partition time to that of partitions just taken, and notes the store's last use.
+/// Advances partition time to that of partitions just taken, so that it does not run backwards for them.
+///
+/// The first call also tells retention for how long the store was unused. `last_lease` is the latest expiry among the
+/// leases of other nodes.
 pub(crate) fn note_taken(env: &Env, taken: &[Taken], now: TimestampMs, last_lease: Option<TimestampMs>) {
     // A store forgets dead nodes, but not the time of a partition's last commit.
     let last_use = taken.iter().map(|taken| taken.time).filter(|time| time.0 > 0).chain(last_lease).max();
@@ -89,7 +101,8 @@ pub(super) struct Incarnation {
     pub(super) node: NodeId,
     pub(super) nonce: u64,
     dispatcher: DispatcherHandle,
-    /// The dispatcher, and the inbox where there are outside writers.
+    /// The actors whose end also ends this incarnation: the dispatcher, and the inbox's reader if the store has an
+    /// inbox.
     essentials: Vec<(Role, ActorCell, RunningGuard)>,
     committers: CommitterHandle,
     /// The committers, the heartbeat and the cluster's tasks. A panic in one ends this incarnation.
@@ -98,6 +111,7 @@ pub(super) struct Incarnation {
     /// Cancelled at the end.
     pub(super) ended: CancellationToken,
     partitions: BTreeMap<Partition, ActorCell>,
+    /// The limit on commands in flight that all partitions share.
     node_permits: NodePermits,
 }
 
@@ -155,6 +169,7 @@ impl Incarnation {
         taken: Taken,
     ) -> Result<(), SpawnErr> {
         let partition = taken.partition;
+        // End the partition's live actors if another node has owned it meanwhile.
         args.env.terms.note_taken(&taken, self.node);
         if args.routes.get(partition).is_some() {
             // Overlapping attempts have taken the partition twice. The store will reject the running actor's epoch, so

@@ -1,4 +1,8 @@
-//! Tracks the node's own lease. It is measured in uptime, so it also expires while the machine sleeps.
+//! Tracks the node's own lease, which is its registration in the store and lets it own partitions.
+//!
+//! Once the lease has expired, another node may take those partitions. So the node must know, without asking the store,
+//! whether it may still answer from memory. The lease is measured in *uptime*, a clock that keeps running while the
+//! machine sleeps.
 //!
 //! Two cases change that rule:
 //!
@@ -23,8 +27,10 @@ const UNRIVALLED_MS: u64 = 1000;
 /// It counts from before the last successful heartbeat was sent, so it ends no later than the lease in the store.
 pub struct NodeLease {
     clock: Arc<dyn Clock>,
+    /// The uptime at which the lease expires.
     valid_until_ms: AtomicU64,
     is_unrivalled: AtomicBool,
+    /// The number of times that the lease has ended.
     losses: AtomicU64,
     /// In a cluster, the lead of the wall clock over uptime when the last answered heartbeat was sent.
     trusted_lead_ms: Option<AtomicI64>,
@@ -57,6 +63,7 @@ impl NodeLease {
         Self { trusted_lead_ms: Some(AtomicI64::new(0)), ..Self::new(clock) }
     }
 
+    /// Returns how far the wall clock is ahead of uptime. Only changes of this value mean anything.
     fn lead_ms(&self) -> i64 {
         self.clock.now().0.saturating_sub_unsigned(ms(self.clock.uptime()))
     }
@@ -94,6 +101,7 @@ impl NodeLease {
 
     /// Returns true if the lease is valid.
     pub fn holds(&self) -> bool {
+        // The machine may have been paused since the last heartbeat, so request another one now.
         if self
             .trusted_lead_ms
             .as_ref()

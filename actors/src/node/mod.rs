@@ -5,6 +5,11 @@
 //! An *incarnation* is the period in which the node has one identity and one lease. Heartbeats renew that lease.
 //! The partitions, the dispatcher, the inbox, the committers and the heartbeat end with it. The duties outlast it.
 //!
+//! The lease here is the node's registration in the store, and not a worker's lease. The *nonce* is a random number
+//! that the node draws each time it registers, and that the store checks together with the epoch. To *take* a partition
+//! is to become its owner under a new epoch, and to *serve* it is to run its actor. *Flow* partitions are those that
+//! hold executions.
+//!
 //! The actor never awaits the store. A task makes each call and sends the result back as a message: `Begin` leads to
 //! `Begun`, and `Retake` to `Retaken`. Results name their incarnation, so that late ones can be ignored.
 //!
@@ -309,6 +314,7 @@ impl NodeState {
             }
         };
         self.renewed(sent);
+        // The registration shows that writes work again. `false` means that it did not prove room for new work.
         self.args.env.store_health.wrote(|| false);
         self.args.identity.set(node);
 
@@ -333,6 +339,7 @@ impl NodeState {
             tasks: incarnation.tasks.clone(),
         };
         cluster.incarnation.send_replace(Some(shared));
+        // Wake the inbox's reader, for the entries that were written while the node was down.
         self.args.env.announcements.hint();
         self.report_start(Ok(()));
     }
@@ -395,9 +402,11 @@ impl NodeState {
 
         match result {
             Ok(true) => {
+                // A full store may still accept heartbeats, so they do not show that it has recovered.
                 if !self.args.env.backend.is_full() {
                     self.args.env.store_health.beat();
                 }
+                // The size limits for a slow store use heartbeats to measure how long they have been unneeded.
                 self.args.env.commit_allowance.beat();
                 self.args.env.loads.allowance.beat();
                 self.renewed(sent);
@@ -410,8 +419,10 @@ impl NodeState {
                 self.begin(myself);
             }
             Err(error) => {
+                // The store has failed, so the lease must be able to expire even if no other node can open that store.
                 self.args.lease.set_unrivalled(false);
                 self.args.env.store_health.missed_beat(&error);
+                // Workers could not report either, so their leases qualify for a grace period.
                 self.args.env.stalls.note(self.args.env.clock.monotonic());
             }
         }
@@ -468,6 +479,7 @@ impl NodeState {
         }
     }
 
+    /// Ends the node's lease locally, and stops the actors and tasks of the incarnation. The duties keep running.
     fn end_incarnation(&mut self) {
         self.args.env.failure_log.flush();
         self.args.lease.end();

@@ -1,5 +1,7 @@
 //! Merges the same call of many partitions into one call to the store.
 //!
+//! A node that starts must read hundreds of partitions. On a distant store, one round trip for each would take long.
+//!
 //! One call runs at a time. It serves the partitions that began to wait during the previous call, so no timer is
 //! needed to fill it. Whichever waiter gets the lock starts the next call, but the call runs in a task of the node. So
 //! it continues if that waiter's partition stops, and if it panics, every waiter gets an error.
@@ -21,8 +23,10 @@ pub(crate) fn reads_of(store: &dyn Backend) -> &dyn JointReads {
     store.joint_reads().expect("a store keeps its capabilities")
 }
 
+/// A partition that waits for its value.
 struct Waiter<V> {
     partition: Partition,
+    /// Cancelled once a caller is waiting for this partition.
     prioritise: CancellationToken,
     reply_to: oneshot::Sender<StoreResult<V>>,
 }

@@ -1,7 +1,8 @@
 //! Tracks the lanes that workers have asked for, because partitions read the queues of only those lanes.
 //!
-//! A lane is *wanted* from the moment its first worker arrives. The router then sends a [`LaneTicket`] to each
-//! partition, which drops the ticket once it has read the lane. The worker waits for that with [`LaneReads`].
+//! A lane is *wanted* from the moment its first worker arrives, so a node never loads a backlog that nobody would run.
+//! The router then sends a [`LaneTicket`] to each partition, which drops the ticket once it has read the lane. The
+//! worker waits for that with [`LaneReads`].
 
 use crate::shared::watched::Watched;
 use leasehold_backend::Clock;
@@ -28,9 +29,12 @@ pub struct LaneTicket {
     _done: Arc<DropGuard>,
 }
 
+/// The first read of one lane by all partitions.
 #[derive(Clone)]
 struct LaneRead {
+    /// The monotonic time at which the lane's first worker arrived.
     asked_at: Duration,
+    /// Cancelled once every partition has dropped its ticket.
     done: CancellationToken,
 }
 
@@ -48,6 +52,7 @@ impl LaneReads {
         self.wait(clock, EMPTY_WAIT).await;
     }
 
+    /// Waits until each read has ended, or has run for `limit`.
     async fn wait(&self, clock: &dyn Clock, limit: Duration) {
         for read in &self.0 {
             tokio::select! {

@@ -1,4 +1,5 @@
-//! Limits the number of reads that run at once.
+//! Limits the number of reads that run at once, so that the many partitions of a starting node do not occupy all
+//! connections to the store.
 
 use leasehold_backend::{Clock, StoreResult};
 use std::pin::pin;
@@ -26,6 +27,7 @@ pub(crate) struct ReadLimiter {
     clock: Arc<dyn Clock>,
     permits: Semaphore,
     priority_permits: Semaphore,
+    /// The duration of the last successful read.
     last_read_ms: AtomicU64,
 }
 

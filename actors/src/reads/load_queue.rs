@@ -3,6 +3,8 @@
 //! A load first *gathers*: it waits for others, so that they can share a call. It becomes *due* when a command needs
 //! it, or when enough loads have gathered. Two limits bound a call: a fixed *weight*, which counts keys and blobs, and
 //! the [`Allowance`], which counts bytes and shrinks on a slow store. `loads.rs` sends the calls.
+//!
+//! A *blob* is an execution's payload or result, which is stored apart from its record.
 
 use crate::env::allowance::{Allowance, ROW, is_timeout};
 use crate::env::pace::Pace;
@@ -29,7 +31,9 @@ pub(crate) type Done = Box<dyn FnOnce(Wanted, StoreResult<Loaded>) + Send>;
 #[derive(Default)]
 pub(crate) struct LoadQueue {
     pub(super) queue: Mutex<Queue>,
+    /// The size limit of one call, in bytes.
     pub allowance: Allowance,
+    /// The duration of recent calls.
     pub pace: Pace,
     /// The length of recent blobs. It is the estimate for blobs that have not been read yet.
     blob_bytes: AtomicUsize,
@@ -41,6 +45,7 @@ pub(super) struct Queue {
     pub gathering: Vec<(Wanted, Done)>,
 }
 
+/// Returns the weight of a load. A blob with a size limit weighs no more than a key.
 pub(super) fn weight(wanted: &Wanted) -> usize {
     wanted.keys.len() + wanted.blobs.len() * if wanted.blob_bytes_max.is_some() { 1 } else { BLOB_WEIGHT }
 }
@@ -52,6 +57,7 @@ impl LoadQueue {
         if self.allowance.is_reduced() { fitting.max(1) } else { usize::MAX }
     }
 
+    /// Estimates the bytes that a load will return.
     fn expected_size(&self, wanted: &Wanted) -> usize {
         let blob_bytes = self.blob_bytes.load(Ordering::Relaxed).min(wanted.blob_bytes_max.unwrap_or(usize::MAX));
         wanted.keys.len() * ROW + wanted.blobs.len() * (ROW + blob_bytes)
@@ -65,6 +71,7 @@ impl LoadQueue {
                 self.pace.note(took);
                 let lengths = all.iter().flat_map(|loaded| &loaded.blobs).flatten().map(bytes::Bytes::len);
                 if let Some(longest) = lengths.clone().max() {
+                    // The estimate rises at once, and falls by at most half with each call.
                     self.blob_bytes.store(longest.max(self.blob_bytes.load(Ordering::Relaxed) / 2), Ordering::Relaxed);
                 }
                 lengths.chain(wanted.iter().map(|wanted| (wanted.keys.len() + wanted.blobs.len()) * ROW)).sum()

@@ -1,4 +1,6 @@
-//! Counts the partitions whose initial load is running.
+//! Counts the partitions whose *initial load* is running, which reads the state that they need before they can serve.
+//!
+//! The engine reports this number, and a partition with a fair lane waits briefly for it to reach zero.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

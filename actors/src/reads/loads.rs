@@ -1,8 +1,9 @@
 //! Sends the loads of records to the store, and merges those of all partitions into few calls.
 //!
-//! On a store with joint reads, a call carries the loads that became due while the limiter was full, so no timer is
-//! needed to fill it. A read-ahead that nobody waits for stays queued until enough loads have gathered, or until
-//! another load takes it along.
+//! Some stores support *joint reads*, which are single calls for many partitions. There, a call carries the loads that
+//! became due while the limit on concurrent reads was reached, so no timer is needed to fill it. A *read-ahead* loads
+//! executions before their claims. Nobody waits for it, so it stays queued (*gathers*) until enough loads have
+//! gathered, or until another load takes it along. A load's *weight* counts its keys and payloads.
 //!
 //! Other stores get each load at once, until they are too slow for that. Then their loads are queued and limited too.
 
@@ -43,6 +44,7 @@ impl Env {
         self.send_loads_if(|all| all.iter().any(|(wanted, _)| wanted.partition == partition));
     }
 
+    /// Makes all gathered loads due and starts sending them, if `are_due` returns true for them.
     fn send_loads_if(self: &Arc<Self>, are_due: impl FnOnce(&[(Wanted, Done)]) -> bool) {
         {
             let Queue { due, gathering } = &mut *lock(&self.loads.queue);
@@ -67,6 +69,8 @@ impl Env {
     async fn load_jointly(&self) -> StoreResult<()> {
         let (wanted, done) = self.loads.next_call();
         if wanted.is_empty() {
+            // Another task has taken the due loads. Nobody sees this error, which only keeps the limiter from timing an
+            // empty call.
             return Err(StoreError::busy("another call is already loading these records"));
         }
         if self.backend.joint_reads().is_none() {
@@ -95,16 +99,19 @@ impl Env {
         Err(error)
     }
 
+    /// Sends each load in its own call, concurrently.
     fn load_each(&self, loads: impl Iterator<Item = (Wanted, Done)>) -> impl Future<Output = Vec<()>> {
         join_all(loads.map(|(wanted, done)| self.load_alone(wanted, done)))
     }
 
+    /// Sends one load, and passes the result to its callback.
     async fn load_alone(&self, wanted: Wanted, done: Done) {
         let sent = self.clock.monotonic();
         let result =
             self.tasks.guard(Role::Read, self.backend.load(wanted.partition, &wanted.keys, &wanted.blobs)).await;
         let took = self.clock.monotonic().saturating_sub(sent);
         self.loads.note(std::slice::from_ref(&wanted), result.as_ref().map(std::slice::from_ref), took);
+        // Drop the payloads that exceed the load's size limit.
         let result = result.map(|loaded| wanted.bound(loaded));
         done(wanted, result);
     }

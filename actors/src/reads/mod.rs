@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The state that orders the reads of all partitions of a node.
 pub(crate) struct ReadOrder {
-    /// Limits initial loads and background scans, such as the census.
+    /// Limits initial loads and background scans, such as the one that counts the executions for the metrics.
     pub(crate) partition_scans: ReadLimiter,
     /// Limits the first scan of each queue.
     pub(crate) queues: ReadLimiter,

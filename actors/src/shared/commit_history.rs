@@ -1,4 +1,5 @@
-//! Remembers which commits the store has acknowledged to this process, across the incarnations of its node.
+//! Remembers which commits the store has acknowledged to this process, even after its node has registered under a new
+//! id.
 //!
 //! After a failover, `env/lost_commits.rs` asks the store which of these commits it still has. To bound the memory, a
 //! partition remembers only the last commit of each period, called a [`Span`].
@@ -15,12 +16,14 @@ const SPAN_MS: u64 = 1000;
 /// The most spans of one partition. Older ones are merged to make room.
 const SPANS_MAX: usize = 32;
 
-/// Consecutive commits of a partition. A store loses only a tail, so it has them all if it has the last one.
+/// Consecutive commits of a partition. A failover loses only the latest commits, so the store has all of a span if it
+/// has the last one.
 #[derive(Clone, Copy)]
 pub(crate) struct Span {
     pub from: TimestampMs,
     pub until: TimestampMs,
     pub last: Acknowledged,
+    /// True once the span has been reported as lost.
     is_reported: bool,
 }
 
@@ -92,6 +95,7 @@ impl CommitHistory {
         spans.filter(|span| !span.is_reported && span.until > after).collect()
     }
 
+    /// Records that a span's loss has been reported, so that later checks skip it.
     pub fn mark_reported(&self, lost: &Span) {
         for span in &mut self.of(lost.last.expected.partition).lock().spans {
             span.is_reported |= span.last == lost.last;

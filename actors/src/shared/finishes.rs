@@ -1,8 +1,9 @@
 //! Lets a poll claim an actor's next message in the commit of a finish from the same batch.
 //!
-//! A *finish* is a call of `finish_messages`, which reports the outcome of a durable actor's message. A poll in a batch
-//! does not wait for work, so it would close before the finish is decided. A busy actor would then cost one more
-//! request and one more commit for each message.
+//! A *finish* is a call of `finish_messages`, which reports the outcome of a durable actor's message. A worker sends it
+//! in one *batch*, a single request, together with a poll for its next task. A poll in a batch does not wait for work,
+//! so it would close before the finish is decided. A busy actor would then cost one more request and one more commit
+//! for each message.
 
 use super::watched::Watched;
 use leasehold_backend::Clock;
@@ -21,7 +22,9 @@ pub(crate) struct Finishes(Watched<Numbers>);
 /// Numbers the finishes, so that a poll can ignore those that begin after it.
 #[derive(Default)]
 struct Numbers {
+    /// The number of the latest finish.
     last: u64,
+    /// The numbers of the finishes that are under way.
     open: BTreeSet<u64>,
 }
 
@@ -40,6 +43,7 @@ impl Drop for InFlightGuard<'_> {
 }
 
 impl Finishes {
+    /// Counts a finish as under way until the guard is dropped.
     pub fn begin(&self) -> InFlightGuard<'_> {
         let mut number = 0;
         self.0.change(|numbers| {
@@ -52,6 +56,7 @@ impl Finishes {
 
     /// Waits for the finishes that have begun by now, if a worker with these capabilities runs actors.
     pub async fn answered(&self, offered: &CapabilitySet, clock: &dyn Clock) {
+        // A worker has one capability with this prefix for each kind of durable actor that it runs.
         let of_actors = MailboxAddress::capability_of("");
         if !offered.iter().any(|capability| capability.starts_with(&of_actors)) {
             return;

@@ -1,4 +1,6 @@
 //! Publishes the node's events to subscribers in this process, once they are durable.
+//!
+//! Subscribers that fall behind lose events, so that they can never slow a partition down.
 
 use leasehold_core::event::Event;
 use std::sync::Arc;

@@ -4,6 +4,9 @@
 //! the id of its last entry, or number 0 of an epoch that has no entries yet. Committers advance the heads of this
 //! node's partitions, and `cluster/relay.rs` those of other nodes. A subscriber that has missed pushes compares its
 //! position with the heads, and reads the missing entries from the store.
+//!
+//! A *push* is a broadcast to the subscribers on this node. A log's *tip* is its head together with what else the node
+//! knows about its end.
 
 use crate::shared::watched::Watched;
 use leasehold_backend::{LoggedEvent, Part, Taken};
@@ -53,6 +56,7 @@ pub(crate) struct Tip {
 /// The logs of a node.
 pub(crate) struct Logs {
     tips: BTreeMap<Partition, Mutex<Tip>>,
+    /// Broadcasts each new entry to the subscribers.
     pub pushes: broadcast::Sender<Push>,
     /// The identity of the store, which cursors carry.
     pub store: OnceLock<Uuid>,
@@ -81,6 +85,7 @@ impl Logs {
         })
     }
 
+    /// Returns the number of subscriptions on this node.
     pub fn subscribers(&self) -> usize {
         SUBSCRIPTIONS_MAX - self.permits.available_permits()
     }
@@ -146,6 +151,7 @@ impl Logs {
         Owned { logs: self.clone(), partition: taken.partition }
     }
 
+    /// Changes a tip, and tells the subscribers to compare their positions with the heads.
     fn change(&self, partition: Partition, change: impl FnOnce(&mut Tip)) {
         if let Some(tip) = self.tips.get(&partition) {
             change(&mut lock(tip));

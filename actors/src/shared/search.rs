@@ -1,4 +1,8 @@
 //! Holds the state that the searches and bulk jobs of a node share.
+//!
+//! A *bulk job* applies one operation, such as a cancellation, to many executions. A duty runs the jobs, and sleeps
+//! until a partition reports one here. Their list, the `BulkRoll`, is in the *system partition*, which holds the global
+//! records.
 
 use leasehold_core::bulk::BulkRoll;
 use leasehold_core::decision::ChangeSet;
@@ -17,8 +21,8 @@ pub(crate) struct SearchState {
     pub(crate) bulk_open: Notify,
     /// Wakes callers that wait for the end of a job.
     pub(crate) bulk_ended: Notify,
-    /// The incarnation in which the node has seen a complete tag index.
-    /// A restore or a failover may undo that, and ends the incarnation.
+    /// The id that the node had when it saw that the index of tags is complete. A restore or a failover may undo that,
+    /// and also makes the node register under a new id.
     pub(crate) tags_complete_in: Mutex<Option<NodeId>>,
 }
 

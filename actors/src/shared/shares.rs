@@ -1,8 +1,8 @@
 //! Keeps the low-priority waiters of a quota policy from starving.
 //!
-//! A *waiter* is an execution that a quota has blocked, and waiters wake in the order of their rank. After more than
-//! [`URGENT_TURNS`] waiters with a priority above 0 have woken, one waiter of a lower priority gets a *turn*. The lower
-//! priorities get these turns in rotation, from the highest down.
+//! A *waiter* is an execution that a quota has blocked, and waiters wake in the order of their *rank*, a sort key that
+//! combines priority and age. After more than [`URGENT_TURNS`] waiters with a priority above 0 have woken, one waiter
+//! of a lower priority gets a *turn*. The lower priorities get these turns in rotation, from the highest down.
 //!
 //! The caller counts each wake-up with [`Shares::earn`]. If a turn is due, it looks up the waiter after the returned
 //! rank, and passes that waiter to [`Shares::serve`].
@@ -18,6 +18,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// The most limits that are remembered. Forgetting one delays its old waiters by a round.
 const LIMITS_MAX: usize = 16_384;
 
+/// One limit's progress toward its next turn.
 #[derive(Default)]
 struct Share {
     /// The urgent waiters that woke since the last turn.
@@ -30,7 +31,8 @@ struct Share {
 #[derive(Default)]
 pub(crate) struct Shares(Mutex<BTreeMap<LimitId, Share>>);
 
-/// Recovers the priority from a rank, which is a time minus `RANK_PER_PRIORITY` for each level of priority.
+/// Recovers the priority from a rank, which is a time minus `RANK_PER_PRIORITY` for each level of priority. It rounds,
+/// because that time is only close to `now`.
 fn priority(rank: i64, now: TimestampMs) -> i32 {
     ((now.0 - rank + RANK_PER_PRIORITY / 2) / RANK_PER_PRIORITY) as i32
 }
@@ -65,6 +67,7 @@ impl Shares {
     pub fn serve(&self, limit: LimitId, rank: i64, now: TimestampMs) -> bool {
         let priority = priority(rank, now);
         self.lock().entry(limit).or_default().served = Some(priority);
+        // Adding the priority back to the rank gives the time since which the waiter has waited.
         now.since(TimestampMs(rank + i64::from(priority) * RANK_PER_PRIORITY)) >= Age::YOUNG_MS
     }
 }

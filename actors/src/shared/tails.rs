@@ -30,6 +30,7 @@ const READS_MAX: usize = 64;
 
 /// The most tails that read the store at once. The others wait.
 const CATCH_UPS_MAX: usize = 16;
+/// The longest that a tail waits for its turn to read the store.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(10);
 
 /// The size of an execution's buffer, excluding its newest frame.
@@ -260,6 +261,7 @@ impl TailPermit {
                 return Poll::Pending;
             }
 
+            // `None` means that the buffer has already dropped some of the frames that this tail needs.
             let first = buffer.frames.len().checked_sub((newest - seen) as usize);
             Poll::Ready(first.map(|first| buffer.frames.range(first..).cloned().collect()))
         })

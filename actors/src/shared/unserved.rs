@@ -1,4 +1,7 @@
-//! Tracks the polls that get no work, and the lanes that deliberately hand out none, for the finding `work_stalled`.
+//! Tracks the polls that get no work, and the lanes that deliberately hand out none, such as paused ones.
+//!
+//! If a lane has waiting work while its polls stay empty, adding workers will not help. The node reports that to
+//! operators as the finding `work_stalled`.
 //!
 //! A *streak* is a series of polls with the same capabilities, during which no poll of their lane has got a task.
 
@@ -38,6 +41,7 @@ type Streaks = BTreeMap<CapabilitySet, Streak>;
 #[derive(Default)]
 pub(crate) struct Unserved {
     lanes: Mutex<BTreeMap<LaneId, Streaks>>,
+    /// The lanes that are paused or disabled.
     stopped: Mutex<BTreeSet<LaneId>>,
 }
 
@@ -45,6 +49,7 @@ impl Unserved {
     /// Notes the start of a poll. It counts as empty until it is served, because its caller may leave first.
     pub fn polled(&self, polled: &[LaneId], offered: &CapabilitySet, now: Duration) {
         let mut lanes = lock(&self.lanes);
+        // Forgetting all streaks bounds the memory, and only delays the finding.
         if lanes.len() >= LANES_MAX {
             lanes.clear();
         }

@@ -1,6 +1,6 @@
 //! Shares a value that several tasks wait on.
 //!
-//! Tokio's `watch` wakes its receivers in a random order, so a seed would not repeat a run.
+//! Tokio's `watch` wakes its receivers in a random order, so a simulation would not be reproducible from its seed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -20,6 +20,7 @@ impl<T> Watched<T> {
         self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Changes the value, and wakes all waiting tasks.
     pub fn change(&self, change: impl FnOnce(&mut T)) {
         change(&mut self.value());
         self.0.1.notify_waiters();

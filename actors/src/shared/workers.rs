@@ -3,6 +3,10 @@
 //! A *poller* is a worker that has recently asked for work. A lane's *order* is a change of its state, such as a pause,
 //! that must be copied to every partition. *Ageing* gives old work of a low priority a turn after [`URGENT_TURNS`]
 //! claims have overtaken it.
+//!
+//! In a *fair* lane, keys such as tenants alternate. A lane becomes fair when its first execution with a *fair key*
+//! arrives. A *rank* is an execution's sort key in the queue, which combines priority and age. The *registry* is the
+//! stored list of workers.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
@@ -49,10 +53,12 @@ pub(crate) struct WorkerState {
     pub(crate) ageing: Notify,
     /// Notified when a lane gets its first fair key.
     pub(crate) fair: Notify,
+    /// The polls that get no work.
     pub(crate) unserved: super::unserved::Unserved,
     newly_fair: Mutex<BTreeSet<LaneId>>,
     unsettled: Mutex<BTreeSet<LaneId>>,
     pollers: Mutex<Pollers>,
+    /// For each lane, the urgent claims since old work last had a turn.
     overtaking: Mutex<BTreeMap<LaneId, Overtaking>>,
 }
 

@@ -31,6 +31,7 @@ pub(crate) fn ended(event: SupervisionEvent) -> Option<(ActorId, String)> {
 /// A supervisor's handle on one child, over all its restarts. Dropping it stops the child.
 pub(crate) struct Child {
     role: Role,
+    /// The partition that the child works for, which appears in the report of a failure.
     partition: Option<Partition>,
     supervisor: ActorCell,
     tree: Arc<Tree>,
@@ -40,6 +41,7 @@ pub(crate) struct Child {
     running: Option<Running>,
 }
 
+/// The child's current actor. Dropping it stops the actor and its jobs.
 struct Running {
     actor: ActorRef<(Scope, Job)>,
     /// The supervisor cancels these itself: ractor stops children in random order, which would break seeded tests.
@@ -97,6 +99,7 @@ impl Child {
     }
 }
 
+/// The actor behind a [`Child`]. It only spawns the jobs that it receives.
 struct ChildActor {
     role: Role,
     tree: Arc<Tree>,
@@ -112,6 +115,7 @@ impl Actor for ChildActor {
         Ok(self.tree.enter(self.role, 1))
     }
 
+    /// Waits out the backoff after a failure. Jobs queue in the mailbox meanwhile.
     async fn post_start(&self, _: ActorRef<Self::Msg>, _: &mut RunningGuard) -> Result<(), ActorProcessingErr> {
         if self.tree.clock.monotonic() < self.resumes_at {
             self.tree.clock.sleep_until(self.resumes_at).await;

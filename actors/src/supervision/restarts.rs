@@ -20,6 +20,7 @@ impl Restarts {
     /// Records a failure at a monotonic time. Returns the delay before the restart, which is at most about 5 s.
     pub fn fail(&mut self, now: Duration) -> Duration {
         self.failures.retain(|at| now.saturating_sub(*at) <= WINDOW);
+        // Bound the list, which also caps the backoff.
         if self.is_over_limit() {
             self.failures.pop_front();
         }

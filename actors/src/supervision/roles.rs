@@ -1,5 +1,7 @@
 //! Lists the kinds of actors and tasks, each with its path in the node's supervision tree.
 //!
+//! `leasehold supervision` shows the running count and the failures under each path. The paths mean:
+//!
 //! `partition`: Processes the commands for one partition. After a failure, it reloads from the store. Pending calls get
 //! a retryable error.
 //!
@@ -10,7 +12,7 @@
 //! only this component restarts, and no call fails.
 //!
 //! `partition/worker/attempt`: Represents an execution that a worker has claimed. A restart here means that a lease
-//! expired. It does not cause a finding.
+//! expired. It does not cause a *finding*, which is a problem that is reported to operators.
 //!
 //! `partition/worker/keyed_actor`: One of your live actors. After a failure, the next message starts a new instance.
 //!
@@ -25,6 +27,7 @@
 //! Other `task/…`: Load records, serve event feeds and acquire partitions. After a failure, each waiting call gets an
 //! error.
 
+// Generates `Role` from a list of variants and their paths.
 macro_rules! roles {
     ($($(#[$doc:meta])* $role:ident $path:literal)*) => {
         /// A kind of actor or task.

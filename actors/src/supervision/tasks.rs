@@ -1,4 +1,7 @@
 //! Spawns tasks that are cancelled with their owner and report panics to it. No other file of this crate may spawn.
+//!
+//! A detached task could outlive its node, or panic unnoticed and leave a partition waiting for its result for ever.
+//! Each task has a `Role`, under which the node's `Tree` counts it and its failures.
 
 use super::roles::Role;
 use super::tree::{RunningGuard, Tree};
@@ -20,16 +23,19 @@ use tokio_util::task::AbortOnDropHandle;
 /// One task, which ends when this is dropped.
 pub(crate) type Task = AbortOnDropHandle<()>;
 
+/// The state that all tasks of one owner share.
 struct Owner {
     tree: Arc<Tree>,
     partition: Option<Partition>,
     /// Cancels the tasks in a deterministic order, so that seeded tests are reproducible.
     ended: CancellationToken,
+    /// Receives the role and the text of a task's panic.
     on_panic: Box<dyn Fn(String) + Send + Sync>,
+    /// The runtimes on which the node's tasks and the application's tasks run.
     background: Background,
 }
 
-/// Starts tasks for one owner.
+/// Starts tasks for one owner. Unlike [`Tasks`], it can be cloned, and dropping it cancels nothing.
 #[derive(Clone)]
 pub(crate) struct Scope(Arc<Owner>);
 
@@ -100,6 +106,7 @@ impl Scope {
         self.start(role, None, self.0.ended.clone(), work);
     }
 
+    /// Spawns work that runs until `ended` is cancelled, and reports a panic to the owner.
     fn start(
         &self,
         role: Role,
@@ -143,6 +150,7 @@ impl Scope {
         AssertUnwindSafe(work).catch_unwind().await.map_err(|panic| self.record(role, &*panic))
     }
 
+    /// Logs and counts a panic, and returns its text.
     fn record(&self, role: Role, panic: &(dyn Any + Send)) -> String {
         let cause = panic_message(panic);
         let partition = self.0.partition;

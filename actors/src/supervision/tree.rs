@@ -1,4 +1,7 @@
 //! Counts the running actors and tasks of a node, and keeps the failures of each kind.
+//!
+//! `leasehold supervision` shows these statistics, so that operators can see a component that keeps restarting. A
+//! `Role` is a kind of actor or task.
 
 use super::roles::Role;
 use crate::shared::meters::lock;
@@ -17,6 +20,7 @@ pub(crate) const RECENT: Duration = Duration::from_mins(10);
 /// The maximum number of recent restarts that are counted for one role.
 const RECENT_MAX: usize = 1000;
 
+/// The most characters of a failure's cause that are kept.
 const CAUSE_CHARS: usize = 300;
 
 #[derive(Default)]
@@ -24,6 +28,7 @@ struct Failures {
     count: u64,
     /// The monotonic times of the latest failures.
     times: VecDeque<Duration>,
+    /// The time and the cause of the last failure.
     last: Option<(Rfc3339, String)>,
 }
 
@@ -68,6 +73,7 @@ impl Tree {
         failures.times.push_back(self.clock.monotonic());
     }
 
+    /// Returns the statistics of one role, as the API shows them.
     pub fn describe(&self, role: Role) -> Supervised {
         let row = &self.rows[role as usize];
         let failures = lock(&row.failures);
@@ -86,6 +92,7 @@ impl Tree {
 
 #[cfg(any(test, feature = "chaos"))]
 impl Tree {
+    /// Makes the next `count` tasks of a role panic when they start, to test recovery.
     pub fn plant_panics(&self, role: Role, count: u64) {
         self.rows[role as usize].planted.store(count, Ordering::Relaxed);
     }
@@ -105,6 +112,7 @@ pub(crate) struct RunningGuard {
 }
 
 impl RunningGuard {
+    /// Changes the number that this guard counts.
     pub fn set(&mut self, count: u64) {
         if count != self.count {
             // With wrapping arithmetic, one addition handles both an increase and a decrease.

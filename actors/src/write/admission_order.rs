@@ -3,6 +3,11 @@
 //! Earlier claims of a better (lower) rank can block a request. A blocked request is registered with one entry that
 //! blocks it, and is checked again only when that entry is sent or removed.
 //! This avoids rescanning the whole admission queue.
+//!
+//! A claim enters the queue before it knows which quota policies it needs. It later adds one *request* for each policy,
+//! which asks that policy to let some executions start. An execution's *rank* is its sort key in the queue, which
+//! combines priority and age, and a lower rank runs first. A *band* is the range of ranks of one priority. `R` is the
+//! request, which this file only stores and returns.
 
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::record::band;
@@ -11,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A claim's sequence number, with the policy of one of its requests. `None` is the entry of the claim itself.
 pub(super) type Key = (u64, Option<QuotaPolicyId>);
 
+/// A claim that does not know its quotas yet, or one request of a claim.
 pub(super) struct Entry<R> {
     /// The best (lowest) rank among the entry's executions.
     pub best: i64,
@@ -18,9 +24,11 @@ pub(super) struct Entry<R> {
     pub unsent: Option<(i64, R)>,
 }
 
+/// The entries of the queue, with indexes that find an entry's blocker quickly.
 pub(super) struct Order<R> {
     /// The number of the last claim.
     pub entered: u64,
+    /// All entries, in the order in which their claims entered.
     by_key: BTreeMap<Key, Entry<R>>,
     /// The best ranks of the entries that have sent nothing, by policy and claim.
     open: BTreeMap<(Option<QuotaPolicyId>, u64), i64>,
@@ -59,10 +67,13 @@ impl<R> Order<R> {
 
     /// Returns an entry that blocks a request. It prefers late entries, which usually finish last, to save checks.
     fn blocker(&self, (claim, policy): Key, worst: i64) -> Option<Key> {
+        // Finds an earlier entry of this policy that has a better rank and has sent nothing yet. With `None`, it finds
+        // an earlier claim whose quotas are still unknown.
         let open = |policy| {
             let mut earlier = self.open.range((policy, 0)..(policy, claim));
             earlier.rfind(|(_, best)| **best < worst).map(|((_, other), _)| (*other, policy))
         };
+        // Finds an earlier request to the same policy that has a higher priority and still awaits its response.
         let sent = || {
             let mut urgent = self.sent.range((policy, i64::MIN, 0)..(policy, band(worst), 0));
             urgent.rfind(|(.., other)| *other < claim).map(|(.., other)| (*other, policy))
@@ -74,6 +85,7 @@ impl<R> Order<R> {
 
     /// Removes entries. Returns the requests that are now unblocked, in one list for each policy.
     pub fn remove(&mut self, keys: &[Key]) -> Vec<Vec<R>> {
+        // The requests whose blocker is gone. Each is either sent, or registered with another blocker.
         let mut woken = BTreeSet::new();
         for key in keys {
             if let Some(entry) = self.by_key.remove(key) {

@@ -9,6 +9,8 @@
 //! * That claim has a higher priority, and is still waiting for a response from the same policy.
 //!
 //! Requests that are released together are sent as one command. No claim waits for a later one, so none can deadlock.
+//!
+//! A *slot* here is one unit of a quota's concurrency, which an execution needs before it may start.
 
 use super::admission_order::{Entry, Key, Order};
 use leasehold_backend::Clock;
@@ -23,11 +25,13 @@ use tokio::sync::{Notify, oneshot};
 /// The longest wait for earlier claims. A partition that hangs must not stop the others.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// For each execution, the decision of its limits, or the error that prevented a decision.
 pub(crate) type AdmissionResults = Vec<(ExecutionId, EngineResult<AdmissionResult>)>;
 
 /// The executions of one claim that need one quota policy, under any of its keys.
 pub(crate) struct Request {
     pub executions: Vec<Arc<Execution>>,
+    /// Tells the waiting claim to send the request, or gives it the results.
     pub reply_to: oneshot::Sender<Release>,
 }
 

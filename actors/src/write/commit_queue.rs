@@ -1,8 +1,11 @@
 //! Hands the slots with staged changes to the committers of a node.
 //!
-//! A slot is the buffer in which a partition stages its changes. It goes to the lowest-numbered idle committer that the
-//! store allows for its partition, so concurrent changes share a batch. That committer leaves part of a large batch to
-//! the other idle ones. A slot is not tied to one committer, but a partition has at most one commit in flight.
+//! A *slot* is the buffer in which a partition stages its changes, and a *committer* is a task that writes the slots of
+//! many partitions to the store as one batch. Sharing a batch saves round trips and disk flushes.
+//!
+//! A partition *announces* its slot once that contains changes. The slot goes to the lowest-numbered idle committer
+//! that the store allows for its partition, so concurrent changes share a batch. That committer leaves part of a large
+//! batch to the other idle ones. A slot is not tied to one committer, but a partition has at most one commit in flight.
 
 use crate::write::slot::Slot;
 use leasehold_core::error::EngineError;
@@ -63,7 +66,7 @@ pub struct Client {
     pub slot: Arc<Slot>,
     /// Receives the outcome of the commit.
     pub listener: Arc<dyn CommitListener>,
-    /// Generation of the slot. Changes of an older generation are ignored.
+    /// The slot's reset count when it was announced. If the slot has been reset since, the committer skips it.
     pub turn: u64,
 }
 
@@ -74,8 +77,11 @@ struct Announced {
     client: Client,
 }
 
+/// Tracks which committers and partitions are free for another commit.
 struct Committers {
+    /// The indexes of the committers that have no batch.
     idle: BTreeSet<usize>,
+    /// The partitions that are part of a running commit.
     in_flight: BTreeSet<Partition>,
 }
 
@@ -89,7 +95,9 @@ impl Committers {
 /// The slots that wait for a committer, oldest first.
 pub(crate) struct CommitQueue {
     state: Mutex<(Committers, Vec<Announced>)>,
+    /// Wakes each committer, by its index.
     wakers: Vec<Notify>,
+    /// Cancelled when the last `CommitterHandle` is dropped.
     closed: CancellationToken,
 }
 
@@ -104,7 +112,7 @@ impl CommitterHandle {
     /// Queues a slot for any of the given committers. Do not call it again until the slot is taken or reset.
     pub fn announce(&self, partition: Partition, committers: Range<usize>, client: Client) {
         let all = self.queue.wakers.len();
-        // A store server that was added after this incarnation started has no committers of its own, so allow any.
+        // A store server that was added after these committers started has no committers of its own, so allow any.
         let committers = if committers.is_empty() || committers.end > all { 0..all } else { committers };
 
         let slot = Announced { partition, committers, client };
@@ -128,6 +136,7 @@ impl CommitQueue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Wakes each idle committer that should take one of these slots.
     fn wake(&self, committers: &Committers, slots: &[Announced]) {
         for taker in slots.iter().filter_map(|slot| committers.taker(slot)) {
             self.wakers[taker].notify_one();
@@ -151,7 +160,7 @@ impl CommitQueue {
 
     /// Takes a committer's next batch, with at most one slot per partition. Call [`Self::finish`] after the commit.
     ///
-    /// The total size stays within `allowance`, except that the first slot is taken even if it is larger.
+    /// The total size in bytes stays within `allowance`, except that the first slot is taken even if it is larger.
     pub fn take(&self, committer: usize, max_slots: usize, allowance: usize) -> Vec<(Partition, Client)> {
         let (committers, waiting) = &mut *self.lock();
 

@@ -1,5 +1,8 @@
 //! Merges the staged changes of many partitions into batches and commits them.
 //!
+//! One call to the store for many partitions costs far less than one call for each. A partition's changes within such a
+//! batch are its *part*.
+//!
 //! # Model
 //!
 //! A node runs as many committers as the store specifies. Each has one batch in flight, and reports the outcome of
@@ -7,7 +10,9 @@
 //!
 //! # Authority
 //!
-//! Every part carries the epoch and nonce of its partition. The store checks them and refuses a former owner.
+//! Every part carries the epoch and nonce of its partition. The store checks them and refuses a former owner. The
+//! *nonce* is a random number that the node draws each time it registers, and that the store checks together with the
+//! epoch.
 //!
 //! # Failures
 //!
@@ -50,7 +55,9 @@ pub struct Committer {
     env: Arc<Env>,
     node: NodeId,
     nonce: u64,
+    /// This committer's number on its node.
     index: usize,
+    /// The sequence number of this committer's next batch. After a lost response, it identifies the batch in the store.
     seq: u64,
 }
 
@@ -72,7 +79,9 @@ enum Count {
 /// One partition's part of a batch.
 struct Job {
     partition: Partition,
+    /// The partition's own number for this commit, under which the outcome is reported.
     commit: u64,
+    /// The buffer that the changes came from, and the listener for the outcome.
     client: Client,
     part: Part,
     /// Earlier commits that the store must still have for this part to be applied.
@@ -89,18 +98,23 @@ impl Committer {
     pub(crate) async fn run(mut self, queue: Arc<CommitQueue>, gather: Gather) {
         let env = self.env.clone();
         while queue.wait(self.index).await {
+            // Wait for the claims that are about to be staged, so that a task's result and the next claim of its worker
+            // share one commit.
             gather.wait().await;
 
             let mut jobs = BTreeMap::new();
             let mut partitions = Vec::new();
+            // The size limit of a batch in bytes, which shrinks while the store is slow.
             let allowance = self.env.commit_allowance.size();
             for (partition, client) in queue.take(self.index, self.env.options.commit_parts.max(1), allowance) {
                 partitions.push(partition);
+                // The slot yields nothing if its partition has failed or reloaded since it was queued.
                 let Some((commit, part, causes)) = client.slot.take(client.turn) else { continue };
                 jobs.insert(partition, Job { partition, commit, client, part, causes });
             }
 
             if !jobs.is_empty() {
+                // Track the running commit. Workers cannot report while it hangs, which their leases must allow for.
                 let in_flight = env.stalls.begin(env.clock.monotonic(), env.pace.call_time());
                 self.commit(jobs.into_values().collect()).await;
                 in_flight.end(self.env.clock.monotonic());
@@ -110,6 +124,7 @@ impl Committer {
         }
     }
 
+    /// Commits a batch, retrying or splitting it as the module doc describes, until every job has an outcome.
     async fn commit(&mut self, jobs: Vec<Job>) {
         // Retries and the halves of a split batch go on a stack, which avoids async recursion.
         let mut stack = vec![Round { jobs, tries: 1 }];
@@ -205,6 +220,8 @@ impl Committer {
         (busy, unknown)
     }
 
+    /// Publishes an applied part's events to the event log, and remembers its commit, so that the node can detect if a
+    /// failover of the store loses it.
     fn note_applied(&self, part: &Part, batch: u64) {
         self.env.log.committed(part);
         let acknowledged = Acknowledged { node: self.node, committer: self.index, batch, expected: part.expected };
@@ -244,6 +261,7 @@ impl Committer {
     async fn resolve(&mut self, jobs: &[Job], seq: u64, count: Count) {
         let batch = Batch { node: self.node, seq, parts: jobs.iter().map(|job| job.part.clone()).collect() };
         let partitions: Vec<_> = jobs.iter().map(|job| job.partition).collect();
+        // The new epoch is at least the current time in milliseconds.
         let floor = u64::try_from(self.env.time.now().0).unwrap_or(0);
 
         let mut pause = BUSY_PAUSE;
@@ -268,6 +286,7 @@ impl Committer {
                                 self.note_applied(&job.part, seq);
                                 job.tell(CommitOutcome::Recovered { epoch });
                             }
+                            // The part was not applied. Changes that were staged on top of it must not commit either.
                             Some(&epoch) => {
                                 job.client.slot.poison();
                                 job.tell(CommitOutcome::Failed {
@@ -305,6 +324,7 @@ fn failure_of(answer: &Result<Vec<PartOutcome>, StoreError>) -> Option<&StoreErr
 }
 
 impl Job {
+    /// Returns the earlier commits that the store must check for before it applies this part.
     fn prerequisites(&self) -> impl Iterator<Item = Prerequisite> {
         self.causes.iter().map(|commit| Prerequisite { of: self.partition, commit: *commit })
     }
@@ -315,6 +335,7 @@ impl Job {
         Part { changes, ..self.part }
     }
 
+    /// Reports an outcome to the partition. If the partition is lost, it also blocks (*poisons*) further commits.
     fn tell(&self, settled: CommitOutcome) {
         if settled == CommitOutcome::Lost {
             self.client.slot.poison();
@@ -322,6 +343,7 @@ impl Job {
         self.client.listener.settled(self.commit, settled);
     }
 
+    /// Reports a failed commit, and blocks (*poisons*) the changes that were staged on top of it.
     fn fail(&self, error: EngineError, blame: FailureCause) {
         self.client.slot.poison();
         self.client.listener.settled(self.commit, CommitOutcome::Failed { error, epoch: None, blame });

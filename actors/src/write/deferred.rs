@@ -2,6 +2,10 @@
 //!
 //! These functions run in the partition's reconcilers. They change state only by submitting commands, so they can be
 //! cancelled at any point and run again.
+//!
+//! An intent contains a list of *effects* for one target partition: posts, stored commands, orders to stop a lease, and
+//! updates to budgets and quotas. The timers here are stored commands with a due time, and not the timeouts and delays
+//! within an execution's record.
 
 use super::router::Router;
 use crate::env::store_error::engine_error;
@@ -47,6 +51,7 @@ pub(crate) async fn deliver(
         for (index, effect) in (0..).zip(&intent.effects) {
             match effect.clone() {
                 Effect::Post(post) => {
+                    // The receiver uses this position to recognise a post that it has already applied.
                     posts.push((PostPosition { epoch: intent.epoch, number: intent.number, index }, post));
                 }
                 other => effects.push(other),
@@ -64,6 +69,7 @@ pub(crate) async fn deliver(
         }
     }
 
+    // One command may accept only the first posts. It returns their number.
     while !posts.is_empty() {
         let count = router.submit(ReceivePosts { home, sender, posts: posts.clone() }).await?;
         posts.drain(..count);

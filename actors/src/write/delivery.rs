@@ -1,8 +1,12 @@
 //! Delivers claimed tasks from a partition to the caller.
 //!
-//! The caller may disconnect after the partition has sent a task. A dropped inbox therefore returns its tasks to the
-//! queue, as if they had not been claimed. Meanwhile the caller may retry its request and find the same leases. The
-//! partition decides that race, so a task is either requeued or delivered, never both.
+//! The caller may disconnect after the partition has sent a task, which would leave that task leased to nobody. So
+//! tasks arrive in an *inbox*, which here is the receiving end of one poll or claim, and not the store's table of
+//! submits. A dropped inbox returns its tasks to the queue, as if they had not been claimed. Meanwhile the caller may
+//! retry its request and find the same leases. The partition decides that race, so a task is either requeued or
+//! delivered, never both.
+//!
+//! A *credit* is a worker's request for one task.
 
 use crate::env::Env;
 use crate::supervision::Role;
@@ -41,8 +45,10 @@ pub(crate) const CLAIMS_WAIT_MAX: Duration = Duration::from_secs(10);
 ///
 /// A claim that finishes later is requeued. That costs another commit, so a fixed wait would overload a slow store.
 pub(crate) fn claims_wait(env: &Env, least: Duration, lease_ttl_ms: u64) -> Duration {
-    // While batch sizes are reduced, a claim can queue behind any number of store calls.
+    // The size limits of commits and loads are reduced while the store is slow. A claim can then queue behind any
+    // number of store calls.
     let has_queues = env.commit_allowance.is_reduced() || env.loads.allowance.is_reduced();
+    // The age of the oldest commit that is still running.
     let running = env.stalls.oldest().map_or(Duration::ZERO, |sent| env.clock.monotonic().saturating_sub(sent));
     let slowest = env.pace.call_time().max(env.loads.pace.call_time()).max(running);
 
@@ -50,6 +56,7 @@ pub(crate) fn claims_wait(env: &Env, least: Duration, lease_ttl_ms: u64) -> Dura
     expected.min(longest_wait(lease_ttl_ms)).max(least)
 }
 
+/// Returns the upper bound of a wait for claims. It leaves the worker at least two thirds of its lease.
 fn longest_wait(lease_ttl_ms: u64) -> Duration {
     Duration::from_millis(lease_ttl_ms / 3).min(CLAIMS_WAIT_MAX)
 }
@@ -119,6 +126,7 @@ impl PollInbox {
 
     /// Like [`Self::claimed`], with a timeout that adapts to the store's latency (see [`claims_wait`]).
     pub(crate) async fn collect(&mut self, mut min_wait: Duration, lease_ttl_ms: u64) {
+        // The number of tasks that the dispatcher has already asked partitions for.
         let spent = self.dispatcher.withdraw(self.worker).map_or(0, |left| self.credits.saturating_sub(left));
         let router = self.router.clone();
         let clock = &router.env().clock;
@@ -228,6 +236,7 @@ impl Router {
     ///
     /// `partition_unavailable`, `outcome_unknown`.
     pub async fn claim_from(&self, partition: Partition, request: ClaimRequest) -> EngineResult<Vec<Assignment>> {
+        // A graceful shutdown waits until this guard is dropped.
         let _under_way = self.enter();
         self.admit_claims()?;
         let handle = self.handle(partition)?;
@@ -246,6 +255,7 @@ impl Router {
         let mut failed = None;
         for step in 0..count {
             let partition = ((u32::from(start) + u32::from(step)) % u32::from(count)) as u16;
+            // Skip the partitions that other nodes own.
             if self.env().cluster.is_some() && self.routes().get(Partition::flow(partition)).is_none() {
                 continue;
             }

@@ -1,6 +1,9 @@
 //! Keeps a failover of the store from separating an intent's cause from its effect.
 //! See `docs/design/cluster.md#store-failovers`.
 //!
+//! A failover to a replica can lose the latest commits. The *cause* is the sender's commit that stored an intent, and
+//! the *effect* is the target's commit that applied it. Losing only one of them would repeat or drop work.
+//!
 //! | danger | protection |
 //! |---|---|
 //! | The sender's shard loses the cause | The delivery waits for the sender's replicas |
@@ -30,6 +33,7 @@ use leasehold_core::record::Intent;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The shortest interval between two reports that a replica is lagging.
 const REPORT_LAG_EVERY: Duration = Duration::from_secs(60);
 
 /// Delivers the intents of a sender that has this epoch. Returns once they can be deleted.
@@ -42,7 +46,8 @@ pub(crate) async fn deliver(
     let env = router.env();
     let cause = last_commit(router, sender, epoch).await?;
 
-    // One shard cannot read the head of another. But a failover keeps a commit that all replicas have.
+    // On a sharded store, the target's commit cannot check for the sender's commit, which is on another shard. Wait for
+    // the replicas instead, because a failover keeps a commit that all replicas have.
     if env.backend.is_sharded() {
         let failed = |error| engine_error("deliver", env.backend.tag(), error);
         wait_for_replicas(env, sender).await.map_err(failed)?;
@@ -60,7 +65,8 @@ pub(crate) async fn deliver(
     delivered
 }
 
-/// Returns true for a delivery that must not be acknowledged from memory. A commit fails if that memory is stale.
+/// Returns true for a delivery that must commit even if it changes nothing. The target may remember an effect that a
+/// failover has lost, and the store then rejects the commit. An empty `ApplyEffects` is [`commit_nothing`].
 pub(crate) fn needs_commit(env: &Env, command: &Command) -> bool {
     match command {
         Command::ReceivePosts(_) => true,
@@ -79,12 +85,13 @@ async fn commit_nothing(router: &Router, home: Partition) -> EngineResult<()> {
 async fn last_commit(router: &Router, sender: Partition, epoch: u64) -> EngineResult<Acknowledged> {
     let history = router.env().commit_history.of(sender);
     if history.newest(epoch).is_none() {
-        // A new owner has inherited the intents.
+        // The sender has not committed in this epoch, because it inherited the intents from its previous owner.
         commit_nothing(router, sender).await?;
     }
     history.newest(epoch).ok_or(unserved(sender))
 }
 
+/// Returns true if the store no longer has a commit that it once acknowledged.
 async fn is_lost(env: &Env, commit: Acknowledged) -> EngineResult<bool> {
     let verdicts = env.backend.find_lost(&[commit]).await;
     Ok(verdicts.map_err(|error| engine_error("deliver", env.backend.tag(), error))?.contains(&true))
@@ -98,6 +105,8 @@ async fn check_stored(env: &Env, commit: Acknowledged) -> EngineResult<()> {
     Ok(())
 }
 
+/// Waits until the replicas have the partition's commits. If the store gives up waiting, reports the lag and succeeds,
+/// so that a broken replica cannot stop all deliveries.
 async fn wait_for_replicas(env: &Env, partition: Partition) -> StoreResult<()> {
     let Replication::Unconfirmed(reason) = env.backend.wait_for_replicas(partition).await? else { return Ok(()) };
 

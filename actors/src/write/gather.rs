@@ -6,6 +6,8 @@
 //!
 //! This applies only to *small* workers, those with few slots. For a large worker, pipelining gains more than the saved
 //! commit: the engine decides for one half of its slots while the store commits for the other.
+//!
+//! A *dispatch round* is one pass in which the dispatcher matches workers with work and sends the claims.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -18,6 +20,7 @@ pub(crate) type Round = Arc<DropGuard>;
 pub(crate) struct Gather {
     /// The maximum number of credits (requested tasks) of a small worker.
     max_credits: u32,
+    /// Cancelled once all claims of the latest round have dropped their guard.
     latest: Arc<Mutex<Option<CancellationToken>>>,
 }
 

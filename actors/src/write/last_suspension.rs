@@ -1,4 +1,7 @@
 //! Builds the view of an execution's last suspension, for a claimed task and for `read_suspension`.
+//!
+//! A task that resumes after a suspension needs the signals that ended the wait. Sending them with the task saves the
+//! worker a read. That is only an optimisation: if the task has no view, the worker reads it from the store.
 
 use bytes::Bytes;
 use leasehold_contract::{ClosedView, EngineError, EngineResult, KeyedSignal, ResumeSignal, SuspensionView};
@@ -30,6 +33,7 @@ pub(crate) fn cached(cache: &impl Source, execution: &Execution) -> Option<Suspe
     let suspension =
         waits.current.as_ref().filter(|last| last.attempt_index == attempt.index || inherits(last.attempt_index))?;
 
+    // The keys of the signals that the suspension has received.
     let keys = suspension.observed();
     // `pointer` is the worker's continuation metadata, which counts toward the size.
     let mut room = BYTES_MAX.checked_sub(suspension.note().pointer.map_or(0, str::len))?;
@@ -100,6 +104,7 @@ pub(crate) fn resume_signal(signal: &Signal, stored: Option<&SignalBytes>) -> En
     })
 }
 
+/// Returns a signal's payload from its separate record. A missing record or a wrong length is corruption.
 fn stored_payload(key: SignalKey, length: u32, stored: Option<&SignalBytes>) -> EngineResult<Bytes> {
     let stored = stored.filter(|stored| stored.bytes.len() == length as usize);
     let missing = || {

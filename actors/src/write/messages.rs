@@ -1,4 +1,13 @@
 //! Defines the messages to a partition actor and the handle that sends them.
+//!
+//! The actor never awaits the store, so the results of its background reads and commits also arrive as messages. Each
+//! names its *generation*, the period from one load of the partition to the next, so that the actor can ignore results
+//! from before a reload.
+//!
+//! A *group* is the ready executions of one lane that require the same worker capabilities. An execution's *rank* is
+//! its sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of
+//! ranks of one priority. A *window* holds the first entries of a stored queue in memory. A *blob* is an execution's
+//! payload or result, which is stored apart from its record.
 
 use crate::reads::lanes::LaneTicket;
 use crate::write::admission_queue::QueuePosition;
@@ -27,7 +36,7 @@ pub struct Submit {
     pub command: Command,
     /// True if its ids were just generated, so that nothing can be stored under them yet.
     pub minted: bool,
-    /// Not decided after this monotonic time.
+    /// The monotonic time after which the command fails with a timeout instead of being decided.
     pub deadline: Duration,
     /// The reply channel. Dropping it fails the caller's request.
     pub port: oneshot::Sender<EngineResult<Reply>>,
@@ -42,11 +51,11 @@ pub struct Submit {
 pub struct ClaimRequest {
     /// The lanes that the worker serves.
     pub lanes: Vec<LaneId>,
-    /// The logical worker.
+    /// The worker's name, which stays the same when its process restarts.
     pub worker_id: WorkerId,
-    /// Its process.
+    /// The id of this worker process.
     pub worker_instance_id: WorkerInstanceId,
-    /// The place in which the worker runs.
+    /// Says whether the worker runs inside a node or connects from outside.
     pub holder: Holder,
     /// The worker's capabilities.
     pub capabilities: CapabilitySet,
@@ -58,7 +67,8 @@ pub struct ClaimRequest {
     pub max: u32,
     /// Restricts the claim to the group that the dispatcher chose.
     pub group: Option<Arc<ReadyGroup>>,
-    /// The last [band](leasehold_core::record::band) that it may take. Other work waits ahead of any later one.
+    /// The least urgent [band](leasehold_core::record::band) that it may take. For any later band, more urgent work is
+    /// waiting in another partition.
     pub floor: i64,
     /// The last rank that it may take. A later one would pass too much older work.
     pub(crate) horizon: i64,
@@ -74,9 +84,10 @@ pub struct ClaimRequest {
     pub(crate) room: Option<crate::write::poll_budget::PollBudget>,
 }
 
-/// A key of a quota policy that has refused a claim.
+/// A key of a quota policy, such as a customer, whose quota has refused a claim.
 #[derive(Debug)]
 pub struct FullKey {
+    /// The group of the refused execution.
     pub(crate) group: ReadyGroup,
     /// The band of the refused execution. A more urgent one may still get room.
     pub(crate) band: i64,
@@ -93,7 +104,7 @@ pub type Watcher = oneshot::Sender<EngineResult<Arc<Execution>>>;
 pub enum Report {
     /// The target partition, and the number of intents that it has stored.
     Delivered(Partition, EngineResult<usize>),
-    /// A maintenance pass over the limits has ended. Holds the time of the next one.
+    /// A maintenance pass over the budgets and quotas has ended. Holds the time of the next one.
     Tended(EngineResult<Option<TimestampMs>>),
     /// The due timers were fired. Holds the time of the next job, and the last error if any.
     Fired(Option<TimestampMs>, Option<EngineError>),
@@ -138,7 +149,7 @@ pub enum PartitionMsg {
         /// The partition's generation at the time of the request.
         generation: u64,
     },
-    /// The due window's scan has ended.
+    /// A scan for the next timers of executions has ended.
     DueScanned {
         /// Number of timers requested.
         asked: usize,
@@ -163,31 +174,32 @@ pub enum PartitionMsg {
         /// The generation that staged the commit.
         generation: u64,
     },
-    /// A page of timers came for the sweep after a step of the clock.
+    /// A page of timers has been read, so that they can be shifted after the clock has jumped.
     Swept {
         /// The page.
         result: StoreResult<Vec<DueEntry>>,
-        /// The sweep that asked.
+        /// The number of the pass over the timers (the *sweep*) that requested the page.
         round: u64,
     },
-    /// Lanes have their first worker.
+    /// These lanes have their first worker, so the partition must read their queues. Dropping a ticket reports that it
+    /// has done so.
     ReadLanes(Vec<LaneTicket>),
-    /// The partition has its route. It may have missed lanes that were wanted before.
+    /// The router now knows this actor. The partition must read the lanes that got their first worker before that.
     Routed,
-    /// A page of the census came from the store.
+    /// A page has been read for the *census*, the scan that counts the stored executions for the metrics.
     Census {
         /// The executions of this partition.
         page: Vec<Arc<Execution>>,
-        /// The place up to which the page reaches.
+        /// The cursor up to which the census has read with this page.
         edge: crate::shared::meters::CensusCursor,
         /// The reply channel, which is notified when the page is counted.
         port: oneshot::Sender<()>,
     },
     /// Runs the watchdog, which counts stuck executions by reason.
     Stuck(oneshot::Sender<Option<[(&'static str, u64); 4]>>),
-    /// Requests what the partition does and waits for.
+    /// Requests a description of what the partition is doing and waiting for, for the test kit.
     Snapshot(oneshot::Sender<PartitionSnapshot>),
-    /// A claim's request to a limit has ended.
+    /// A claim's request to a budget or a quota has ended.
     AdmissionReplied {
         /// Its result.
         reply: Box<crate::write::limits::AdmissionReply>,
@@ -205,9 +217,9 @@ pub enum PartitionMsg {
     Tick,
     /// Continues the unfinished work on flows.
     Advance,
-    /// Requests the expiry time that was promised to a lease's holder.
+    /// Requests a lease's current expiry, including the renewals that were confirmed but are not stored yet.
     LeaseExpiresAt(Uuid, oneshot::Sender<Option<TimestampMs>>),
-    /// Which executions a request has claimed and still holds.
+    /// Requests the executions that a poll request has claimed and still holds, so that its retry can find them.
     ClaimedBefore(RequestId, oneshot::Sender<Vec<Uuid>>),
     /// Subscribes to the end of an execution.
     Watch(Uuid, Watcher),
@@ -215,11 +227,12 @@ pub enum PartitionMsg {
     SetAside(Arc<FullKey>),
     /// The stored work of a group will be claimed soon. Includes the approximate bytes per execution.
     Upcoming(Arc<ReadyGroup>, usize),
-    /// Sends all queue summaries to the dispatcher again.
+    /// Sends all queue summaries to the dispatcher again, and runs the periodic housekeeping.
     Advertise,
     /// Reloads the partition, because the stored index was repaired.
     Reload,
-    /// Requests the ownership term. The reply channel is dropped if there is none.
+    /// Requests the period in which this node is the partition's only owner, which live actors run in. The reply
+    /// channel is dropped if the partition is not being served.
     OwnershipTerm(oneshot::Sender<crate::apps::ownership_term::OwnershipTerm>),
     /// Hand the partition over. The reply channel receives its epoch once all changes are durable.
     Give(oneshot::Sender<u64>),
@@ -248,7 +261,7 @@ impl PartitionHandle {
         Self { partition, actor, permits }
     }
 
-    /// The permits in front of the mailbox.
+    /// Returns the permits that bound the number of commands in this actor's mailbox.
     pub fn permits(&self) -> &Arc<Permits> {
         &self.permits
     }
@@ -282,13 +295,14 @@ impl PartitionHandle {
 pub struct PartitionSnapshot {
     /// True while a load, a commit, a delivery or a step of a flow is under way.
     pub is_busy: bool,
-    /// The generation, and the commit of the latest staged change.
+    /// The number of loads so far, and the number of the commit with the latest staged change. If both are equal in two
+    /// snapshots, the partition has not changed in between.
     pub version: (u64, u64),
-    /// The first timer, except those of leases.
+    /// The time at which work is next due, apart from the expiry of leases.
     pub timer: Option<TimestampMs>,
     /// The monotonic time at which the actor wakes next. It may have nothing to do then.
     pub alarm: Option<Duration>,
-    /// The leased executions, each with the promised expiry.
+    /// The leased executions, each with the expiry that its worker was last told.
     pub leased: Vec<(Arc<Execution>, TimestampMs)>,
     /// The lanes that have work to hand out.
     pub ready: Vec<LaneId>,
@@ -309,10 +323,10 @@ pub struct Recovered {
     pub(crate) due: Vec<DueEntry>,
     /// Records of unfinished work on flows.
     pub(crate) flows_left: Vec<Record>,
-    /// The settings of lanes that are or were fair.
+    /// The settings of lanes that are or were fair, which means that keys such as tenants alternate in them.
     pub(crate) shares: Vec<Arc<leasehold_core::record::LaneShares>>,
     /// The stored counts of ended executions.
     pub(crate) ended: Option<Arc<leasehold_core::retention::EndedCounts>>,
-    /// Nothing is stored; nothing had to be read.
+    /// True if the partition has never had an owner, so nothing had to be read.
     pub(crate) empty: bool,
 }

@@ -1,5 +1,9 @@
 //! Queries that go to a partition's actor instead of the store: a lease's current expiry, the executions that a request
 //! has claimed, and waiting for an execution to finish.
+//!
+//! Only the actor knows the renewals that it has confirmed from memory, and only the actor learns at once when an
+//! execution ends. Methods named `*_here` ask only this node's actor. Their counterparts go to the node that owns the
+//! partition.
 
 use crate::cluster::Peer;
 use crate::cluster::protocol::{LeaseExpiry, Watch};
@@ -14,6 +18,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 impl Router {
+    /// Sends a query to a local partition actor, and waits for its reply.
     async fn ask<T>(
         &self,
         partition: Partition,

@@ -3,6 +3,9 @@
 //! Lease holders and signals have reserved permits, so that a flood of creates cannot fail running work.
 //! Renewals need no permit. A create first takes a permit of its namespace, so that one tenant cannot crowd
 //! out the others.
+//!
+//! A command's `Class` selects the pool: `Holder` for lease holders and signals, `Free` for commands that need no
+//! permit, and `Outside` for all others.
 
 use dashmap::DashMap;
 use leasehold_backend::Clock;
@@ -47,6 +50,7 @@ impl Pool {
         Self { name, left: Arc::new(Semaphore::new(max)), max }
     }
 
+    /// Takes `count` permits, waiting up to `wait` for them.
     async fn take(&self, count: usize, wait: Duration, clock: &dyn Clock) -> Result<OwnedSemaphorePermit, EngineError> {
         // A request for more than the pool's size could never succeed.
         let count = u32::try_from(count.min(self.max)).unwrap_or(u32::MAX);

@@ -1,8 +1,9 @@
 //! Sends each operation to the actor of its partition and returns the answer.
 //!
-//! The router acquires permits and sets the deadline. It refuses new work while the node drains, and creates
-//! while the store is full. A partition without a route yields `partition_unavailable`, unless a cluster
-//! has another owner for it. If the actor dies while it holds a command, the caller gets `outcome_unknown`.
+//! The router acquires *permits*, which bound the commands in flight, and sets the deadline. It refuses new work while
+//! the node *drains* before a shutdown, and refuses to create executions while the store is full. A partition without a
+//! *route*, which is a running actor on this node, yields `partition_unavailable`, unless a cluster has another owner
+//! for it. If the actor dies while it holds a command, the caller gets `outcome_unknown`.
 
 use crate::env::Env;
 use crate::env::store_error::full;
@@ -41,8 +42,11 @@ pub struct Router {
 struct Inner {
     env: Arc<Env>,
     routes: Arc<Routes>,
+    /// True while the node rejects new work before a shutdown.
     draining: AtomicBool,
+    /// The number of calls in flight.
     under_way: AtomicUsize,
+    /// Notified when the last call in flight ends.
     quiet: Notify,
     namespaces: NamespacePermits,
 }
@@ -73,7 +77,8 @@ impl Router {
         Self { inner: Arc::new(inner), cause: None }
     }
 
-    /// Returns a handle whose commands change something only if the store still has this commit.
+    /// Returns a handle whose commands change something only if the store still has this commit. Intents are delivered
+    /// this way, because a failover of the store may lose the commit that created them.
     pub(crate) fn caused_by(&self, commit: Acknowledged) -> Self {
         Self { inner: Arc::clone(&self.inner), cause: Some(Box::new(commit)) }
     }
@@ -83,7 +88,7 @@ impl Router {
         &self.inner.routes
     }
 
-    /// Partition time.
+    /// Returns the time that the partitions use for their decisions, which follows the store's clock.
     pub fn partition_time(&self) -> TimestampMs {
         self.inner.env.time.now()
     }
@@ -97,22 +102,28 @@ impl Router {
         &self.inner.env
     }
 
+    /// Returns the number of partitions that hold executions.
     pub(crate) fn flow_count(&self) -> u16 {
         self.inner.env.options.partitions.num_flow_partitions
     }
 
+    /// Counts a call as in flight until the guard is dropped.
     pub(crate) fn enter(&self) -> InFlightGuard<'_> {
         self.inner.under_way.fetch_add(1, Ordering::AcqRel);
         InFlightGuard(&self.inner)
     }
 
+    /// Returns the local actor of a partition.
     pub(crate) fn handle(&self, partition: Partition) -> EngineResult<PartitionHandle> {
+        // The id names a partition that this store does not have, so its execution cannot exist.
         if !self.inner.env.options.partitions.contains(partition) {
             return Err(EngineError::execution_not_found());
         }
         self.inner.routes.get(partition).ok_or(unserved(partition))
     }
 
+    /// Returns the command's class of permits. Rejects a command that needs a newer format, that is new work during a
+    /// drain, or that adds work to a full store.
     fn admit(&self, command: &Command) -> EngineResult<permits::Class> {
         command.check_format(self.inner.env.format.in_force())?;
         let class = permits::class(command);
@@ -136,7 +147,8 @@ impl Router {
         O::outcome(reply).map_err(|_| EngineError::bug(BugKind::Panic, "unexpected reply type"))
     }
 
-    /// As [`Router::submit`], untyped. `minted` is [`Operation::MINTED`].
+    /// Like [`Router::submit`], for a command of any type. `minted` is [`Operation::MINTED`]: it is true if the
+    /// command's ids were just generated, so that the partition need not look them up.
     pub async fn submit_command(&self, command: Command, minted: bool) -> EngineResult<Reply> {
         let _under_way = self.enter();
         let op = command.name();
@@ -154,6 +166,7 @@ impl Router {
             };
             match cleared {
                 Some((handle, permit)) => self.hand(&handle, vec![Submit { permit, ..submit }]),
+                // The partition has no actor here. Forward the command to its owner, or wait for one.
                 None => Box::pin(self.carry(vec![submit])).await,
             }
         }
@@ -232,6 +245,7 @@ impl Router {
         let clock = env.clock.as_ref();
         // Take the namespace's permits first, so that a tenant at its own limit holds none that others need.
         let count = commands.len();
+        // While the store is slow, new work is throttled by its size.
         let size = if env.commit_allowance.is_reduced() { commands.clone().map(new_work).sum() } else { 0 };
         let share = self.inner.namespaces.acquire(commands, clock).await?;
         if size > 0 {
@@ -244,11 +258,13 @@ impl Router {
         Ok(Some((handle, permit)))
     }
 
+    /// Returns the monotonic deadline for a command that is submitted now.
     fn deadline(&self) -> Duration {
         self.inner.env.clock.monotonic() + self.inner.env.options.command_deadline
     }
 
-    /// Sends commands of one partition together, or adds them to those that go to other nodes.
+    /// Sends commands of one partition to its local actor in one message. If there is none, adds them to `to_forward`,
+    /// which the caller must pass to `carry`. The flag beside each command is [`Operation::MINTED`].
     async fn send(
         &self,
         commands: Vec<(Command, bool)>,
@@ -330,7 +346,8 @@ impl Router {
         answers.into_iter().map(|answer| answer.unwrap_or(Err(EngineError::OutcomeUnknown { op: "submit" }))).collect()
     }
 
-    /// Asks all local partitions to read the ready work of those lanes that had no worker before.
+    /// Asks all local partitions to read the ready work of those lanes that had no worker before. A partition does not
+    /// read a lane's queue until then. The result can wait for these reads.
     pub(crate) fn read_lanes(&self, lanes: &[LaneId]) -> LaneReads {
         let (reads, tickets) = self.inner.env.read_order.lanes.want(lanes);
         if !tickets.is_empty() {
@@ -375,6 +392,7 @@ impl Router {
     }
 }
 
+/// A command that has been sent, and whose response is still to be received.
 struct Waiting<'a> {
     op: &'static str,
     reply: oneshot::Receiver<EngineResult<Reply>>,

@@ -1,4 +1,7 @@
 //! Maps each partition to the actor that serves it.
+//!
+//! A partition has a *route* while its actor runs on this node, and is *unserved* otherwise. *Flow partitions* are the
+//! ones that hold executions.
 
 use crate::write::messages::PartitionHandle;
 use leasehold_core::partition::Partition;
@@ -20,6 +23,7 @@ impl Routes {
         Self { table: RwLock::new(vec![None; partitions.len()]), partitions }
     }
 
+    /// Returns a partition's index in `table`.
     fn position(&self, partition: Partition) -> Option<usize> {
         // Flow partitions come first, so their index is normally their position and no search is needed.
         let at = usize::from(partition.index);

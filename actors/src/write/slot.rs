@@ -5,6 +5,10 @@
 //!
 //! A failed commit *poisons* the slot, because later changes were decided on state that was never stored. The
 //! slot then yields nothing until the partition resets it under a new epoch.
+//!
+//! The changes that a committer takes are a *part* of its batch. The store applies a part only if the partition's
+//! stored *head*, which consists of its epoch, nonce and commit count, is as the part expects. The *nonce* is a random
+//! number that the node draws each time it registers, and that the store checks together with the epoch.
 
 use crate::env::allowance::ROW;
 use bytes::Bytes;
@@ -19,7 +23,8 @@ pub(crate) fn size_of(changes: &ChangeSet) -> usize {
     changes.rows() * ROW + blob_bytes(changes)
 }
 
-/// Counts the bytes of payloads, results and named records that changes write.
+/// Counts the bytes of payloads, results and named records that changes write. Unlike other rows, these vary widely in
+/// size.
 fn blob_bytes(changes: &ChangeSet) -> usize {
     let named = changes.changes.iter().filter_map(|change| match &change.new {
         Some(leasehold_core::record::Record::Named(record)) => Some(record.weight()),
@@ -45,15 +50,19 @@ struct Inner {
     next_event: u64,
     /// The local number of the next commit, for which responses wait. Unlike `seq`, it keeps growing across epochs.
     commit: u64,
+    /// The latest time at which a change was decided.
     time: TimestampMs,
+    /// The changes for the next commit.
     staged: Merged,
     /// The commits of the partitions whose intents caused the staged changes. The store must still have them.
     causes: Vec<Acknowledged>,
     /// The cause of the command that is being decided.
     current_cause: Option<Acknowledged>,
+    /// The bytes of payloads, results and named records in `staged`.
     blob_bytes: usize,
     /// True from when changes are staged until a committer takes them, so that they are announced only once.
     queued: bool,
+    /// True from a failed commit until the next reset.
     poisoned: bool,
     /// The slot's generation, incremented by each reset. It is unrelated to an execution's admission `turn`.
     turn: u64,

@@ -43,6 +43,8 @@ pub(crate) fn of_task(
         })
         .ok()?;
 
+    // Tell the worker which version of the step protocol it may use. Version 4 needs format 7. A worker without
+    // `STEPS_2_CAPABILITY` is too old to be told a version.
     let version = if env.format.in_force() >= Format::SEVEN { 4 } else { 3 };
     steps.version = offered.contains(STEPS_2_CAPABILITY).then_some(version);
     Some(steps)

@@ -1,4 +1,7 @@
-//! Lists and controls the fleets in the processes of all nodes, and moves single fleets with their partition.
+//! Lists and controls the fleets in the processes of all nodes, and decides on which node a single fleet claims.
+//!
+//! A *single* fleet is started on every node, but claims only on the node that owns the partition of the fleet's name.
+//! On the other nodes it is on *standby*.
 //!
 //! Each call becomes an *order*, which this node applies to its own fleets and sends to every other node.
 
@@ -137,7 +140,8 @@ pub(crate) async fn follow_name(engine: EngineHandle, fleet: FleetHandle) {
             if let Ok(term) = engine.term(partition).await {
                 fleet.set_standby(false);
 
-                // Nothing announces that the lease has expired, so check again when it would.
+                // The term holds while this node is certain to be the partition's only owner. Nothing announces that
+                // the node's lease in the store has expired, so check again when it would.
                 while term.holds() {
                     tokio::select! {
                         biased;

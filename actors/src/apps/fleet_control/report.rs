@@ -1,4 +1,6 @@
-//! Defines the orders to fleets and their answers.
+//! Defines the orders with which an application lists, pauses, resizes or drains fleets, and the reports in response.
+//!
+//! These types travel between nodes, so their serialised names must not change.
 
 use leasehold_contract::EngineError;
 use leasehold_core::ids::{LaneId, NodeId, WorkerId, WorkerInstanceId};
@@ -12,7 +14,7 @@ pub enum FleetState {
     Claiming,
     /// The fleet is paused.
     Paused,
-    /// It is a single fleet, and its node does not own the partition of the fleet's name.
+    /// The fleet claims on only one node of the cluster (it is *single*), and that is currently another node.
     Standby,
     /// Its handlers have panicked too often.
     Unhealthy,

@@ -1,4 +1,6 @@
-//! Gives the application a typed address of a keyed actor.
+//! Gives the application a typed address of a keyed actor, which is an in-memory actor of the older, deprecated API.
+//!
+//! The address only adds the message type to a `Route`, which finds the actor.
 
 use super::ActorMessage;
 use crate::apps::live::{Message, Route, check_encoding, unpack};
@@ -54,6 +56,7 @@ impl<M: ActorMessage> ActorAddress<M> {
         self.route.tell(self.wrap(message)).await
     }
 
+    /// Erases a message's type. On a test node, it also warns if the message could not travel between nodes.
     fn wrap(&self, message: M) -> Message {
         check_encoding(self.route.engine(), self.route.kind(), &message, wire::decode_message);
         Message::Plain(Box::new(message))

@@ -1,4 +1,6 @@
-//! The first API for in-memory actors, as a layer over [live actors](super::live).
+//! The first, deprecated API for in-memory actors, in which an actor has one message type and one `handle` method.
+//!
+//! It is kept for released programs, as a thin layer over [live actors](super::live).
 
 #![expect(deprecated, reason = "this module implements the deprecated trait")]
 
@@ -117,6 +119,7 @@ impl Actors {
     }
 }
 
+/// Adapts the application's constructor to the untyped `Definition` that the live actors' runtime uses.
 struct Constructor<F>(F);
 
 impl<A: KeyedActor, F: Fn(ActorContext) -> A + Send + Sync> Definition for Constructor<F> {
@@ -138,6 +141,7 @@ impl<A: KeyedActor, F: Fn(ActorContext) -> A + Send + Sync> Definition for Const
     }
 }
 
+/// Adapts a keyed actor to the untyped `Instance` that the live actors' runtime uses.
 struct Keyed<A>(A);
 
 impl<A: KeyedActor> Instance for Keyed<A> {

@@ -1,4 +1,9 @@
 //! Tracks the live actors and the accepted messages of a node, so that a handover or a shutdown can wait for them.
+//!
+//! A *handover* passes a key to another node when its partition moves: the old actor *forwards* its queued messages
+//! there, and then runs its stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A
+//! *late* reply is computed in a separate task after its method has returned. A *singleton* is an actor that must
+//! always run. An *ownership term* is the period in which this node is a partition's only owner.
 
 use super::mailbox::Mailbox;
 use crate::apps::flag::Flag;
@@ -63,6 +68,7 @@ pub(super) struct Counters {
     pub forwarding: AtomicU64,
     /// Actors whose start hook has ended and whose stop hook has not.
     pub started: AtomicU64,
+    /// The panics in this kind's methods and hooks.
     pub panics: AtomicU64,
     /// Singletons that have not yet tried to start.
     pub unstarted_singletons: AtomicU64,
@@ -80,10 +86,12 @@ impl Counters {
         before % Self::LATE + before / Self::LATE
     }
 
+    /// Subtracts what [`Self::add`] has added.
     pub fn remove(&self, weight: u64) {
         self.messages.fetch_sub(weight, Ordering::SeqCst);
     }
 
+    /// Returns the number of messages that are queued, running or being forwarded.
     pub fn pending(&self) -> u64 {
         self.messages.load(Ordering::SeqCst) % Self::LATE
     }
@@ -93,10 +101,12 @@ impl Counters {
     }
 }
 
+/// The registered actors and the totals, under one lock.
 #[derive(Default)]
 pub(super) struct State {
     /// The actors by partition and epoch.
     actors: BTreeMap<(Partition, u64), BTreeMap<Name, Arc<Mailbox>>>,
+    /// The name and the counters of each registered kind.
     pub kinds: Vec<(Arc<str>, Arc<Counters>)>,
     /// Messages that were accepted, and neither handled nor passed on.
     pub dropped: u64,
@@ -108,6 +118,7 @@ pub(super) struct State {
 }
 
 impl State {
+    /// Returns true if no actor runs and no message is pending. Late replies do not count.
     pub fn is_empty(&self) -> bool {
         self.pending() == 0 && self.actors.is_empty()
     }
@@ -138,6 +149,7 @@ impl State {
         partition: Partition,
         epochs: Range<u64>,
     ) -> impl Iterator<Item = &BTreeMap<Name, Arc<Mailbox>>> {
+        // `range` panics if the start is after the end.
         let first = epochs.start.min(epochs.end);
         self.actors.range((partition, first)..(partition, epochs.end)).map(|(_, actors)| actors)
     }
@@ -174,6 +186,7 @@ impl Activity {
         }
     }
 
+    /// Makes the callers of [`Self::until`] check their conditions again.
     pub fn note_change(&self) {
         if self.is_watched.load(Ordering::SeqCst) {
             self.changed.notify_waiters();
@@ -207,6 +220,7 @@ impl Registration {
 impl Drop for Registration {
     fn drop(&mut self) {
         let Mailbox { target, term, kind, progress, .. } = &*self.0;
+        // Whatever has ended the actor, the key's next owner must stop waiting for it.
         progress.forwarded.set();
         progress.stopped.set();
 

@@ -1,4 +1,7 @@
 //! Spaces out the restarts of a subscription or a singleton that keeps ending.
+//!
+//! A *singleton* is a live actor that must always run. Without a pause, an actor that stops at once would be restarted
+//! in a busy loop.
 
 use crate::apps::ownership_term::LOOK_EVERY;
 use std::time::Duration;
@@ -6,6 +9,7 @@ use std::time::Duration;
 /// The longest pause. An attempt that lasts this long is followed by no pause.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
+/// The last pause. It doubles after each short attempt.
 #[derive(Default)]
 pub(super) struct Backoff(Duration);
 

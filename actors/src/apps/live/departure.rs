@@ -1,6 +1,7 @@
 //! Postpones the move of a partition while its previous owner is still forwarding messages to live actors.
 //!
-//! That node has checked only that this one can decode the messages. A further owner might reject them.
+//! When a key moves here, its previous owner sends on the messages that were queued there. That node has checked only
+//! that this one can decode the messages. If the partition moved again meanwhile, a further owner might reject them.
 
 use crate::engine::EngineHandle;
 use leasehold_core::partition::Partition;
@@ -9,7 +10,8 @@ use std::time::Duration;
 /// The longest delay of a move that an operator has asked for.
 const POSTPONE_MAX: Duration = Duration::from_secs(30);
 
-/// Returns true if the move should be tried again later. One that only balances can wait indefinitely.
+/// Returns true if the move should be tried again later. A move that only balances the cluster can wait indefinitely.
+/// One that `is_needed`, because the node is leaving or an operator asked for it, has a deadline.
 pub(crate) fn postpones_move(engine: &EngineHandle, partition: Partition, is_needed: bool) -> bool {
     let Some(term) = engine.env.terms.holding(partition) else { return false };
 

@@ -1,4 +1,8 @@
 //! Defines a message in a mailbox, and the ways in which it ends.
+//!
+//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. Every accepted message holds a
+//! permit, so that its kind's messages are bounded and a shutdown can wait for them. A message is *settled* once it has
+//! been handled, forwarded to another node or returned to its sender. One that is dropped before that counts as lost.
 
 use super::activity::Counters;
 use super::kind::full;
@@ -51,6 +55,7 @@ impl Receipt {
         self.reply_to.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
+    /// Settles the message, and sends the outcome to its asker, if it has one.
     #[inline]
     pub fn respond(self, outcome: EngineResult<Delivery>) {
         // Release the permit first, because the caller may need it for its next message.
@@ -76,8 +81,10 @@ impl MessagePermit {
         let kind = &mailbox.kind;
         let taken = kind.counters.add(Counters::PENDING);
         let max = kind.options.messages_max;
+        // Messages that are being forwarded to the key's next owner do not count toward the limit.
         let is_full = taken >= max as u64 + kind.counters.forwarding.load(Ordering::Relaxed);
 
+        // Create the permit even at the limit, because dropping it undoes the count.
         let permit = Self { mailbox, weight: Counters::PENDING, is_owed: false };
         if is_full { Err(full("actor_messages", max)) } else { Ok(permit) }
     }

@@ -1,5 +1,9 @@
 //! Makes the new owner of a key wait for the key's earlier actors, on whichever node they still run.
 //!
+//! Otherwise two actors of one key could run at once, and the new one could load its state before the old one has saved
+//! it. An *ownership term* is the period in which this node is a partition's only owner. The *predecessors* of a term
+//! are the nodes that may still run actors of earlier epochs.
+//!
 //! ```text
 //! old owner                              new owner
 //!   forwards the queued messages ──────▶ then accepts new messages for the key
@@ -32,7 +36,7 @@ pub(super) const STOP_HOOK_MAX: Duration = Duration::from_secs(30);
 /// The longest wait for forwarded messages. The wait for a running message has no limit, just as without a move.
 const FORWARDING_MAX: Duration = Duration::from_secs(65);
 
-/// The step that the earlier actors must have finished.
+/// The step that the earlier actors must have finished. `Stopped` means that all have run their stop hooks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Until {
     /// Those after this epoch have forwarded their queued messages.
@@ -50,9 +54,11 @@ pub(super) async fn wait(engine: &EngineHandle, term: &OwnershipTerm, actor: Opt
     }
 }
 
+/// Waits on this node, and on each peer that may have an earlier actor.
 async fn wait_for_predecessors(engine: &EngineHandle, term: &OwnershipTerm, actor: Option<(&str, &str)>, until: Until) {
     let peers = peers_to_ask(engine, term);
     if peers.is_empty() && !has_earlier_actors(engine, term.partition, term.epoch) {
+        // Remember that no earlier actor is left anywhere, so that later messages skip this function.
         if engine.env.cluster.is_none() || term.predecessors().as_ref().is_some_and(Vec::is_empty) {
             term.predecessors.are_gone.store(true, Ordering::Release);
         }
@@ -86,10 +92,12 @@ fn peers_to_ask(engine: &EngineHandle, term: &OwnershipTerm) -> Vec<Arc<Peer>> {
     let Ok(others) = cluster.others() else { return Vec::new() };
     let mut peers: Vec<_> = others.into_iter().filter_map(|(_, _, peer)| peer.ok()).collect();
     peers.retain(|peer| candidates.as_ref().is_none_or(|nodes| nodes.contains(&peer.node)));
+    // An unreachable node is not waited for, now or later.
     *candidates = Some(peers.iter().map(|peer| peer.node).collect());
     peers
 }
 
+/// Waits for the earlier actors on one peer. Stops asking that peer in future once it has none left, or has failed.
 async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, request: &AwaitActors) {
     let clock = &engine.env.clock;
     let mut retry_until = Duration::ZERO;
@@ -104,6 +112,7 @@ async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, reque
             retry_until = clock.monotonic() + OVERLAP_MAX;
         }
         match response {
+            // The awaited actors are done, but the peer has others of this partition.
             Ok(true) => return,
             Ok(false) => break,
             Err(EngineError::ResourceExhausted { .. }) => clock.sleep(LOOK_EVERY).await,

@@ -1,4 +1,8 @@
 //! Holds the timers, streams and topics of one instance, so that they end with it.
+//!
+//! An *instance* is the application's value for one key, from its start hook to its stop hook. A live actor can set
+//! named timers and attach streams, both of which produce calls of its methods. It publishes items to *topics*. All of
+//! this is only in memory.
 
 use super::ActorContext;
 use super::payload::{Item, Message};
@@ -19,13 +23,17 @@ const PERIOD_MIN: Duration = Duration::from_millis(1);
 /// The time at which a timer is due, and a number that keeps equal times in the order in which they were set.
 type Slot = (Duration, u64);
 
+/// The call that a timer makes.
 enum Action {
     Once(Message),
+    /// The period, and a function that builds each call.
     Every(Duration, Box<dyn FnMut() -> Message + Send>),
 }
 
+/// The timers and streams of an instance.
 #[derive(Default)]
 struct Sources {
+    /// The timers by due time, each with its name.
     timers: BTreeMap<Slot, (Arc<str>, Action)>,
     /// The key in `timers` of each name.
     slots: BTreeMap<Arc<str>, Slot>,
@@ -34,6 +42,7 @@ struct Sources {
     /// The number of timers that fire once.
     pending_once: usize,
     streams: Option<SelectAll<BoxStream<'static, Message>>>,
+    /// Alternates with each poll, so that neither timers nor streams can starve the other.
     is_streams_turn: bool,
 }
 
@@ -55,6 +64,7 @@ pub struct Inputs {
     pub(super) topics: Topics,
     /// False during the start hook, whose timers count from its end.
     has_begun: bool,
+    /// True once the actor has asked to stop after the current call.
     pub(super) wants_stop: bool,
 }
 
@@ -90,8 +100,10 @@ impl Inputs {
     }
 
     fn set_timer(&mut self, name: &str, delay: Duration, action: Action) {
+        // During the start hook, store only the delay. `begin` adds the time at which the hook ended.
         let now = if self.has_begun { self.engine.env.clock.monotonic() } else { Duration::ZERO };
         let sources = self.sources().get_or_insert_default();
+        // Reuse the allocated name of the timer that this one replaces.
         let name = sources.remove(name).map_or_else(|| name.into(), |(name, _)| name);
         sources.insert(name, now + delay, action);
     }
@@ -171,6 +183,7 @@ impl Sources {
         Some((name, action))
     }
 
+    /// Returns the call of the first timer if it is due, and schedules a periodic one again.
     fn fire(&mut self, now: Duration) -> Option<Input> {
         let (&(due, _), (name, _)) = self.timers.first_key_value().filter(|((due, _), _)| *due <= now)?;
         match self.remove(&name.clone())? {
@@ -187,6 +200,7 @@ impl Sources {
 
     fn poll_streams(&mut self, context: &mut Context<'_>) -> Option<Input> {
         let Poll::Ready(message) = self.streams.as_mut()?.poll_next_unpin(context) else { return None };
+        // All streams have ended, so they no longer prevent an idle stop.
         if message.is_none() {
             self.streams = None;
         }

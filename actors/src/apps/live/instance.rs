@@ -1,4 +1,8 @@
 //! Defines an application's actor without its types, so that the code that runs it is compiled only once.
+//!
+//! The SDK implements these traits for each typed actor. A *kind* is a registered type of live actor. A *keyed actor*
+//! is a live actor of the older, deprecated API. An actor's *inputs* are its timers and streams. A *tell* is a message
+//! whose sender waits for no reply.
 
 use super::HookError;
 use super::inputs::Inputs;

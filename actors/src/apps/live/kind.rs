@@ -1,4 +1,7 @@
 //! Holds the registered kinds and the mailboxes of their keys, and bounds the number of actors.
+//!
+//! A *kind* is a registered type of live actor. Each of its keys has a mailbox while it is active, and a *supervisor*,
+//! the task that runs its actor. An *ownership term* is the period in which this node is a partition's only owner.
 
 use super::ActorOptions;
 use super::activity::{Activity, Counters, Registration};
@@ -24,13 +27,18 @@ pub(crate) struct Kinds {
     by_name: Mutex<BTreeMap<Arc<str>, Arc<Kind>>>,
     /// The engine's handle is large, so all routes and actors share one.
     engine: Mutex<Weak<EngineHandle>>,
+    /// The running actors and pending messages, which handovers and shutdowns wait for.
     pub(super) activity: Arc<Activity>,
+    /// This node's subscriptions to the topics of actors.
     pub(super) feeds: Feeds,
+    /// Lets quick calls time out without setting a timer.
     pub(super) ticks: Arc<Ticks>,
+    /// True on a test node, which warns about values that could not travel between nodes.
     pub(crate) checks_encoding: AtomicBool,
 }
 
 impl Kinds {
+    /// Registers a kind. Fails if the name is taken.
     pub(super) fn add(
         &self,
         name: &str,
@@ -78,6 +86,7 @@ impl Kinds {
 
     /// Drops the definitions at the node's end. They may hold a client, and so the node itself.
     pub(crate) fn clear(&self) {
+        // Drop them outside the lock, because that runs the application's code.
         let kinds = std::mem::take(&mut *lock(&self.by_name));
         drop(kinds);
     }
@@ -100,7 +109,9 @@ pub(super) struct Kind {
     pub definition: Box<dyn Definition>,
     pub activity: Arc<Activity>,
     pub counters: Arc<Counters>,
+    /// The mailbox of each active key.
     mailboxes: DashMap<Arc<str>, Arc<Mailbox>>,
+    /// One permit for each further actor that may start.
     actors: Arc<Semaphore>,
 }
 
@@ -110,6 +121,7 @@ pub(super) struct Opened {
     pub actor_permit: OwnedSemaphorePermit,
 }
 
+/// Returns the error for a limit of `ActorOptions` that has been reached.
 pub(super) const fn full(pool: &'static str, max: usize) -> EngineError {
     EngineError::ResourceExhausted { pool, max: max as u64, retry_after_ms: Some(1000) }
 }
@@ -118,6 +130,7 @@ impl Kind {
     /// Converts a message to the kind's types.
     pub fn prepare(&self, message: &mut Message) -> EngineResult<()> {
         self.definition.prepare(message).map_err(|error| {
+            // Senders recognise this error by its text and retry, so it must stay unchanged.
             if is_missing_code(&error) {
                 return error;
             }
@@ -127,6 +140,7 @@ impl Kind {
         })
     }
 
+    /// Returns a key's mailbox on this node, without opening one.
     pub fn find(&self, key: &str) -> Option<Arc<Mailbox>> {
         self.mailboxes.get(key).map(|mailbox| mailbox.clone())
     }
@@ -142,6 +156,7 @@ impl Kind {
         let entry = self.mailboxes.entry(key.clone());
         if let dashmap::Entry::Occupied(known) = &entry {
             let known = known.get();
+            // The caller's term is outdated, because a later one already has a mailbox.
             if known.term.epoch > term.epoch {
                 return Ok(None);
             }

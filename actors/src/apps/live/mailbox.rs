@@ -3,6 +3,10 @@
 //! A sender takes a permit from `room`, and pushes an envelope. The key's task pops it, and returns the permit. A
 //! closed mailbox accepts nothing, so its senders look for the key's owner again. Unlike the mailbox of a durable
 //! actor, this one exists only in memory.
+//!
+//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. An *instance* is the application's
+//! value for one key, from its start hook to its stop hook. An actor stops when it has been idle for a while, unless a
+//! [`Keeper`] prevents that. A *handover* forwards the queued messages to the key's next owner.
 
 use super::activity::Progress;
 use super::delivery::Target;
@@ -25,7 +29,9 @@ const KEPT_CAPACITY: usize = 64;
 pub(super) struct Mailbox {
     pub kind: Arc<Kind>,
     pub target: Target,
+    /// The period of this node's ownership of the partition to which the mailbox belongs.
     pub term: OwnershipTerm,
+    /// The steps of the handover, for which the key's next owner waits.
     pub progress: Progress,
     /// True once the key's earlier owners have forwarded their messages, so that a sender need not wait for them.
     pub is_direct: AtomicBool,
@@ -40,6 +46,7 @@ struct Queue {
     /// True if the first envelope has already returned its permit to `room`.
     has_first_returned_room: bool,
     is_closed: bool,
+    /// Wakes the key's task when a message arrives.
     waker: Option<Waker>,
     /// The number of [`Keeper`]s: subscriptions and late replies, which prevent an idle stop.
     keepers: u32,
@@ -54,10 +61,12 @@ pub(super) enum Status {
     /// It is between two calls.
     #[default]
     Between,
+    /// It is running a method or a hook.
     Running {
         method: Cow<'static, str>,
-        /// The time at which the watchdog first saw this call.
+        /// The time at which the task that looks for hung calls first saw this call.
         seen_at: Option<Duration>,
+        /// True once the call has been reported as hung.
         is_logged: bool,
     },
     /// It has nothing to do before this time. Only a test node records this.
@@ -157,6 +166,7 @@ impl Mailbox {
         Popped::Empty { is_closed: queue.is_closed, is_kept: queue.keepers > 0, was_released }
     }
 
+    /// Takes the first envelope if `condition` accepts it, and returns its room to the senders.
     #[inline]
     fn pop_if(&self, queue: &mut Queue, condition: impl FnOnce(&mut Envelope) -> bool) -> Option<Envelope> {
         let envelope = queue.envelopes.pop_front_if(condition)?;
@@ -224,12 +234,14 @@ impl Mailbox {
         read(&mut queue.status, has_messages)
     }
 
+    /// Prevents an idle stop until the result is dropped.
     pub fn keep(self: &Arc<Self>) -> Keeper {
         self.queue().keepers += 1;
         Keeper(self.clone())
     }
 }
 
+/// Releases the lock, and then wakes the key's task if it is waiting.
 fn wake(mut queue: MutexGuard<'_, Queue>) {
     let waker = queue.waker.take();
     drop(queue);

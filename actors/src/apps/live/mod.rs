@@ -17,9 +17,10 @@
 //!
 //! # Authority
 //!
-//! An actor belongs to one ownership term of its partition. A call starts only while that term holds, although the
-//! lease's expiry is checked only once for each short batch of calls. A running call may continue after the term has
-//! ended, so the actor passes the term's epoch to outside systems as a fence.
+//! An actor belongs to one *ownership term*, the period in which this node is the only owner of its partition. A call
+//! starts only while that term holds, although the expiry of the node's lease in the store is checked only once for
+//! each short batch of calls. A running call may continue after the term has ended, so the actor passes the term's
+//! epoch to outside systems as a fence.
 //!
 //! # Failures
 //!

@@ -1,4 +1,9 @@
 //! Shows what a node's live actors are doing: to the metrics, the log, the findings and the test kit.
+//!
+//! A live actor runs one call at a time, so a call that hangs blocks all its other messages. The *watchdog* is a task
+//! that looks for such calls, and a *finding* is a problem that is reported to operators. The watchdog also *ticks*
+//! once a second, for the timeouts in `ticks.rs`. The test kit needs to know when all actors are idle, so that it can
+//! skip time.
 
 use super::mailbox::{Mailbox, Status};
 use super::ticks::TICK;
@@ -43,6 +48,7 @@ pub(super) fn start_watchdog(engine: &EngineHandle) {
     engine.env.tasks.spawn_job(Role::Findings, watch.boxed());
 }
 
+/// Notes when a call was first seen, and logs it once if it has run for [`HUNG_AFTER`] since then.
 fn log_if_hung(mailbox: &Mailbox, now: Duration) {
     let method = mailbox.inspect(|status, _| {
         let Status::Running { method, seen_at, is_logged } = status else { return None };
@@ -99,17 +105,20 @@ pub struct Outlook {
     pub is_unused: bool,
 }
 
-/// Returns the outlook of a node whose clock skips. It leaves keyed actors out, because no test kit has waited for them.
+/// Returns the outlook of a test node, whose clock skips idle time. It leaves out the actors of the older `KeyedActor`
+/// API, because no released test kit has waited for them.
 pub fn outlook(engine: &EngineHandle) -> Outlook {
     let now = engine.env.clock.monotonic();
     let activity = &engine.node.kinds.activity;
     let is_starting = activity.lock().unstarted_singletons() > 0;
     let mailboxes = activity.lock().mailboxes();
 
+    // This text stands in for the name of an actor that must always run and has not started yet.
     let busy = is_starting.then(|| "that always runs".to_owned());
     let mut outlook = Outlook { busy, next_timer: None, is_unused: activity.lock().kinds.is_empty() };
     for mailbox in mailboxes.iter().filter(|mailbox| mailbox.kind.definition.is_live()) {
         mailbox.inspect(|status, has_messages| match *status {
+            // An actor whose start hook keeps failing must not keep the clock from advancing.
             Status::Retrying => {}
             Status::Waiting(timer) if !has_messages && timer.is_none_or(|at| at > now) => {
                 outlook.next_timer = outlook.next_timer.into_iter().chain(timer).min();

@@ -1,4 +1,7 @@
 //! Carries a message, a reply or a published item of any type, and encodes it only for another node.
+//!
+//! A message to an actor on the same node is passed as a boxed value, which costs no serialisation. A *keyed actor* is
+//! a live actor of the older, deprecated API. A *definition* is the code of one kind of actors.
 
 use crate::engine::EngineHandle;
 use bytes::Bytes;

@@ -1,4 +1,8 @@
 //! Sends messages to one key. While the key's mailbox is on this node and has room, a message goes straight into it.
+//!
+//! That fast path needs no lookup of the owner and no waiting. In every other case, the message takes the slow path,
+//! `Target::send`, which also produces all errors. The sender of an *ask* waits for a reply, and the sender of a *tell*
+//! does not.
 
 use super::delivery::{ASK, Mode, TIMEOUT_MAX, Target, timed_out};
 use super::envelope::{Delivery, Envelope, MessagePermit, Receipt, ReplyChannel};
@@ -19,6 +23,7 @@ use tokio::sync::oneshot;
 pub struct Route {
     engine: Arc<EngineHandle>,
     target: Target,
+    /// The key's mailbox when it was last found on this node, which saves looking it up.
     last_mailbox: Mutex<Weak<Mailbox>>,
 }
 
@@ -46,6 +51,7 @@ impl Route {
 
     /// Sends a message and waits for its reply.
     pub async fn ask(&self, message: Message, timeout: Duration) -> EngineResult<Payload> {
+        // The actor would wait for itself for ever.
         if matches!(message, Message::Call { .. }) && self.target.is_caller() {
             return Err(EngineError::invalid_input(
                 "an actor cannot ask itself, because it runs one method at a time; use tell, or call the function",
@@ -67,6 +73,7 @@ impl Route {
 
         let reply = match delivery {
             Delivery::Done(reply) => reply,
+            // The fast path was not possible, or the mailbox closed before the message started.
             Delivery::Returned(message) => {
                 Box::pin(self.target.send(&self.engine, &mut Some(message), Mode::Ask, began, timeout)).await?
             }

@@ -1,8 +1,13 @@
-//! Runs the calls of one instance: its messages, ticks and stream items, one at a time.
+//! Runs the calls of one instance: its messages, timers and stream items, one at a time.
 //!
 //! The instance's timers and streams are its *inputs*. [`Running::serve`] takes messages and inputs in turn, and runs
 //! them in *batches*, between which other tasks get the thread. Every message passes through this file, so it avoids
 //! locks, timers and clock reads where it can.
+//!
+//! An *instance* is the application's value for one key, from its start hook to its stop hook. An *ownership term* is
+//! the period in which this node is a partition's only owner. A *receipt* holds a message's reply channel and its
+//! permit. An actor stops when it has been idle for a while, unless something *keeps* it: a subscription, a reply that
+//! is still being computed, a stream or a timer that fires once.
 
 use super::HookError;
 use super::delivery::{METHOD_FAILED, Upstream};
@@ -52,7 +57,8 @@ enum Work {
 struct Batch {
     began: Duration,
     calls: u32,
-    /// Checking the lease reads the clock. A batch is shorter than the lease's precision, so one check is enough.
+    /// True if the ownership term held when the batch began. Checking the node's lease in the store reads the clock. A
+    /// batch is shorter than that lease's precision, so one check is enough.
     has_lease: bool,
 }
 
@@ -118,6 +124,7 @@ impl Running {
         if mailbox.term.ended.is_set() || phases.expired.is_set() {
             return Poll::Ready(Work::End(Served::Stop));
         }
+        // The batch is over. Yield to other tasks, and continue right afterwards.
         let Some(may_start) = self.continue_batch(mailbox, now) else {
             context.waker().wake_by_ref();
             return Poll::Pending;
@@ -149,6 +156,7 @@ impl Running {
                 }
                 (false, is_kept)
             }
+            // A message is waiting for the ownership term to hold again, so the actor is not idle.
             Popped::Blocked => (true, true),
         };
 
@@ -166,6 +174,7 @@ impl Running {
         // Nothing announces that a paused ownership term holds again.
         let retry_at = (!may_start && (is_blocked || has_sources)).then(|| now + LOOK_EVERY);
         let wake_at = [idle_at, timer, retry_at].into_iter().flatten().min();
+        // A test clock needs to know until when the actor has nothing to do.
         if clock.skips() {
             mailbox.set_status(Status::Waiting(wake_at));
         }

@@ -1,4 +1,8 @@
 //! Takes a node's live actors through the phases of a graceful shutdown.
+//!
+//! The phases are `begun`, `closed` (no new messages from outside), `stopping` (actors stop once their mailbox is
+//! empty), `expired` (no message starts) and `aborted`. Their order lets actors finish the accepted messages, and save
+//! their state in their stop hooks. A *late* reply is computed in a separate task after its method has returned.
 
 use super::activity::{Activity, State};
 use super::handover::{self, Until};
@@ -14,7 +18,9 @@ const OVERTIME: Duration = Duration::from_secs(5);
 /// The work that a shutdown could not finish.
 #[derive(Clone, Copy)]
 pub(crate) struct Losses {
+    /// The accepted messages that were neither finished nor forwarded.
     pub messages: u64,
+    /// The stop hooks that failed or did not finish.
     pub stop_hooks: u64,
 }
 
@@ -27,6 +33,7 @@ pub(crate) struct Shutdown<'a> {
 }
 
 impl<'a> Shutdown<'a> {
+    /// Starts a shutdown. Actors still accept all messages until [`Self::finish`].
     pub fn begin(engine: &'a EngineHandle) -> Self {
         let activity = &*engine.node.kinds.activity;
         activity.phases.begun.set();
@@ -88,6 +95,7 @@ pub(crate) async fn finish_messages(engine: &EngineHandle, limit: Duration) {
     within(engine, limit, engine.node.kinds.activity.until(|state| state.pending() == 0)).await;
 }
 
+/// Returns `None` if `work` takes longer than `limit`.
 async fn within<T>(engine: &EngineHandle, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;

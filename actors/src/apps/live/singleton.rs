@@ -1,4 +1,4 @@
-//! Keeps the actor of a key running on its owner.
+//! Keeps a *singleton*, a live actor that must always run, running on the node that owns its key.
 //!
 //! Every node tries to subscribe to the key locally, which only the owner can do. That subscription starts the actor,
 //! prevents its idle stop, and ends with the instance.
@@ -14,9 +14,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+/// Spawns the task that keeps this key's actor running whenever this node owns the key.
 pub(super) fn start(engine: &EngineHandle, kind: &Kind, key: &str) {
     let target = Target { kind: kind.name.clone(), key: key.into() };
     let counters = kind.counters.clone();
+    // The test kit waits until each singleton has made its first try.
     counters.unstarted_singletons.fetch_add(1, Ordering::AcqRel);
 
     let owner = shared(engine);
@@ -29,11 +31,13 @@ pub(super) fn start(engine: &EngineHandle, kind: &Kind, key: &str) {
     engine.env.tasks.spawn_application(run.boxed());
 }
 
+/// Subscribes to the actor again whenever the subscription ends or fails. Never returns.
 async fn keep_running(engine: &Arc<EngineHandle>, target: &Target, first_try_ended: impl FnOnce()) {
     let clock = &engine.env.clock;
     let mut first_try_ended = Some(first_try_ended);
     let mut backoff = Backoff::default();
     loop {
+        // The topic does not matter, because only the subscription's lifetime is used.
         let subscribed = Upstream::here(engine, target, "".into()).await;
         if let Some(notify) = first_try_ended.take() {
             notify();

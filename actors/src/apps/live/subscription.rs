@@ -6,6 +6,9 @@
 //!
 //! A *feed* is that shared subscription, and its *pump* is the task that renews it and copies its items. A *gap* tells
 //! a subscriber that it may have missed items. Each renewal causes one.
+//!
+//! A live actor publishes items to named *topics*. Sharing means that each item crosses the network only once for each
+//! node. A subscription ends when the actor stops or moves, and renewing it starts the actor again.
 
 use super::backoff::Backoff;
 use super::delivery::{Mode, Target, Upstream, timed_out};
@@ -24,6 +27,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::Notify;
 
+/// An actor, and one of its topics.
 type Name = (Target, Cow<'static, str>);
 
 /// The feeds of a node that have a subscriber.
@@ -35,6 +39,7 @@ pub(super) struct Feeds(Mutex<BTreeMap<Name, Weak<FeedHandle>>>);
 struct Feed {
     state: Mutex<State>,
     changed: Notify,
+    /// Set when the last subscriber has gone, which stops the pump.
     is_unused: Flag,
 }
 
@@ -46,6 +51,7 @@ struct State {
     /// The number of failed attempts to subscribe, and the last error.
     failures: u64,
     last_error: Option<EngineError>,
+    /// True once the pump has stopped.
     is_closed: bool,
 }
 
@@ -86,6 +92,9 @@ impl std::fmt::Debug for Receiver {
     }
 }
 
+/// Adds a subscriber, once the actor's owner has the feed's subscription.
+///
+/// Fails with the error of the next attempt to subscribe, or after the command deadline. Earlier errors are ignored.
 pub(super) async fn subscribe(
     engine: &Arc<EngineHandle>,
     target: &Target,
@@ -149,6 +158,7 @@ impl State {
         buffer
     }
 
+    /// Copies events to all subscribers that still exist. `None` is a gap.
     fn push(&mut self, events: &[Option<Item>]) {
         self.subscribers.retain(has_reader);
         self.subscribers.iter().for_each(|buffer| buffer.push(events));
@@ -164,6 +174,7 @@ impl Pump {
         self.0.changed.notify_waiters();
     }
 
+    /// Subscribes at the key's owner, copies the items, and starts over after a pause. Never returns.
     async fn run(&self, engine: &EngineHandle, (target, topic): &Name) {
         let clock = &engine.env.clock;
         let mut backoff = Backoff::default();
@@ -188,6 +199,7 @@ impl Pump {
         }
     }
 
+    /// Copies the items of one subscription until it ends.
     async fn drain(&self, mut upstream: Upstream) {
         // The gap comes only now, so that a subscriber who reads the actor's state in response misses nothing.
         self.change(|state| {

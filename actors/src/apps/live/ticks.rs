@@ -1,7 +1,7 @@
-//! Saves the timer of a call that is answered quickly.
+//! Avoids setting a timer for a live actor's call that is answered quickly.
 //!
 //! Setting a Tokio timer often wakes another thread, which costs more than a whole local call. So a long timeout first
-//! waits for the watchdog's next tick, and sets its timer only then.
+//! waits for the next *tick*, a signal that the task in `observe.rs` sends once a second, and sets its timer only then.
 
 use leasehold_backend::Clock;
 use std::sync::Arc;
@@ -14,8 +14,10 @@ pub(super) const TICK: Duration = Duration::from_secs(1);
 /// Each thread has its own list of waiters, up to this number.
 const LISTS: usize = 16;
 
+/// The timeouts that wait for the next tick.
 #[derive(Default)]
 pub(super) struct Ticks {
+    /// True while a `Ticker` exists.
     is_running: AtomicBool,
     lists: [Waiters; LISTS],
 }
@@ -33,6 +35,7 @@ impl Ticks {
 
     /// Waits until `timeout` after `now`.
     pub async fn sleep(&self, clock: &dyn Clock, now: Duration, timeout: Duration) {
+        // A shorter timeout could expire before the next tick.
         if timeout > 2 * TICK {
             // Created before the check, so that it cannot miss the last tick.
             let tick = self.lists[thread_number() % LISTS].0.notified();
@@ -60,6 +63,7 @@ impl Drop for Ticker {
     }
 }
 
+/// Returns a number that is unique to the current thread.
 fn thread_number() -> usize {
     static THREADS: AtomicUsize = AtomicUsize::new(0);
     thread_local! {

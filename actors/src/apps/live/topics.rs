@@ -1,4 +1,8 @@
 //! Passes published items on without ever waiting: from an instance to each node, and from a node to its subscribers.
+//!
+//! A live actor publishes items to named *topics*, and a slow subscriber must not block it. So each reader has a
+//! bounded buffer. A reader that falls too far behind loses its items, and gets a *gap* instead, which tells it so. An
+//! *instance* is the application's value for one key, from its start hook to its stop hook.
 
 use super::payload::Item;
 use crate::shared::meters::lock;
@@ -33,6 +37,7 @@ impl Buffer {
                     unread.events.clear();
                     unread.events.push_back(None);
                 }
+                // Merge consecutive gaps.
                 if event.is_some() || !matches!(unread.events.back(), Some(None)) {
                     unread.events.push_back(event.clone());
                 }
@@ -44,6 +49,7 @@ impl Buffer {
         self.change(|unread| unread.is_closed = true);
     }
 
+    /// Changes the buffer, and wakes its reader after releasing the lock.
     fn change(&self, change: impl FnOnce(&mut Unread)) {
         let mut unread = lock(&self.0);
         change(&mut unread);

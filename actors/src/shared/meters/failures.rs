@@ -17,11 +17,13 @@ use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+/// The most cells of a node.
 const CELLS_MAX: usize = 200;
 
 /// The 288 intervals of a day, and the current one.
 const INTERVALS_MAX: usize = 289;
 
+/// The most bytes of a failure's reason that are kept as an example.
 const SAMPLE_BYTES_MAX: usize = 1024;
 
 /// The most executions that a group lists as examples.
@@ -46,6 +48,7 @@ pub(crate) struct Failure<'a> {
     pub reason: &'a str,
 }
 
+/// Identifies a cell. The error group contains the namespace, the kind, the category and the pattern of the reason.
 type Key = (Group, LaneId);
 
 /// The failures of five minutes.
@@ -87,7 +90,7 @@ impl Failures {
     /// that both fall into one group.
     pub fn count_try(&self, execution: &Execution, step: &StepEntry) {
         let reason = step.reason.as_deref().unwrap_or_default();
-        // An encoded reason stays as it is, because the final failure has this wording inside its envelope.
+        // An encrypted reason stays as it is, because the final failure has this wording inside the encrypted text.
         let named = step.name.as_ref().filter(|_| readable(reason) == reason).map(|name| {
             let head = headline(reason);
             let rest = reason.strip_prefix(head).map_or_else(|| format!("\n{reason}"), str::to_owned);
@@ -98,6 +101,7 @@ impl Failures {
         self.count(&Failure { execution, outcome: FailureOutcome::Try, category, reason }, step.at);
     }
 
+    /// Counts a failure in its cell, and makes it the cell's example.
     pub fn count(&self, Failure { execution, outcome, category, reason }: &Failure<'_>, at: TimestampMs) {
         let key = (Group::new(execution, *category, reason), execution.lane_id.clone());
         let sample = fitted(readable(reason), SAMPLE_BYTES_MAX);
@@ -127,6 +131,7 @@ impl Failures {
         let mut all = lock(&self.0);
         let mut emptied = Vec::new();
         for (key, cell) in &mut all.cells {
+            // The example came from an erased execution, so show the group's pattern instead.
             if cell.named.first().is_some_and(|latest| ids.contains(latest)) {
                 cell.sample.clone_from(&key.0.pattern);
             }

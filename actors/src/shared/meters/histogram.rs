@@ -1,4 +1,7 @@
 //! Counts values in fixed buckets, without a lock or an allocation.
+//!
+//! Each partition records durations for every command, so this must be cheap. A histogram does not store its `Scale`,
+//! so the caller must always pass the same one.
 
 /// The buckets of a histogram.
 pub(crate) struct Scale {
@@ -20,6 +23,7 @@ pub(crate) const CALL: Scale = Scale {
     per_unit: 1e6,
 };
 
+/// The rows of one commit.
 pub(super) const ROWS: Scale = Scale { bounds: &[1, 4, 16, 64, 256, 1024, 4096, 16_384], per_unit: 1.0 };
 
 /// The counts of one series. The bucket after the last bound takes all larger values.

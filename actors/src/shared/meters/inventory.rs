@@ -1,5 +1,7 @@
 //! Counts the stored executions of one partition.
 //!
+//! Statistics, metrics and findings read these counts, so that they need no query to the store.
+//!
 //! The partition reports each committed change to [`Inventory::change`]. After a takeover, the executions that were
 //! already stored are unknown, so the *census* scans them page by page while the partition keeps changing them. Two
 //! rules count each execution exactly once:
@@ -56,13 +58,14 @@ pub enum CensusCursor {
     End,
 }
 
-/// The counts of a lane.
+/// The counts of a lane's executions, and the start of its longest waits.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Depth {
+    /// The number of executions in each public state.
     states: [u64; PublicState::ALL.len()],
     /// Executions that wait only for a worker.
     pub runnable: u64,
-    /// Executions that belong in a ready window.
+    /// Executions that belong in a ready queue.
     pub queued: u64,
     /// Executions under a lease.
     pub leased: u64,
@@ -110,6 +113,7 @@ pub(super) fn is_undo(execution: &Execution) -> bool {
     matches!(execution.parent(), Ok(Some(link)) if link.role == ChildRole::Undo)
 }
 
+/// Returns true if an execution belongs in a ready queue. One that a *grant* reserves for a worker does not.
 pub(crate) fn is_queued(execution: &Execution) -> bool {
     execution.vector().is_eligible() && execution.grant.is_none()
 }
@@ -159,14 +163,16 @@ pub(crate) struct Inventory {
 }
 
 impl Inventory {
+    /// Creates the counts. They are exact at once if the partition is known to be `empty`.
     pub fn new(empty: bool) -> Self {
         Self { edge: if empty { CensusCursor::End } else { CensusCursor::Start }, ..Self::default() }
     }
 
-    /// Prepares a walk by time. The store must hold no end after `live_after`.
+    /// Prepares a walk by time, starting from the stored counts. The store must hold no end after `live_after`.
     pub fn resume(stored: &EndedCounts, live_after: Option<TimestampMs>) -> Self {
         let mut inventory =
             Self { ended: stored.clone(), stored_until: Some(stored.until), live_after, ..Self::default() };
+        // The census reads the unreversed executions again, and adds them back.
         inventory.ended.unreversed.clear();
         for ((lane, state), count) in &stored.counts {
             inventory.lanes.entry(lane.clone()).or_default().depth.states[*state as usize] = *count;
@@ -179,6 +185,7 @@ impl Inventory {
         self.edge == CensusCursor::Start && self.stored_until == Some(stored.until)
     }
 
+    /// Returns true once the census has counted all executions.
     pub fn is_exact(&self) -> bool {
         self.edge == CensusCursor::End
     }
@@ -193,9 +200,11 @@ impl Inventory {
         match (self.stored_until, execution.ended_at()) {
             (None, _) => CensusCursor::Id(execution.id.uuid()),
             (_, None) => CensusCursor::Open(Reverse((execution.spec.created_at, execution.id))),
+            // It ended after the takeover, and was counted then.
             (_, Some(at)) if self.live_after.is_some_and(|after| at > after) => CensusCursor::Start,
             (Some(until), Some(at)) if at > until => CensusCursor::Ended(Reverse((at, execution.id))),
             _ if execution.is_unreversed() => CensusCursor::Unreversed,
+            // The stored counts cover it.
             _ => CensusCursor::Start,
         }
     }
@@ -289,6 +298,7 @@ impl Inventory {
             }
         }
 
+        // Forget a lane without executions.
         if by < 0 && depth.states.iter().all(|count| *count == 0) {
             self.lanes.remove(&execution.lane_id);
         }

@@ -1,4 +1,7 @@
 //! Keeps the statistics of the last hour by namespace, kind and lane. A *step* here is an interval of five minutes.
+//!
+//! They answer `leasehold kinds` from memory. The number of rows in each step is bounded, because callers choose the
+//! kinds and lanes.
 
 use super::labels::Labels;
 use leasehold_contract::KindStats;
@@ -16,6 +19,7 @@ type Key = (Namespace, String, LaneId);
 /// The counts of five minutes.
 #[derive(Clone, Default)]
 pub(crate) struct Step {
+    /// The keys that have a row, which bounds their number.
     admitted: Labels<Key, 500>,
     pub rows: BTreeMap<Key, KindStats>,
     /// True if a row was dropped, because the step already had too many.
@@ -27,6 +31,7 @@ pub(crate) struct Step {
 pub(crate) struct Kinds(pub BTreeMap<u64, Arc<Step>>);
 
 impl Kinds {
+    /// Adds counts to the step that contains `minute`, and drops the oldest step once there are too many.
     pub(super) fn add(&mut self, minute: u64, row: KindStats) {
         let step = Arc::make_mut(self.0.entry(minute / STEP_MINUTES).or_default());
         let key = (row.namespace.clone(), row.kind.clone(), row.lane_id.clone());

@@ -1,4 +1,6 @@
 //! Bounds the number of values of a metric label, without letting one namespace use them all.
+//!
+//! Callers choose the names of lanes and kinds, and each value is a separate time series in Prometheus.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -16,6 +16,8 @@
 //! A failed commit was never counted, so it needs no repair. A new actor starts with an unknown inventory. Once a
 //! reader wants the counts, the *census*, a duty that scans the partition's executions, rebuilds it. Only the counts of
 //! executions that finished some time ago are stored, so that the census can skip those.
+//!
+//! A *finding* is a problem that is reported to operators. *Flow partitions* are those that hold executions.
 
 pub(crate) mod failures;
 mod histogram;
@@ -55,7 +57,7 @@ pub(crate) const MINUTE_MS: u64 = 60_000;
 /// The counts of one partition.
 pub(crate) struct Tally {
     pub inventory: Inventory,
-    /// The durable counts of ended executions. They are known once the partition `is_loaded`.
+    /// The stored counts of ended executions. They are known once the partition `is_loaded`.
     pub history: Option<Arc<EndedCounts>>,
     pub is_loaded: bool,
     /// True once a census of the partition has succeeded, or has failed permanently.
@@ -85,7 +87,7 @@ pub(crate) struct Meters {
     pub started: (Duration, TimestampMs),
     /// The namespaces that get a label.
     pub namespaces: OnceLock<Vec<Namespace>>,
-    /// True once a reader has wanted the inventories.
+    /// True once a reader has asked for the inventories. The census does not run before that.
     wanted: AtomicBool,
     /// The number of finished executions that the inventories have seen. It determines how often their counts are
     /// stored.
@@ -94,7 +96,7 @@ pub(crate) struct Meters {
     pub census: Notify,
     /// Wakes the readers that wait for the census.
     pub progress: Notify,
-    /// Wakes the duty that counts the findings.
+    /// Wakes the duty that counts the findings, when the metrics are scraped.
     pub scraped: Notify,
     /// The latest counts of the findings, by code, severity, lane and kind.
     pub findings: Mutex<BTreeMap<[String; 4], u64>>,
@@ -121,7 +123,7 @@ impl Meters {
         }
     }
 
-    /// Returns the date of a monotonic time, as if the clock had not stepped since the start.
+    /// Returns the date of a monotonic time, as if the wall clock had not jumped since the start.
     pub const fn steady(&self, monotonic: Duration) -> TimestampMs {
         self.started.1.plus(monotonic.saturating_sub(self.started.0).as_millis() as u64)
     }
@@ -176,6 +178,7 @@ impl Meters {
     pub fn close(&self, partition: Partition, tally: &SharedTally) {
         self.drain(&mut lock(tally).traffic);
         let mut tallies = lock(&self.tallies);
+        // The partition's next actor may already have its own tally here.
         if tallies.get(&partition).is_some_and(|current| Arc::ptr_eq(current, tally)) {
             tallies.remove(&partition);
             self.progress.notify_waiters();

@@ -7,7 +7,7 @@ use leasehold_core::ids::{FlowId, Namespace};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 
-/// The flows that are kept for each partition.
+/// The most flows that are kept for each partition.
 pub(crate) const KEPT_MAX: usize = 128;
 
 /// The creation of a flow, and its id.
@@ -20,6 +20,7 @@ pub(crate) struct Mark {
     removals: u64,
 }
 
+/// The newest flows of one partition, each with its namespace.
 #[derive(Clone, Default)]
 pub(crate) struct NewestFlows {
     places: BTreeMap<FlowCursor, Namespace>,
@@ -27,6 +28,7 @@ pub(crate) struct NewestFlows {
     floor: Option<FlowCursor>,
     /// False while it lacks the flows of earlier owners.
     is_known: bool,
+    /// Counts the removed flows, so that a scan can tell if one was removed while it ran.
     removals: u64,
 }
 
@@ -35,6 +37,7 @@ impl NewestFlows {
         Self { is_known: is_empty, ..Self::default() }
     }
 
+    /// Adds a flow, and drops the oldest if there are too many. A flow older than a dropped one is ignored.
     pub fn insert(&mut self, place: FlowCursor, namespace: Namespace) {
         if Some(place) > self.floor && self.places.insert(place, namespace).is_none() && self.places.len() > KEPT_MAX {
             self.floor = self.places.pop_first().map(|(place, _)| place);
@@ -55,6 +58,7 @@ impl NewestFlows {
         self.is_known && self.floor <= place
     }
 
+    /// Returns the value to pass to [`Self::learn`] after a scan that starts now.
     pub const fn mark(&self) -> Mark {
         Mark { floor: self.floor, removals: self.removals }
     }

@@ -1,4 +1,8 @@
 //! Tracks the runs in progress, and how long the runs of each kind usually take.
+//!
+//! Comparing the two reveals a handler that hangs although its worker keeps renewing the lease. A run is *silent* for
+//! as long as it has neither finished a step nor reported progress. A *healthy* run is one that completed or began to
+//! wait.
 
 use super::histogram::{Histogram, WORK};
 use super::labels::Labels;
@@ -90,6 +94,7 @@ impl OpenRuns {
 /// A sliding window would forget a kind whose handlers all hang, and would never know a nightly one.
 #[derive(Clone, Default)]
 pub(crate) struct RunTimes {
+    /// The kinds that are tracked, which bounds their number.
     admitted: Labels<KindKey, 500>,
     by_kind: BTreeMap<KindKey, Histogram>,
 }

@@ -1,4 +1,7 @@
 //! Collects the samples of one scrape and writes them as Prometheus text.
+//!
+//! Each part of the node adds its values to a `SampleSet` when the metrics are scraped, so nothing is registered in
+//! advance. The names, types and labels come from the *table* in `table.rs`.
 
 use super::histogram::Histogram;
 use super::table::{Kind, Metric, PREFIX, TABLE};
@@ -9,6 +12,7 @@ use prometheus_client::registry::Registry;
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// One series. A histogram uses `histogram`, and any other metric uses `value`.
 #[derive(Debug, Default)]
 struct Sample {
     value: f64,
@@ -26,6 +30,7 @@ impl Default for SampleSet {
 }
 
 impl SampleSet {
+    /// Returns the series with these label values, which must be in the table's order. Creates it if necessary.
     fn sample(&mut self, metric: Metric, labels: &[&str]) -> &mut Sample {
         if cfg!(any(debug_assertions, feature = "chaos")) {
             assert_eq!(labels.len(), TABLE[metric as usize].labels.len(), "{metric:?}");
@@ -35,6 +40,7 @@ impl SampleSet {
         self.0[metric as usize].entry(labels.collect()).or_default()
     }
 
+    /// Adds to a counter or a gauge.
     pub fn count(&mut self, metric: Metric, labels: &[&str], count: u64) {
         self.sample(metric, labels).value += count as f64;
     }
@@ -69,6 +75,7 @@ impl Collector for SampleSet {
             let mut family = encoder.encode_descriptor(row.name, row.help, None, kind)?;
             for (values, Sample { value, histogram }) in samples {
                 let labels = row.labels.iter().copied().zip(values.iter().map(String::as_str));
+                // An empty value means that the series has no such label.
                 let labels: Vec<_> = labels.filter(|(_, value)| !value.is_empty()).collect();
                 let mut series = family.encode_family(&labels)?;
                 match row.kind {

@@ -1,4 +1,7 @@
 //! Finds the earliest of many instants in bounded memory.
+//!
+//! The metrics report the longest wait of a lane, which can have millions of waiting executions. So nearby instants are
+//! merged into a *span*, which keeps only its bounds and a count.
 
 use leasehold_core::time::TimestampMs;
 use std::collections::VecDeque;
@@ -49,6 +52,7 @@ impl Spans {
         }
     }
 
+    /// Removes an instant, which must have been inserted before.
     pub fn remove(&mut self, at: TimestampMs) {
         let place = self.0.partition_point(|span| span.last < at);
         let Some(span) = self.0.get_mut(place) else { return };

@@ -1,4 +1,5 @@
-//! Keeps the times of the store's recent calls, so that a lasting slowness differs from one stall.
+//! Keeps the durations of the store's recent calls. Their median shows whether the store is lastingly slow, and is not
+//! raised by one call that hung.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,6 +20,7 @@ impl StoreTimes {
         self.0.push_back((now, took));
     }
 
+    /// Returns the latest duration, or 0 if there is none.
     pub fn last(&self) -> Duration {
         self.0.back().map_or(Duration::ZERO, |(_, took)| *took)
     }

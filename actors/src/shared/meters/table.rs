@@ -20,6 +20,7 @@ pub(super) struct Row {
     pub help: &'static str,
 }
 
+// Generates `Metric` and `TABLE` from rows of the form `Variant "name" Kind [labels] "help"`.
 macro_rules! metrics {
     ($($metric:ident $name:literal $kind:ident $(($scale:ident))? [$($label:ident)*] $help:literal)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,5 +1,8 @@
 //! Sums the traffic of a node since its start, under bounded sets of labels.
 //!
+//! *Traffic* is one partition's counts of changes and answers, which it passes on from time to time. A *series* is the
+//! counters for one combination of lane, kind and namespace.
+//!
 //! To limit cardinality, only the first 200 lanes and 200 kinds that a node sees get their own label, in at most 1,000
 //! combinations. The rest are labelled `other`. So that one tenant cannot use up all the labels, each namespace can
 //! still get labels for 20 lanes, 20 kinds and 100 combinations after that. The totals never exceed 1,000 lanes, 1,000
@@ -45,6 +48,7 @@ type ByLane = BTreeMap<Option<LaneId>, Throughput>;
 /// The counters and histograms of a node.
 #[derive(Clone, Default)]
 pub(crate) struct Totals {
+    /// The partitions that were taken over from a previous owner.
     pub takeovers: u64,
     heartbeats: Histogram,
     /// The times of answered heartbeats.
@@ -59,23 +63,30 @@ pub(crate) struct Totals {
     pub busy: (Duration, Duration),
     /// The rows of all commits.
     pub commit_rows: Histogram,
-    /// True while the last round of the watchdog had a finding.
+    /// True while the last search for stuck executions has found any.
     pub alarmed: bool,
     /// The monotonic time before which no throughput is kept.
     pub window_start: Duration,
+    /// The statistics of the last hour, by kind.
     pub by_kind: Kinds,
+    /// The usual duration of each kind's runs.
     pub run_times: RunTimes,
+    /// The latency of commits, by result.
     commits: BTreeMap<&'static str, Histogram>,
     lanes: Labels<LaneId, NAMES_MAX>,
     kinds: Labels<Arc<str>, NAMES_MAX>,
     keys: Labels<Key, SERIES_MAX>,
     series: BTreeMap<Key, Series>,
+    /// The counters that have a single label.
     notes: BTreeMap<Note, u64>,
+    /// The latency of commands, by operation.
     commands: BTreeMap<&'static str, Histogram>,
+    /// The latency of HTTP requests, by route and status.
     requests: BTreeMap<String, BTreeMap<u16, Histogram>>,
     timer_lag: Histogram,
     schedule_lag: Histogram,
-    /// Shared, so that a reader copies the totals quickly and sums without their lock.
+    /// The throughput of each minute. It is shared, so that a reader copies the totals quickly and sums without their
+    /// lock.
     minutes: BTreeMap<u64, Arc<ByLane>>,
 }
 
@@ -115,6 +126,7 @@ impl Totals {
         }
     }
 
+    /// Drops the throughput and the statistics by kind, so that they cover only the time from `now` on.
     pub(super) fn restart_window(&mut self, now: Duration) {
         self.minutes.clear();
         self.by_kind.0.clear();

@@ -2,6 +2,9 @@
 //!
 //! Nothing reports events such as "an attempt failed" to this module. [`Traffic::change`] derives them by comparing the
 //! old and the new record of an execution, so every command is counted in the same way.
+//!
+//! A *series* is the counts for one lane, kind and namespace. The partition collects them here without contention, and
+//! moves them to the node's totals from time to time.
 
 use super::failures::{Failure, FailureOutcome};
 use super::histogram::{CALL, Histogram, WORK, add};
@@ -55,15 +58,20 @@ pub(super) struct Key {
 #[derive(Clone, Default)]
 pub(super) struct Series {
     pub created: u64,
+    /// Finished executions, by outcome.
     pub ended: [u64; TerminalOutcome::ALL.len()],
+    /// Finished attempts, in the order of [`RESULTS`].
     pub attempts: [u64; RESULTS.len()],
     pub leases_expired: u64,
     pub deadlocks: u64,
+    /// The times from becoming runnable to being claimed.
     pub wait: Histogram,
+    /// The times for which a lease was held.
     pub run: Histogram,
     /// The runs that completed, or began to wait. A hung run never ends like that.
     pub healthy_run: Histogram,
     pub run_max_ms: u64,
+    /// Failed attempts and failed tries of steps that were followed by a retry.
     pub retried: u64,
 }
 
@@ -95,6 +103,7 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
+    /// Returns true if the counts should move to the node's totals, which keeps the search for a series short.
     pub fn is_large(&self) -> bool {
         self.series.len() >= SERIES_MAX
     }
@@ -185,13 +194,13 @@ impl Traffic {
         let series = &mut self.series[index].1;
         if has_ended {
             series.ended[new.vector().terminal_outcome() as usize] += 1;
-            // Count a deadlock only for the message that never reached the front of its mailbox. The messages that
-            // asked it fail with the same category.
+            // Count a deadlock only for the message that never became the first in its mailbox. The messages that asked
+            // it fail with the same category.
             let was_behind = old.is_none_or(Execution::is_behind_in_mailbox);
             series.deadlocks += u64::from(was_behind && Group::last_failure(new).0 == Some(DEADLOCK));
         }
 
-        // A new execution and a withdrawn claim have no attempt to count.
+        // A new execution has no attempt to count, and neither has a task that was given back.
         let Some(old) = old else {
             series.created += 1;
             return failure(new, has_ended, None);
@@ -257,7 +266,7 @@ fn ending(old: &Execution, new: &Execution) -> Option<Ending> {
         return None;
     }
     if new.vector().is_reclaimable() || before.index != after.index {
-        // A run that starts over in a new attempt has lost nothing.
+        // If it was still leased, the lease is lost. Otherwise the execution merely starts over in a new attempt.
         return is_leased(old).then_some(Ending::LeaseLost);
     }
     match after.lifecycle {

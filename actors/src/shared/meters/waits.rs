@@ -1,4 +1,5 @@
-//! Counts the waiting executions of a partition that may need an operator, for the findings.
+//! Counts the waiting executions of a partition that may need an operator, for the *findings*, which are the problems
+//! that a node reports.
 //!
 //! Executions that wait for the same cause, with the same lane, kind, capabilities and limits, form a [`Class`]. One
 //! check then covers the whole class, however many executions it has.
@@ -19,7 +20,8 @@ use std::sync::Arc;
 /// The values that the executions of a class share.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Class {
-    /// The cause by [`Cause::of`]. `UndoFailed` stands for unreversed executions, and `Unwinding` for open undos.
+    /// The cause by [`Cause::of`]. `UndoFailed` stands for executions that keep a step whose undo has failed, and
+    /// `Unwinding` for unfinished undos.
     pub cause: Cause,
     pub lane_id: LaneId,
     pub kind: String,
@@ -59,6 +61,7 @@ impl Key {
         self.spec.policy.as_ref().map_or(&[][..], |policy| policy.budget_ids.as_slice())
     }
 
+    /// Returns the values by which keys are compared.
     fn parts(&self) -> (Cause, &LaneId, FurtherLimits, &str, &Namespace, &CapabilitySet, &[BudgetId]) {
         let Self { cause, lane_id, further, spec } = self;
         (*cause, lane_id, *further, &*spec.kind, &spec.namespace, &spec.requirements, self.budgets())
@@ -91,6 +94,7 @@ pub(crate) struct Waits(BTreeMap<Key, (u64, Spans)>);
 
 impl Waits {
     /// Adds (`by` is 1) or removes (-1) an execution, if its cause needs an operator or may hide a cause that does.
+    /// `runnable` is the time since which it has waited only for a worker, if it does.
     pub(super) fn count(&mut self, execution: &Execution, cause: Cause, runnable: Option<TimestampMs>, by: i64) {
         let since = match cause {
             Cause::Unwinding => execution.spec.created_at,

@@ -3,6 +3,8 @@
 //! The *sweep* is the background scan for finished work to delete (`services/retention`). An *end* is the time at which
 //! an execution finished. A *reminder* here is a `CleanupMarker`, a stored time at which a partition has something to
 //! delete. It is unrelated to the reminders of durable actors.
+//!
+//! The *plan* is the sweep's own state (`plan.rs`), and a *turn* is one bounded step of it.
 
 mod plan;
 
@@ -20,7 +22,7 @@ use tokio::sync::Notify;
 pub(crate) struct Reports {
     /// The earliest new cleanup marker of each partition.
     pub reminders: BTreeMap<Partition, TimestampMs>,
-    /// True if a partition had an owner before.
+    /// True if this node has taken a partition that had an owner before, whose reports may be lost.
     pub inherited: bool,
     pub rules_changed: bool,
     /// True if another node has swept since the plan was made.
@@ -108,6 +110,7 @@ impl Retention {
         }
         // `|` instead of `||`, so that both flags are cleared.
         if std::mem::take(&mut reports.inherited) | std::mem::take(&mut reports.rules_changed) {
+            // Read the rules again, and examine the recent ends once more.
             plan.distrust(now);
         }
     }

@@ -7,6 +7,9 @@
 //! amount of work, such as one page. A page starts at the lowest cursor, and serves all classes that it reaches.
 //!
 //! A rule that keeps a number of executions gets its cut from the *tally*, a running count of the ends.
+//!
+//! A *cleanup marker*, called a reminder in the code, is a stored time at which a partition has something else to
+//! delete. A *place* is a position in the index.
 
 use leasehold_core::partition::Partition;
 use leasehold_core::retention::{Cutoffs, RetentionRules, SweepCursor, SweepProgress};
@@ -26,6 +29,7 @@ pub(crate) struct Plan {
     pub rules: Option<Arc<RetentionRules>>,
     /// False while the store is known to hold neither rules nor progress.
     pub stored: bool,
+    /// The cursors of the classes and the tally, which are saved from time to time.
     pub progress: SweepProgress,
     /// The number of index entries that a restart would read again, because `progress` is not saved.
     pub unsaved: usize,
@@ -70,6 +74,7 @@ impl Plan {
         self.next = Some(TimestampMs(0));
     }
 
+    /// Records that an execution ended at `at`. The next pass moves the cursors back to include it.
     pub fn note_end(&mut self, at: Option<TimestampMs>) {
         self.ended = earlier(self.ended, at);
     }
@@ -79,6 +84,7 @@ impl Plan {
         // A new end matters to a maximum count once it is counted, and to a maximum age once it is that old.
         let ages = rules.classes().filter_map(|keep| keep.max_count.map(|_| COUNT_LAG_MS).or(keep.max_age_ms));
         let by_end = earlier(self.ended, ended).zip(ages.min()).map(|(at, ms)| at.plus(ms));
+        // The time 0 means that a pass in progress is due at once.
         let by_pass = self.pass.as_ref().map(|_| TimestampMs(0));
         [by_pass, self.next, by_end].into_iter().flatten().chain(self.reminders.values().copied()).min()
     }
@@ -94,6 +100,7 @@ impl Plan {
         let behind = |class: usize| self.progress.judged[class] < cuts.places[class];
         let open = rules.classes().enumerate().filter(|(class, keep)| keep.max_age_ms.is_some() || behind(*class));
         self.open = open.map(|(class, _)| class).collect();
+        // A cursor never lies beyond its cut, which may have moved back since the last pass.
         for (judged, cut) in self.progress.judged.iter_mut().zip(&cuts.places) {
             *judged = (*judged).min(*cut);
         }
@@ -107,7 +114,7 @@ impl Plan {
         self.open.iter().copied().min_by_key(|class| self.progress.judged[*class])
     }
 
-    /// Returns true if an entry lies between the cursor and the cut of a class.
+    /// Returns true if an entry lies between the cursor and the cut of some unfinished class.
     pub fn wants(&self, cuts: &Cutoffs, place: SweepCursor) -> bool {
         self.open.iter().any(|class| self.progress.judged[*class] < Some(place) && Some(place) <= cuts.places[*class])
     }

@@ -1,6 +1,19 @@
 //! Matches the ready work of partitions (summaries) with the free capacity of workers (credits).
 //!
-//! The board only plans claims; the partitions decide them. The parent module defines the terms.
+//! The board only plans claims; the partitions decide them. It exists because a lane's executions are spread over all
+//! partitions, so only a view of all of them shows which should run next. It uses these terms:
+//!
+//! - A *credit* is a worker's request for one task. A *slot* is a worker's room for one running task. Credits beyond
+//!   the free slots are for *prefetching*, which claims tasks before a slot is free.
+//! - A *group* is the ready executions of one lane that require the same worker capabilities. A *summary* counts one
+//!   partition's executions in a group, by priority.
+//! - An execution's *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first.
+//!   A *band* is the range of ranks of one priority.
+//! - A claim's *floor* is the least urgent band that it may take, and its *horizon* is the last rank that it may take.
+//!   Both keep it from overtaking work in other partitions.
+//! - A lane gets a *turn* when it is chosen for a worker's next claim.
+//! - In a *fair lane*, keys such as tenants alternate. Its ranks contain a *round* number instead of the age.
+//! - A *fetch* is a claim that goes to another node, and a *guest* is another node's worker that claims here.
 
 mod prefetch;
 
@@ -33,9 +46,12 @@ const FULL_KEYS_MAX: usize = 1024;
 /// Checking so many ready executions for a full key is taken to cost as much as one refused claim.
 const CHECKS_PER_REFUSAL: usize = 2048;
 
+/// A registered fleet or a waiting poll.
 struct Worker {
     spec: Box<WorkerSpec>,
+    /// Receives the claimed tasks.
     sink: mpsc::Sender<Vec<Assignment>>,
+    /// The number of tasks that it has requested and that no claim is fetching yet.
     credits: u32,
     /// The number of its credits that are for prefetching and have no free slot. These are spent last.
     prefetch: u32,
@@ -65,7 +81,7 @@ pub(super) struct Match {
     pub(super) request: Box<ClaimRequest>,
     /// The worker's task channel.
     pub(super) sink: mpsc::Sender<Vec<Assignment>>,
-    /// True if it is a part of [`Board::in_flight`].
+    /// True if this claim's executions count toward [`Board::in_flight`].
     pub(super) is_counted: bool,
 }
 
@@ -82,8 +98,9 @@ pub(super) struct Board {
     pub(super) summaries: Summaries,
     /// The work of other nodes, in a cluster.
     pub(super) remote_work: Option<RemoteWork>,
+    /// The settings and the current rounds of the fair lanes.
     pub(super) fair: FairLanes,
-    /// The claims that each quota key has refused since its work was last set aside everywhere.
+    /// The claims that each quota key has refused since the partitions were last told to hold its work back.
     refusals: BTreeMap<LimitId, usize>,
     /// Counts the claims at other nodes, to rotate among the lanes in [`Self::lane_behind`].
     fetched: usize,
@@ -137,7 +154,7 @@ impl Default for Board {
 }
 
 impl Board {
-    /// Returns true if there are both credits and summaries.
+    /// Returns true if a match is possible: some worker has credits, and this node or another has ready work.
     pub(super) fn is_open(&self) -> bool {
         !self.open_lanes.is_empty()
             && (!self.summaries.is_empty() || self.remote_work.as_ref().is_some_and(RemoteWork::has_work))
@@ -162,6 +179,7 @@ impl Board {
         self.open_lanes.contains(lane)
     }
 
+    /// Sums the free slots of the workers in each lane. A slot counts in every lane of its worker.
     pub(super) fn free_slots(&self) -> BTreeMap<LaneId, u64> {
         let mut slots = BTreeMap::new();
         for worker in self.workers.values() {
@@ -181,13 +199,17 @@ impl Board {
         self.summaries.set(partition, group, summary);
     }
 
+    /// Removes all work of a partition that this node no longer serves.
     pub(super) fn forget(&mut self, partition: Partition) {
         self.summaries.forget(partition);
         self.fair.forget(partition);
     }
 
-    /// Counts a claim that a full quota key refused. Once the refusals cost more than a search for the key's work,
-    /// returns the partitions that should set that work aside.
+    /// Counts a claim that a full quota key refused. A *quota key*, such as a customer, has its own instance of a
+    /// quota.
+    ///
+    /// Once the refusals cost more than a search for the key's work, returns the partitions that should hold all of
+    /// that work back. That takes at least three refusals, and more if the backlog to search is long.
     pub(super) fn refused(&mut self, full: &FullKey) -> Vec<Partition> {
         if self.refusals.len() >= FULL_KEYS_MAX {
             self.refusals.clear();
@@ -204,6 +226,7 @@ impl Board {
         summaries().map(|(partition, _)| *partition).collect()
     }
 
+    /// Registers a worker. For a poll, `room` is the space left in its response.
     pub(super) fn open(
         &mut self,
         key: WorkerKey,
@@ -220,12 +243,14 @@ impl Board {
         self.credit(key, credits);
     }
 
+    /// Adds credits to a worker, unless it has been removed.
     pub(super) fn credit(&mut self, key: WorkerKey, credits: u32) {
         if let Some(worker) = self.workers.get(&key) {
             self.set_credits(key, worker.credits.saturating_add(credits));
         }
     }
 
+    /// Sets a worker's credits, and keeps the index of the lanes that have credits up to date.
     fn set_credits(&mut self, key: WorkerKey, credits: u32) {
         let Some(worker) = self.workers.get_mut(&key) else { return };
         let before = std::mem::replace(&mut worker.credits, credits);
@@ -267,10 +292,12 @@ impl Board {
         {
             let mut fetches = Vec::new();
             while let Some(worker) = self.workers.get(&key).filter(|worker| worker.credits > 0 && self.has_room()) {
+                // The worker has disconnected, or its poll can accept no more tasks.
                 if worker.sink.is_closed() || worker.room.as_ref().is_some_and(PollBudget::is_closed) {
                     self.close(key);
                     break;
                 }
+                // Its remaining credits are for prefetching, which `prefetch_all` handles below.
                 if worker.free_slots() == 0 {
                     break;
                 }
@@ -305,6 +332,7 @@ impl Board {
         let floor =
             |lane: &LaneId| floors.iter().find(|(known, _)| known == lane).map_or(i64::MAX, |(_, floor)| *floor);
         let best = |lane: &LaneId| self.summaries.best(std::slice::from_ref(lane), capabilities);
+        // Keep only the lanes in which this node's best work is as urgent as what the guest can get elsewhere.
         lanes.retain(|lane| best(lane).is_some_and(|(rank, _)| band(rank) <= floor(lane)));
 
         let turn = self.summaries.turn(lanes, capabilities)?;
@@ -363,7 +391,8 @@ impl Board {
         })
     }
 
-    /// Returns one of a worker's lanes in which another node has fallen behind this one, within a band.
+    /// Returns one of a worker's lanes in which another node has fallen behind this one: its work of the band `within`
+    /// is more than one round, or [`AHEAD_MS`], older than the local work.
     ///
     /// Rounds do not compare with the ranks of other lanes. So each lane is judged alone, and the lanes take turns.
     fn lane_behind<'a>(&self, spec: &'a WorkerSpec, within: i64) -> Option<&'a LaneId> {
@@ -386,9 +415,11 @@ impl Board {
         let worker = self.workers.get_mut(&key)?;
         let spec = &worker.spec;
         let summary = self.summaries.summary(turn)?;
+        // Stop at the best priority that waits anywhere else, but always allow the priority of the chosen work.
         let floor = self.summaries.rival(turn, &spec.lanes, &spec.capabilities).min(remote_band).max(band(turn.rank));
 
-        // A prefetched task could arrive first, and take the slot that this claim is for.
+        // This work may not be prefetched, so stop the worker's prefetch. A prefetched task could arrive first, and
+        // take the slot that this claim is for.
         if summary.demand > prefetch_allows {
             self.prefetching.remove(&key);
         }
@@ -430,6 +461,7 @@ impl Board {
         let spent: u32 = portions.iter().map(|portion| portion.count).sum();
         self.in_flight += self.in_flight_max.map_or(0, |_| spent as usize);
         let left = worker.credits - spent;
+        // The credits are spent in advance. A claim that gets fewer tasks refunds the rest.
         self.set_credits(key, left);
         Some(found)
     }
@@ -484,6 +516,7 @@ impl Board {
                 fetch.floors.extend(best.map(|rank| (lane[0].clone(), band(rank))));
             }
 
+            // The cluster's task that sends these claims has stopped. Forget the remote work, and refund the credits.
             if let Err(unsent) = remote_work.fetches.send(fetch) {
                 self.remote_work = None;
                 self.credit(unsent.0.worker, unsent.0.credits);

@@ -1,4 +1,8 @@
 //! Turns a match into a claim, and returns to the board what that claim leaves unused.
+//!
+//! The *board* is the dispatcher's table of ready work and waiting workers. A *match* is its plan to claim some
+//! executions from one partition for one worker. The board deducts the worker's *credits*, one for each requested task,
+//! when it makes that plan. Unless the unused credits are refunded, the worker would have idle slots for ever.
 
 use super::board::Match;
 use super::{DispatcherHandle, WorkerKey};
@@ -30,6 +34,7 @@ impl DispatcherHandle {
             if tasks.is_empty() {
                 return Vec::new();
             }
+            // Return the tasks that the worker cannot receive, so that the partition requeues them.
             match deliver.try_send(tasks) {
                 Ok(()) => Vec::new(),
                 Err(mpsc::error::TrySendError::Full(tasks) | mpsc::error::TrySendError::Closed(tasks)) => tasks,
@@ -45,7 +50,9 @@ struct CreditRefund {
     dispatcher: DispatcherHandle,
     worker: WorkerKey,
     partition: Partition,
+    /// The number of credits that the claim has spent.
     asked: u32,
+    /// The number of tasks that it has yielded.
     got: u32,
 }
 
@@ -60,7 +67,8 @@ impl Drop for CreditRefund {
     }
 }
 
-/// Counts the executions of a claim against the board's bound while it lives.
+/// Counts the executions of a claim toward the limit on claims in flight until it is dropped. That limit applies only
+/// while the store is slow.
 struct InFlight {
     dispatcher: DispatcherHandle,
     count: u32,

@@ -1,5 +1,8 @@
 //! Matches ready executions with workers that have free capacity.
 //!
+//! A worker serves whole lanes, but each lane's executions are spread over all partitions. The dispatcher knows the
+//! ready work of all of them, so that workers neither poll each partition nor miss the most urgent work.
+//!
 //! # Model
 //!
 //! Each node has one dispatcher. Partitions publish a [`QueueSummary`] for each of their queues on a shared *board*,
@@ -36,7 +39,7 @@
 //!
 //! A claim that gets fewer tasks, or is dropped, returns the unused credits. Summaries are absolute values and
 //! are sent again with each heartbeat, so a lost one is soon replaced. If the actor stops, the board is
-//! cleared and the node's incarnation ends.
+//! cleared, and the node registers under a new id and starts another dispatcher (a new *incarnation*).
 
 mod board;
 mod claim;
@@ -84,11 +87,11 @@ pub use summary::QueueSummary as Head;
 pub struct WorkerSpec {
     /// The lanes that the worker serves.
     pub lanes: Vec<LaneId>,
-    /// The logical worker.
+    /// The worker's name, which stays the same when its process restarts.
     pub worker_id: WorkerId,
-    /// Its process.
+    /// The id of this worker process.
     pub worker_instance_id: WorkerInstanceId,
-    /// The place in which the worker runs.
+    /// Says whether the worker runs inside a node or connects from outside.
     pub holder: Holder,
     /// The worker's capabilities.
     pub capabilities: CapabilitySet,
@@ -150,12 +153,16 @@ pub struct DispatcherHandle {
 
 #[derive(Default)]
 struct Inner {
+    /// Set once the actor has started.
     actor: OnceLock<ActorRef<Gathered>>,
+    /// The number of the next `WorkerKey`.
     next_worker: AtomicU64,
     board: Mutex<Board>,
     /// Makes committers wait for claims. It is unrelated to the message [`Gathered`].
     gather: Gather,
+    /// Unset only in a default handle, which never matches.
     matching: OnceLock<Matching>,
+    /// Gives access to the node's settings, and tells partitions which lanes have a worker.
     router: OnceLock<Router>,
 }
 
@@ -230,7 +237,9 @@ impl DispatcherHandle {
     /// Copies the settings that may change while the node runs.
     fn update_settings(&self, board: &mut Board) {
         let Some(env) = self.inner.router.get().map(Router::env) else { return };
+        // While the store is slow, limit the executions that are being claimed.
         board.in_flight_max = env.commit_allowance.is_reduced().then(|| env.changes_max());
+        // From format 7 on, an attempt can time out at its worker's renewal instead of by a timer.
         board.has_timeouts_on_call = env.format.in_force() >= Format::SEVEN;
     }
 
@@ -238,6 +247,7 @@ impl DispatcherHandle {
     fn match_all(&self, queued: bool) -> Vec<Match> {
         let Some(matching) = self.inner.matching.get() else { return Vec::new() };
         let mut board = self.board();
+        // Once the queued pass runs, the next change must queue another one.
         board.match_queued &= !queued;
         self.update_settings(&mut board);
         let matches = board.match_all(matching.claim_batch);
@@ -376,7 +386,8 @@ impl DispatcherHandle {
         self.board().fair.contains(lane)
     }
 
-    /// Has all partitions set aside the work of a quota key that keeps refusing claims.
+    /// Counts a refusal by a quota key. If that key keeps refusing claims, tells the partitions to hold back all of its
+    /// ready work, so that claims reach the work of other keys.
     pub(crate) fn refused(&self, full: FullKey) {
         let partitions = self.board().refused(&full);
         let full = Arc::new(full);
@@ -389,6 +400,7 @@ impl DispatcherHandle {
     pub(crate) fn join(&self, status_changed: Changes) -> mpsc::UnboundedReceiver<Fetch> {
         let (fetches, receiver) = mpsc::unbounded_channel();
         let mut board = self.board();
+        // Continue the numbering after a restart of the cluster's tasks, because peers ignore lower serial numbers.
         let serial = board.remote_work.as_ref().map_or(0, |remote_work| remote_work.serial);
         board.remote_work = Some(remote_work::RemoteWork { needs: BTreeMap::new(), serial, fetches, status_changed });
         receiver
@@ -418,7 +430,10 @@ impl DispatcherHandle {
         }
     }
 
-    /// Claims once for the worker of another node, after the workers of this one.
+    /// Claims once for the worker of another node (a *guest*), after the workers of this node have been served.
+    ///
+    /// `floors` names the least urgent priority that the claim may take in each lane, and `room` is the space in its
+    /// response.
     pub(crate) fn claim_for_guest(
         &self,
         spec: WorkerSpec,
@@ -462,6 +477,7 @@ impl DispatcherHandle {
         }
     }
 
+    /// Sends a message to a partition. If its actor has stopped, removes its work from the board instead.
     fn tell(&self, partition: Partition, message: PartitionMsg) {
         let handle = self.inner.matching.get().and_then(|matching| matching.routes.get(partition));
         if handle.is_none_or(|handle| handle.send(message).is_err()) {
@@ -470,6 +486,7 @@ impl DispatcherHandle {
     }
 }
 
+/// Replaces a partition's summaries on the board.
 fn set(board: &mut Board, partition: Partition, summaries: Vec<(ReadyGroup, Option<QueueSummary>)>) {
     for (group, summary) in summaries {
         board.set_summary(partition, group, summary);

@@ -1,4 +1,9 @@
 //! Defines the messages in which a node advertises its ready work to other nodes.
+//!
+//! A *need* is ready work that still needs a worker. A node learns from its peers' needs where its own idle workers can
+//! claim. A *group* is the ready executions of one lane that require the same worker capabilities. An execution's
+//! *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the
+//! range of ranks of one priority.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
@@ -11,6 +16,7 @@ pub(crate) struct Need {
     pub requirements: CapabilitySet,
     /// The best rank.
     pub rank: i64,
+    /// The number of ready executions.
     pub count: u32,
     /// True if an execution may have a budget or a quota.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -1,4 +1,7 @@
 //! Indexes the workers that have credits by lane, so that idle polls add nothing to the cost of a match.
+//!
+//! A *credit* is a worker's request for one task. A lane is *open* while one of its workers has credits. The dispatcher
+//! starts from the lanes that have ready work, and visits only their workers.
 
 use super::WorkerKey;
 use leasehold_core::ids::LaneId;
@@ -36,6 +39,7 @@ impl OpenLanes {
 
 /// One pass over the workers of some lanes. It begins at a key, wraps around, and visits each worker once.
 pub(super) struct Pass {
+    /// The key at which the pass begins. A worker's *distance* is its key minus this one, wrapping around.
     first: WorkerKey,
     /// The next worker of each lane, as its distance from `first`.
     next: BTreeSet<(u64, LaneId)>,
@@ -72,6 +76,7 @@ impl Pass {
     fn enqueue(&mut self, open: &OpenLanes, lane: &LaneId, least: u64) {
         let Some(workers) = open.0.get(lane) else { return };
         let worker = workers.range(self.key_at(least)..).next().or_else(|| workers.first());
+        // A smaller distance means that the search has wrapped past `first`, so this lane is finished.
         let distance = worker.map(|worker| worker.0.wrapping_sub(self.first.0));
         self.next.extend(distance.filter(|distance| *distance >= least).map(|distance| (distance, lane.clone())));
     }

@@ -2,6 +2,11 @@
 //!
 //! A node may take up to 500 ms to notice tasks that become ready on another node, unless they have a higher priority
 //! than those already waiting.
+//!
+//! Each entry that a node advertises is a `Need`. A *credit* is a worker's request for one task. An execution's *rank*
+//! is its sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of
+//! ranks of one priority. In a *fair lane*, where keys such as tenants alternate, a rank contains a *round* number
+//! instead of the age.
 
 use super::needs::{Floors, Need, Needs};
 use super::{WorkerKey, WorkerSpec};
@@ -26,6 +31,7 @@ pub(crate) struct Fetch {
     pub worker: WorkerKey,
     pub spec: WorkerSpec,
     pub credits: u32,
+    /// For each lane, the least urgent band that the claim may take, because work of that band waits elsewhere.
     pub floors: Floors,
     /// Set if the work may have a quota: the claim's position in the admission queue, and its rank.
     /// Claims with a better (lower) rank go first.
@@ -93,6 +99,7 @@ impl RemoteWork {
 }
 
 impl Need {
+    /// Returns true if work is left, and a worker with these lanes and the `offered` capabilities can run it.
     fn fits(&self, lanes: &[LaneId], offered: &CapabilitySet) -> bool {
         self.count > 0 && lanes.contains(&self.lane_id) && self.requirements.is_subset_of(offered)
     }

@@ -1,5 +1,9 @@
 //! Numbers the rounds of fair lanes, over all partitions of a node.
 //!
+//! In a *fair lane*, each execution has a *fair key*, such as a tenant, and the keys alternate so that one key's
+//! backlog cannot starve the others. An execution's *round* replaces its age in the queue's sort key, the *rank*. A
+//! *queue* here is the executions of one lane and priority that require the same capabilities.
+//!
 //! Each fair key puts as many executions into a round as its weight, and claims take the lowest rounds first. A key
 //! with a large backlog thus fills rounds far ahead, while a new key enters the round after the *present* one, which is
 //! the round being claimed.
@@ -24,6 +28,7 @@ type QueueId = (LaneId, i32, CapabilitySet);
 /// a separate key, because the limit reserves capacity for them until they are claimed.
 type KeyId = (Arc<str>, bool);
 
+/// The state of one fair key in one queue.
 #[derive(Default)]
 struct Key {
     /// The key's last round, and the number of its executions in that round.
@@ -36,7 +41,7 @@ struct Key {
 struct Queue {
     /// The lowest round at the last claim.
     present: i64,
-    /// The number of that claim.
+    /// The value of `FairLanes::claims` at that claim, which shows which queue was claimed from most recently.
     claim: u64,
     /// True if the queue may have executions that `keys` does not count, such as those stored before a reload.
     has_backlog: bool,
@@ -46,8 +51,10 @@ struct Queue {
 /// The fair lanes of a node.
 #[derive(Default)]
 pub(super) struct FairLanes {
+    /// The fairness settings of each lane, which include the weights of its keys.
     shares: BTreeMap<LaneId, Arc<LaneShares>>,
     queues: BTreeMap<QueueId, Queue>,
+    /// Counts the claims in all fair lanes.
     claims: u64,
 }
 
@@ -78,6 +85,8 @@ fn key_id(execution: &Execution, round: FairRound) -> KeyId {
 }
 
 /// Converts a search among the ranks of a queue into one among its rounds.
+///
+/// A rank is the round minus an offset for the priority. `near` is any round, from which `search` learns the priority.
 fn lowest(id: &QueueId, near: i64, search: impl FnOnce(&ReadyGroup, i64) -> Option<i64>) -> Option<i64> {
     let group = ReadyGroup { lane_id: id.0.clone(), requirements: id.2.clone() };
     let offset = i64::from(id.1) * RANK_PER_PRIORITY;
@@ -142,11 +151,13 @@ impl Rounds<'_> {
         queue.present = present;
 
         let key = queue.keys.entry(key).or_default();
+        // Start after the present round, fill the key's last round up to its weight, and then begin the next one.
         key.last = match key.last {
             (last, _) if last <= present => (present + 1, 1),
             (last, count) if count < weight.unwrap_or(1) => (last, count + 1),
             (last, _) => (last + 1, 1),
         };
+        // The cap keeps the resulting rank within the range of its priority.
         key.last.0.min(last_of_band(now.0))
     }
 
@@ -158,7 +169,8 @@ impl Rounds<'_> {
         *key.waiting.entry(partition).or_default() += 1;
     }
 
-    /// Moves the present to a claimed round. A claim by id may have passed lower ones.
+    /// Moves the present to a claimed round, or to a lower one that is still waiting, which a claim by id may have
+    /// passed. `is_counted` is true if the execution was counted by [`Self::enter`].
     pub fn advance(&mut self, execution: &Execution, round: FairRound, is_counted: bool) {
         let offered =
             lowest(&queue_id(execution, round), round.number, |group, near| self.summaries.lowest(group, near));

@@ -1,4 +1,15 @@
 //! Orders the ready work that partitions advertise, best rank first, and lets lanes take turns.
+//!
+//! The dispatcher uses this order to choose the partition for each claim. The terms are:
+//!
+//! - A *group* is the ready executions of one lane that require the same worker capabilities. A *summary* counts one
+//!   partition's executions in a group, by priority.
+//! - An execution's *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first.
+//!   A *band* is the range of ranks of one priority.
+//! - A partition holds only the start of each queue in memory. The rest is *unread*, and less urgent work must wait
+//!   until it has been read.
+//! - A lane gets a *turn* when it is chosen for a worker's next claim.
+//! - `offered` is always the set of capabilities that the worker has.
 
 mod horizon;
 
@@ -33,12 +44,13 @@ struct Group {
     by_partition: BTreeMap<Partition, QueueSummary>,
     /// The number of its summaries that have several priorities.
     mixed: usize,
-    /// The turns that went to other lanes since its last one. A new group starts with one.
+    /// The turns that went to other lanes since this group's last one. A new group starts with a count of 1.
     passed: Cell<u32>,
     /// True until its first turn.
     is_new: Cell<bool>,
     /// The best band of which other nodes know.
     announced: Cell<i64>,
+    /// The cached last rank that a claim may take without overtaking too much older work.
     horizon: Cell<Option<Horizon>>,
 }
 
@@ -50,6 +62,7 @@ impl Group {
         NextQueue { group: self.shared.clone(), partition, rank, most }
     }
 
+    /// Adds a partition's summary to the indexes. Any earlier one must have been removed with [`Self::take`].
     fn put(&mut self, partition: Partition, summary: QueueSummary) {
         self.mixed += usize::from(summary.levels.len() > 1);
         self.ranked.extend(summary.rank().map(|rank| (rank, partition)));
@@ -57,6 +70,7 @@ impl Group {
         self.by_partition.extend((!summary.is_empty()).then_some((partition, summary)));
     }
 
+    /// Removes a partition's summary from the indexes, and returns it.
     fn take(&mut self, partition: Partition) -> Option<QueueSummary> {
         let summary = self.by_partition.remove(&partition)?;
         self.mixed -= usize::from(summary.levels.len() > 1);
@@ -106,6 +120,7 @@ pub struct Portion {
     /// The best rank.
     pub rank: i64,
     pub count: u32,
+    /// True if one of the executions may have a budget or a quota.
     pub has_limit: bool,
 }
 
@@ -113,7 +128,7 @@ pub struct Portion {
 #[derive(Debug, Default)]
 pub struct Summaries {
     lanes: BTreeMap<LaneId, BTreeMap<CapabilitySet, Group>>,
-    /// True if a group may be more urgent than was announced.
+    /// True if a group may have more urgent work than the other nodes have been told.
     has_news: bool,
 }
 
@@ -193,7 +208,8 @@ impl Summaries {
             .filter(|(rank, ..)| band(*rank) <= self.read_until(lane, offered))
     }
 
-    /// Returns the band of the next work in a worker's lanes, if that is the same in all, and all may be prefetched.
+    /// Returns the band of the next work in a worker's lanes, if that band is the same in all lanes and all of that
+    /// work may be prefetched, which means claimed before the worker has a free slot.
     ///
     /// One lane that needs a slot stops all, because the others would never leave a slot free for it.
     /// So does a less urgent lane, whose tasks would never reach the front of the worker's queue.
@@ -236,6 +252,7 @@ impl Summaries {
         let is_urgent = |rank: i64| band(rank) == band(best);
         let (rank, partition, group) = entrants()
             .filter(|(rank, _, state)| is_urgent(*rank) || state.passed.get() >= URGENT_TURNS)
+            // The lane that has missed the most turns goes first.
             .min_by_key(|(rank, partition, state)| (Reverse(state.passed.get()), *rank, *partition))?;
 
         group.is_new.set(false);
@@ -291,6 +308,7 @@ impl Summaries {
     /// Returns the lowest rank of a group in the band of `near`.
     pub fn lowest(&self, group: &ReadyGroup, near: i64) -> Option<i64> {
         let state = self.group(group)?;
+        // The first rank of the band, paired with the lowest partition.
         let from = (last_of_band(near) - RANK_PER_PRIORITY + 1, Partition::flow(0));
         let firsts = [&state.ranked, &state.unread].into_iter().filter_map(|ranks| ranks.range(from..).next());
         firsts.map(|(rank, _)| *rank).min().filter(|rank| band(*rank) == band(near))
@@ -344,12 +362,14 @@ impl Summaries {
         is_more_urgent
     }
 
-    /// Lists each group's work by priority. The first priority of every group goes before the second of any.
+    /// Lists the ready work to advertise to other nodes, with one entry for each group and priority. The first priority
+    /// of every group goes before the second of any, so that truncating the list drops the lower priorities.
     pub(crate) fn needs(&self) -> Vec<Need> {
         let mut needs = Vec::new();
         for groups in self.lanes.values() {
             let floor = read_until(groups.values());
             for state in groups.values() {
+                // If the urgent work is gone, note that, so that its return is announced as news.
                 state.announced.set(state.announced.get().max(state.band()));
 
                 let mut all = QueueSummary::default();

@@ -1,4 +1,12 @@
 //! Describes the ready work that one partition has in one group.
+//!
+//! The dispatcher compares these summaries to choose the partition for each claim, without seeing the executions. A
+//! *group* is the ready executions of one lane that require the same worker capabilities. An execution's *rank* is its
+//! sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of ranks
+//! of one priority.
+//!
+//! To *prefetch* a task is to claim it before its worker has a free slot. A partition's *window* is the start of the
+//! queue, which it holds in memory.
 
 use leasehold_contract::CREDITS_MAX;
 use leasehold_core::record::band;
@@ -88,6 +96,7 @@ impl QueueSummary {
         self.runs.iter().take_while(|(rank, _)| *rank <= horizon).map(|(_, count)| count).sum()
     }
 
+    /// Counts the executions that may go to a worker without a free slot.
     pub(crate) fn count_prefetchable(&self) -> usize {
         self.count().saturating_sub(self.kept_for_slots)
     }

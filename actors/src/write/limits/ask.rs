@@ -1,4 +1,9 @@
 //! Asks budgets and quota policies whether the candidates of a claim may start.
+//!
+//! Limits live in other partitions than their executions, so a claim must send them commands before it can lease
+//! anything. Their permission is called *admission*. A quota admits an execution by reserving a *slot*, one unit of
+//! concurrency, and returning a numbered *ticket* that the claim can use once. A policy may have a separate quota for
+//! each *key*, such as a customer. An *audit* later frees any slot whose execution is not running.
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;
@@ -66,13 +71,14 @@ struct Closed {
 }
 
 impl Closed {
+    /// Returns the budget's refusal, unless the budget lets this execution finish the work that it has begun.
     fn refusal_of(&self, execution: &Execution) -> Option<Refusal> {
         let passes = self.budget.as_ref().is_some_and(|budget| budget.lets_finish(execution));
         (!passes).then(|| self.refusal.clone())
     }
 }
 
-/// Returns `None` if a budget admits all work.
+/// Returns the state of a budget that refuses work, or `None` if it admits all work.
 async fn check_budget(
     env: &Env,
     router: &Router,
@@ -119,6 +125,7 @@ async fn take_slots(
     }
 
     let mut all: Vec<_> = own.iter().chain(others.iter().flat_map(|other| &other.executions)).collect();
+    // The quota decides in this order, so the most urgent executions get its last slots.
     all.sort_by_key(|execution| execution.rank());
     let answers = BTreeMap::from_iter(send(env, router, id, &all).await);
 

@@ -5,6 +5,11 @@
 //! and then stores its results with one `TendLimit` command, called `step` here.
 //!
 //! A policy can give each *key*, such as a customer, its own quota. Its *total* is a limit on all keys together.
+//!
+//! A *slot* is one unit of a quota's concurrency. It leaks if its claim never happens, so an *audit* asks the
+//! execution's partition whether the slot is in use. Slots are stored in *pages*, one for each partition of executions.
+//! The slots of keys that are below their limit are *pooled* in the policy's pages, which saves writes. A limit's
+//! *head* holds its version and its count of waiters. A waiter's *rank* is its sort key, lowest first.
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;
@@ -36,6 +41,7 @@ pub(crate) struct LimitMaintenance<'a> {
 }
 
 impl LimitMaintenance<'_> {
+    /// Reads up to `limit` records of this partition from the store, starting after the key `after`.
     pub(super) async fn scan<T: Named>(
         &self,
         range: RecordRange,
@@ -104,6 +110,7 @@ impl LimitMaintenance<'_> {
         let tended = join_all(limits.into_iter().map(|limit| self.maintain(limit, until))).await;
         self.router.submit(ExpireRecords { home: self.home, alarms }).await?;
         tended.into_iter().collect::<EngineResult<()>>()?;
+        // More alarms may be due, so run again immediately.
         Ok(Some(AT_ONCE))
     }
 
@@ -116,7 +123,7 @@ impl LimitMaintenance<'_> {
         let mut result = Ok(());
         if let Some(policy) = quota.as_ref().filter(|quota| quota.stores_total()) {
             match Box::pin(self.tend_total(policy)).await {
-                // The total had work and has stored its own pass, so only a due audit is a reason to continue.
+                // The total had work and has stored its own pass, so only an audit that is due is a reason to continue.
                 Ok(true) if audited.is_none() => return Ok(()),
                 tended => result = tended.map(drop),
             }
@@ -162,6 +169,7 @@ impl LimitMaintenance<'_> {
         let now = self.env.time.now();
         let range = RecordKind::LimitWaiter.under(limit.uuid());
         let mut waiters = self.scan::<Waiter>(range, None, max_wakes as usize).await?;
+        // A short page means that no other waiter existed at this version of the limit.
         step.emptied = (waiters.len() < max_wakes as usize).then_some(version);
 
         // To prevent starvation, a long-waiting execution of a lower priority sometimes replaces the last waiter. A
@@ -180,6 +188,7 @@ impl LimitMaintenance<'_> {
             *last = old;
         }
 
+        // Send one command to each partition that holds some of the waiters.
         let mut homes = BTreeMap::<Partition, Vec<Waiter>>::new();
         for waiter in waiters {
             homes.entry(waiter.execution_id.home()).or_default().push(*waiter);
@@ -214,6 +223,7 @@ impl LimitMaintenance<'_> {
             let (due, later): (Vec<_>, Vec<_>) = slots.into_iter().partition(|(_, slot)| slot.audit_at <= now);
             next = later.iter().map(|(_, slot)| slot.audit_at).fold(next, TimestampMs::min);
             let home = Partition::flow(partition);
+            // The chunks bound the size of each command.
             audits.extend(due.chunks(256).map(|slots| AuditSlots { home, id, slots: slots.to_vec() }));
         };
 
@@ -261,6 +271,7 @@ impl LimitMaintenance<'_> {
         let head = match self.load(limit).await? {
             (Some(budget), _) => {
                 let visit = |held: Arc<Reservation>| {
+                    // Count only the reservations of the budget's current generation.
                     for (dimension, amount) in held.amounts.iter().filter(|_| held.generation == budget.generation) {
                         let sum = reserved.entry(dimension.clone()).or_default();
                         *sum = sum.saturating_add(*amount);

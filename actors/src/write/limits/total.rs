@@ -2,6 +2,10 @@
 //!
 //! Executions wait at their key, and keys wait in the total's queue. When the total has capacity, the first keys in
 //! that queue each wake some executions. This file also counts the keys' slots, to initialise or verify the total.
+//!
+//! A *key*, such as a customer, has its own quota under the policy. A *waiter* is an execution that a quota has
+//! refused, and a *slot* is one unit of concurrency. A *place* is a key's entry in the total's queue. Places are
+//! ordered by *rank*, lowest first, and a *band* is the range of ranks of one priority.
 
 use super::maintenance::LimitMaintenance;
 use futures::future::join_all;
@@ -71,6 +75,8 @@ impl LimitMaintenance<'_> {
         let now = self.env.time.now();
         // Track this under the id of the key range, because the policy's own id is used for its waiters without a key.
         let limit = LimitId::Quota(KeyRange::of(last.policy_id).uuid().into());
+        // `earn` counts these wake-ups, and after enough of them returns the rank at which a lower priority starts.
+        // `serve`, below, checks that the key found there has waited long enough.
         let Some(rank) = self.env.shares.earn(limit, last.rank, max_wakes as usize, now) else { return Ok(None) };
 
         let range = RecordKind::WaitingKey.under(last.policy_id.as_uuid());
@@ -89,11 +95,13 @@ impl LimitMaintenance<'_> {
         let mut step = TendLimit::new(self.home, LimitId::Quota(id));
         let key = match self.load_key(policy, id).await {
             Ok(key) => key,
+            // A failed read still yields an update for the key, unless the key's record is corrupt.
             Err(error) => return ((error.code() != "corruption").then_some(step), Err(error)),
         };
 
         let now = self.env.time.now();
         step.absent = key.absent(now);
+        // A key of a lower priority that is served only against starvation wakes a single waiter.
         let max_wakes = key.calls(now).min(if is_aged { 1 } else { share });
         let result = self.wake(&mut step, key.head.version, max_wakes, is_aged).await;
         (Some(step), result.flatten())
@@ -102,6 +110,7 @@ impl LimitMaintenance<'_> {
     /// Loads the quota of a key, and applies the policy's current limits to it.
     async fn load_key(&self, policy: &Quota, id: QuotaPolicyId) -> EngineResult<Quota> {
         let (_, stored) = self.load(LimitId::Quota(id)).await?;
+        // A key without a record has used nothing yet.
         let mut key = stored.map_or_else(|| Quota::unused(id), Arc::unwrap_or_clone);
         if key.quota_key()?.is_some() {
             key.follow(policy)?;
@@ -128,6 +137,7 @@ impl LimitMaintenance<'_> {
             for key in page.iter().filter(|key| key.active > 0 || key.head.waiting > 0) {
                 step.keys.push(TendLimit::new(self.home, LimitId::Quota(key.id)));
             }
+            // The last page tells the total that the count is complete.
             step.counted = counting.filter(|_| next.is_none());
             self.router.submit(step).await?;
             cursor = next;

@@ -28,8 +28,10 @@
 //!
 //! # Authority
 //!
-//! The store accepts commits only under the partition's current epoch and nonce. A command that waits for no
-//! commit is answered only while the node's lease is valid.
+//! The store accepts commits only under the partition's current epoch and nonce. The *nonce* is a random number that
+//! the node draws each time it registers, and that the store checks together with the epoch. A command that waits for
+//! no commit is answered only while the node's lease is valid. The *node's lease* is the node's own registration in the
+//! store, which its heartbeat renews.
 //!
 //! # Failures
 //!

@@ -1,4 +1,11 @@
 //! Holds the state of a partition actor, and passes each message to the part that it concerns.
+//!
+//! A handler only records its message. `make_progress` then starts all work that has become possible, so no handler
+//! needs to know what it has unblocked.
+//!
+//! A *generation* is the partition's in-memory state from one load to the next. To *park* work here means to keep it in
+//! memory until it can run, which is unrelated to a parked workflow. An *offer* tells the dispatcher about the
+//! partition's ready work. A clock *step* is a jump of the wall clock, after which a *sweep* shifts the timers.
 
 use super::commit::Commit;
 use super::leases::Leases;
@@ -26,19 +33,25 @@ pub struct State {
     pub(super) env: Arc<Env>,
     pub(super) router: Router,
     pub(super) node: NodeId,
+    /// The node's own lease in the store. Without it, the actor must not answer from memory.
     pub(super) node_lease: Arc<NodeLease>,
+    /// The random number of the node's current registration, which the store checks together with the epoch.
     pub(super) nonce: u64,
     pub(super) partition: Partition,
     pub(super) myself: ActorRef<PartitionMsg>,
     pub(super) dispatcher: DispatcherHandle,
+    /// Marks the partition's event log as owned by this node, until it is dropped.
     _log: logs::Owned,
+    /// Counts this actor in the supervision statistics.
     _running_guard: RunningGuard,
 
     pub(super) phase: Phase,
+    /// True from a request to reload until the reload begins.
     pub(super) reload_asked: bool,
     pub(super) handover: Handover,
     /// The state that a reload replaces. The other fields survive it.
     pub(super) generation: Generation,
+    /// The work that waits for a load or for room in a commit, in the order of its arrival.
     pub(super) parked: VecDeque<Parked>,
 
     pub(super) reconcilers: Reconcilers,
@@ -52,6 +65,7 @@ impl State {
     /// The state of an actor that starts.
     pub(super) fn new(myself: ActorRef<PartitionMsg>, args: PartitionArgs) -> Self {
         let partition = args.taken.partition;
+        // Remember each id of this node, so that leases of its own workers can be told from those of other engines.
         args.env.incarnations.insert(args.node);
         let tasks = Tasks::of(myself.get_cell(), &args.env.tree, Some(partition));
 
@@ -94,6 +108,7 @@ impl State {
         // `make_progress` has told the committer about the staged claim.
         let _round = if let PartitionMsg::Claim(request, _) = &mut message { request.round.take() } else { None };
 
+        // Ignore the result of background work that began before the last reload.
         if self.generation.is_stale(&message) {
             drop(message);
         } else {

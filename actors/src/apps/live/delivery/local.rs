@@ -1,4 +1,11 @@
 //! Puts a message into a mailbox on this node, after the key's earlier owners have forwarded theirs.
+//!
+//! When a key moves to this node, its previous owner *forwards* the messages that were queued there. New messages wait
+//! for those, so that each sender's messages keep their order.
+//!
+//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. An *ownership term* is the period in
+//! which this node is a partition's only owner. A mailbox's *supervisor* is the task that runs its actor. A *keyed
+//! actor* is a live actor of the older, deprecated API.
 
 use super::{ASK, Mode, Target, is_inside_actor, not_registered, supervisor};
 use crate::apps::live::envelope::{Delivery, Envelope, MessagePermit, Receipt};
@@ -28,6 +35,7 @@ impl Target {
         mode: Mode,
     ) -> EngineResult<Option<Payload>> {
         let partition = self.partition(engine);
+        // A forwarded message waits only for the owners after the one that accepted it.
         let until = Until::Forwarded { after_epoch: mode.forwarded_from().unwrap_or(0) };
         loop {
             let term = engine.term(partition).await?;
@@ -35,6 +43,7 @@ impl Target {
             if let (Some(kind), Some(message)) = (&kind, &mut *message) {
                 kind.prepare(message)?;
                 if mode.forwarded_from().is_some() {
+                    // Keep the partition from moving on while the previous owner is still forwarding.
                     term.departure.note_forwarding(engine.env.clock.monotonic());
                 }
                 handover::wait(engine, &term, Some((&self.kind, &self.key)), until).await;
@@ -42,6 +51,7 @@ impl Target {
             if engine.env.terms.node_ended.is_set() || self.is_closed(engine, kind.as_deref(), mode) {
                 return Err(unserved(partition));
             }
+            // The partition has moved meanwhile. The next call of `term` fails, unless it has come back.
             if term.ended.is_set() {
                 continue;
             }
@@ -84,6 +94,7 @@ impl Target {
         let Some((mailbox, opened)) = kind.mailbox(&self.key, term)? else {
             return take(unsent).map(Delivery::Returned);
         };
+        // This message has waited for all earlier owners, so later senders may use the fast path.
         if mode.forwarded_from().is_none() {
             mailbox.is_direct.store(true, Ordering::Release);
         }
@@ -106,6 +117,7 @@ impl Target {
                 }
             }
         };
+        // The mailbox has closed.
         let Ok(room) = room else { return take(unsent).map(Delivery::Returned) };
 
         let (reply_to, reply) = matches!(mode, Mode::Ask | Mode::Subscribe).then(oneshot::channel).unzip();

@@ -1,7 +1,11 @@
 //! Takes a message to the mailbox at the owner of its key, at most once.
 //!
-//! This is the slow path, which a `Route` takes if it has no open mailbox on this node. [`Target::send`] finds the
-//! owner, and retries for as long as the message has certainly not started.
+//! This is the slow path, which a sender's `Route` takes if the key has no open mailbox on this node. [`Target::send`]
+//! finds the owner, and retries for as long as the message has certainly not started.
+//!
+//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. When a key moves to another node, its
+//! queued tells are *forwarded* there. A *kind* is a registered type of live actor. A *keyed actor* is a live actor of
+//! the older, deprecated API.
 //!
 //! | File | Job |
 //! |---|---|
@@ -39,6 +43,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tracing::{Instrument, Span};
 
+/// The name of an ask in errors.
 pub(super) const ASK: &str = "ask_actor";
 
 /// The `backend` of the transport error that carries the error of a method.
@@ -64,10 +69,12 @@ tokio::task_local! {
     static CURRENT: Arc<Mailbox>;
 }
 
+/// Returns true if the current task is running a live actor's method or hook.
 fn is_inside_actor() -> bool {
     CURRENT.try_with(|_| ()).is_ok()
 }
 
+/// Returns the error for a kind that this node has not registered.
 fn not_registered(kind: &str) -> EngineError {
     EngineError::invalid_input(format!(
         "{NOT_REGISTERED} {kind:?}; register the actor on every node, and set `weight = 0` in the cluster settings of \
@@ -101,10 +108,13 @@ pub(super) const fn timed_out(mode: Mode, timeout: Duration) -> EngineError {
 /// The way in which a message is sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
+    /// The sender waits for a reply.
     Ask,
+    /// The sender waits only until the message is in the mailbox.
     Tell,
     /// A tell that the actor of this epoch had accepted.
     Forward(u64),
+    /// The sender subscribes to a topic of the actor.
     Subscribe,
 }
 
@@ -147,6 +157,7 @@ impl Target {
     /// Opens the span of a message, below the span of its sender.
     #[inline]
     pub fn message_span(&self, mode: Mode) -> Span {
+        // Skip all work for spans while they are disabled, because every message passes here.
         if tracing::level_filters::LevelFilter::current() < tracing::Level::INFO {
             return Span::none();
         }
@@ -244,6 +255,7 @@ impl Target {
             answer
         };
         let retrying = async {
+            // A forwarded message has no caller who would see a timeout, so log once if it takes long.
             let mut warn_after = mode.forwarded_from().map(|_| engine.env.options.command_deadline);
             loop {
                 let error = match engine.router.at_owner(partition, once).await {
@@ -309,6 +321,7 @@ impl Target {
         if let Some(Message::Subscribe(topic)) = message {
             let request = Subscribe { kind, key, topic: topic.to_string() };
             let mut responses = peer.open(&request).await?;
+            // The first response only confirms the subscription.
             responses.next().await?;
             return Ok(Some(Box::new(Upstream::Remote(responses))));
         }

@@ -1,4 +1,11 @@
 //! Finds out whether the next owner of a key can run its queued messages, and whether it waits for the old actor.
+//!
+//! When a key moves, this node forwards its queued messages to the next owner. During a rollback, that node may lack
+//! the code to decode them. This node then *keeps* the messages and runs them itself, which is safe only while the next
+//! owner waits and starts no actor for the key.
+//!
+//! An *ownership term* is the period in which this node is a partition's only owner. The *node's lease* is the node's
+//! own registration in the store, which its heartbeat renews.
 
 use super::Target;
 use crate::apps::live::handover::OVERLAP_MAX;
@@ -27,10 +34,12 @@ impl Target {
     ) -> bool {
         let once = |peer: Option<Arc<Peer>>| async move {
             match peer {
+                // This node owns the partition again, and can decode its own messages.
                 None => engine.term(term.partition).await.map(|_| false),
                 Some(peer) => self.rejects_any(&peer, term, messages).await,
             }
         };
+        // Once this node has lost its lease, the next owner no longer waits for it, so keeping would be unsafe.
         while term.has_kept_lease() {
             match engine.router.at_owner(term.partition, once).await {
                 Ok(must_keep) => return must_keep,
@@ -41,6 +50,7 @@ impl Target {
         false
     }
 
+    /// Returns true if the peer cannot run one of the messages, or if one could not even be encoded.
     async fn rejects_any(&self, peer: &Peer, term: &OwnershipTerm, messages: Option<&[Bytes]>) -> EngineResult<bool> {
         let Some(messages) = messages else { return Ok(true) };
         let check = |message| async move {
@@ -72,7 +82,8 @@ pub(super) async fn overlapped(engine: &EngineHandle, term: &OwnershipTerm) {
     }
 }
 
-/// Returns true if the key's owner cannot start an actor now, because it waits for this node.
+/// Returns true if the key's owner cannot start an actor now, because it waits for this node. That is so while this
+/// node has its lease and can reach that owner.
 pub(super) fn is_alone(engine: &EngineHandle, term: &OwnershipTerm) -> bool {
     // When a whole cluster stops, the next owner may be gone before this node.
     if engine.node.kinds.activity.phases.begun.is_set() {

@@ -6,6 +6,10 @@
 //! 2. It closes the mailbox, returns the queued asks to their callers, and forwards the tells to the next owner.
 //! 3. If that owner cannot decode the tells, this node *keeps* them. It runs them under an *extended* ownership term,
 //!    while the next actor waits.
+//!
+//! An *instance* is the application's value for one key, from its start hook to its stop hook. An *ownership term* is
+//! the period in which this node is a partition's only owner. The sender of an *ask* waits for a reply, and the sender
+//! of a *tell* does not.
 
 mod lifecycle;
 
@@ -35,9 +39,11 @@ const OFFER_PAUSE_MAX: Duration = Duration::from_secs(5);
 struct Supervisor {
     engine: Arc<EngineHandle>,
     mailbox: Arc<Mailbox>,
+    /// Lets the key's next owner, and a shutdown, find this actor and wait for it.
     registration: Registration,
     /// True once the key has moved and this node runs the tells that it kept.
     is_extended: bool,
+    /// Counts the actor in the supervision statistics.
     _running: RunningGuard,
 }
 
@@ -59,7 +65,7 @@ fn when(condition: impl Fn() -> bool) -> impl Future<Output = ()> {
 }
 
 impl Drop for Supervisor {
-    /// The caller of an ask may find the next owner. A tell ends with this node.
+    /// Closes the mailbox. Queued asks return to their callers, who look for the next owner. Queued tells are lost.
     fn drop(&mut self) {
         self.mailbox.close();
     }
@@ -88,14 +94,16 @@ impl Supervisor {
         }
     }
 
-    /// Runs until the key is idle, the ownership term ends or the node stops.
+    /// Runs until the key is idle, the ownership term ends or the node stops. `actor_permit` counts the actor toward
+    /// its kind's `actors_max`.
     async fn run(mut self, actor_permit: OwnedSemaphorePermit) {
         let (engine, mailbox) = (self.engine.clone(), self.mailbox.clone());
         let phases = &mailbox.kind.activity.phases;
         tokio::select! {
             biased;
             () = engine.env.terms.node_ended.wait() => {}
-            // This branch is polled before the work, so a flag cannot be set unnoticed in between.
+            // This branch never completes. It registers the task with the flags that `when` reads. It is polled before
+            // the work, so a flag cannot be set unnoticed in between.
             () = async {
                 tokio::join!(biased; mailbox.term.ended.wait(), phases.stopping.wait(), phases.expired.wait());
                 std::future::pending::<()>().await;
@@ -111,6 +119,7 @@ impl Supervisor {
 
     /// Serves the mailbox, and then hands it over. Returns the tells if this node must run them, at most once.
     async fn run_term(&self, actor_permit: Option<OwnedSemaphorePermit>) -> Vec<Envelope> {
+        // Set once the last instance has stopped.
         let is_served = AtomicBool::new(false);
         let ((), kept) = tokio::join!(
             biased;

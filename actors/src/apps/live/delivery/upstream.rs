@@ -1,4 +1,8 @@
 //! Carries the items of one topic from an instance to one subscribing node.
+//!
+//! A live actor publishes items to named *topics*. An *instance* is the application's value for one key, from its start
+//! hook to its stop hook. Each subscribing node has one `Upstream` for each topic, from which it copies the items to
+//! all its subscribers. An *event* is an item, or `None` for a *gap*, which means that items were missed.
 
 use super::{Mode, Target};
 use crate::apps::live::mailbox::Keeper;
@@ -20,7 +24,9 @@ const BATCH_ITEMS: usize = 128;
 
 /// A subscription that an instance has registered. It travels to its caller as the reply of a message.
 pub(in crate::apps::live) enum Upstream {
+    /// The instance is on this node. The `Keeper` prevents it from stopping for being idle.
     Local(Arc<Buffer>, #[expect(dead_code, reason = "it is only held")] Keeper),
+    /// The instance is on another node.
     Remote(ResponseStream<Vec<Option<Bytes>>>),
 }
 
@@ -31,6 +37,7 @@ impl Content for Upstream {
 }
 
 impl Upstream {
+    /// Takes the subscription out of the reply to a `Subscribe` message.
     pub fn of(reply: Option<Payload>) -> EngineResult<Self> {
         reply.map(take).ok_or(EngineError::OutcomeUnknown { op: Mode::Subscribe.op() })
     }
@@ -74,6 +81,7 @@ pub(crate) fn stream_topic(
     subscribed.try_flatten_stream()
 }
 
+/// Encodes an item for another node. One that cannot be encoded becomes a gap.
 fn encode(target: &Target, item: &Item) -> Option<Bytes> {
     let encoded = item.encode().inspect_err(|error| {
         let kind = &*target.kind;

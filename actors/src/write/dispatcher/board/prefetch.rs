@@ -1,4 +1,9 @@
 //! Claims tasks ahead of time for workers whose slots are all busy, so that a freed slot does not wait for a commit.
+//!
+//! A *slot* is a worker's room for one running task. A *credit* is a worker's request for one task. Credits beyond the
+//! free slots are the ones for prefetching. A prefetched task waits in its worker, so prefetching stops whenever that
+//! could let it overtake more urgent work. An execution's *rank* is its sort key in the queue, which combines priority
+//! and age, and a lower rank runs first. A *band* is the range of ranks of one priority.
 
 use super::{Board, Choice, Match, Worker};
 use crate::write::dispatcher::{Demand, WorkerKey};
@@ -21,6 +26,7 @@ impl Worker {
 
 impl Board {
     /// Adds credits to a worker, and starts or stops its prefetch. `prefetch` of its total credits have no free slot.
+    /// `is_wanted` is true if the worker currently wants to prefetch.
     pub(in super::super) fn credit_ahead(&mut self, key: WorkerKey, credits: u32, prefetch: u32, is_wanted: bool) {
         let Some(worker) = self.workers.get_mut(&key) else { return };
         worker.prefetch = prefetch;
@@ -38,6 +44,9 @@ impl Board {
     }
 
     /// Returns the highest [`Demand`] of an execution that this worker may prefetch.
+    ///
+    /// An execution with a timeout qualifies only if its wait in the worker can be added to that timeout. That needs
+    /// support from both the store's format and the worker, and a long enough lease.
     pub(super) fn prefetch_allows(&self, worker: &Worker) -> Demand {
         if self.has_timeouts_on_call && worker.has_opted_in() && worker.spec.lease_ttl_ms >= PREFETCH_LEASE_MS_MIN {
             Demand::ExtendedTimeout

@@ -4,6 +4,10 @@
 //! the next execution of a partition may be thousands of places further back in its lane. So a claim stops at the
 //! *horizon*: the last rank that has at most [`PASSED_MAX`] executions before it.
 //!
+//! An execution's *rank* is its sort key in the queue, and a lower rank runs first. A *turn* is the queue and partition
+//! that were chosen for a claim, and a *credit* is a request for one task. A *run* here is a pair of a rank and the
+//! number of executions that have it.
+//!
 //! A task can also overtake the tasks that workers have prefetched, up to 512 for each worker. If a worker has a free
 //! slot, a task can also overtake those that the node is still loading from the store.
 
@@ -12,7 +16,8 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::partition::Partition;
 use std::collections::BinaryHeap;
 
-/// With the 512 tasks in a worker's prefetch, a task then starts fewer than 1,000 places early.
+/// The most executions that a claim may overtake. With the 512 tasks in a worker's prefetch, a task then starts fewer
+/// than 1,000 places early.
 const PASSED_MAX: usize = 400;
 
 /// A cached horizon is reused for this many credits. That is safe, because claims only move the true horizon back.
@@ -23,7 +28,9 @@ const REUSED_FOR: u32 = 128;
 pub(super) struct Horizon {
     /// The best rank when it was computed. If a better rank appears, the horizon must be computed again.
     first: i64,
+    /// The last rank that a claim may take.
     last: i64,
+    /// The number of tasks that may still be claimed before it is computed again.
     credits_left: u32,
 }
 
@@ -32,7 +39,8 @@ impl Summaries {
     pub fn horizon(&self, turn: &NextQueue, offered: &CapabilitySet, credits: u32) -> i64 {
         let Some(group) = self.group(&turn.group) else { return i64::MAX };
 
-        // A partition that has more executions than this claim in the same span may have thousands unread behind them.
+        // Also stop where another partition's part in memory ends, if that part has more executions than this claim
+        // takes. Such a partition may have thousands more in the store, which the horizon has not counted.
         let is_denser = |other: &Partition| {
             *other != turn.partition
                 && group.by_partition.get(other).is_some_and(|summary| summary.count() > credits as usize)
@@ -77,10 +85,12 @@ impl OldestRuns {
         self.runs.peek().filter(|_| self.total > PASSED_MAX).map(|(rank, _)| *rank)
     }
 
+    /// Returns true if executions of this rank would be among the oldest.
     fn accepts(&self, rank: i64) -> bool {
         self.last().is_none_or(|last| rank < last)
     }
 
+    /// Adds one partition's runs, and drops the newest runs that are no longer needed to exceed the limit.
     fn merge(&mut self, ascending: &[(i64, usize)]) {
         for &(rank, count) in ascending {
             if !self.accepts(rank) {

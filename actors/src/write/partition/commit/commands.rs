@@ -1,7 +1,13 @@
 //! Loads the records of a command, decides it and holds the answer until it is durable.
 //!
-//! A command that lacks records is parked and decided after the load. A rule that panics fails only its own
-//! command and stages nothing.
+//! The actor never awaits the store. So a command whose records are not cached *wants* them, which requests a load, and
+//! is *parked* in memory until the load ends. That is unrelated to a parked workflow. A rule that panics fails only its
+//! own command and stages nothing.
+//!
+//! Commits are numbered, and `commit.durable` is the last one that the store has confirmed. After a commit has failed
+//! because of one command, its commands are *isolated*: they are retried one at a time, so that only that one fails.
+//! `generation` is the state that a reload discards. A *blob* is an execution's payload or result, which is stored
+//! apart from its record. The *node's lease* is the node's own registration in the store, which its heartbeat renews.
 
 use super::release::{Release, answer};
 use crate::env::store_error;
@@ -45,7 +51,7 @@ impl State {
         if let Subject::Execution(id) = submit.command.subject()
             && self.generation.cache.execution(id.uuid()).is_some_and(|execution| execution.waits.is_none())
         {
-            // The execution would be marked if it had a record of waits, so no load is needed.
+            // An execution that has a record of its waits says so in `waits`. This one has none, so no load is needed.
             self.generation.cache.absent(WaitKey::Waits(id.uuid()).into());
         }
 
@@ -152,6 +158,7 @@ impl State {
         }
     }
 
+    /// Fails the callers that wait for a load which has failed.
     fn fail_parked(&mut self, error: &EngineError) {
         self.generation.loads.end_partial_decisions();
         for parked in std::mem::take(&mut self.parked) {
@@ -163,6 +170,7 @@ impl State {
                 }
                 Parked::Due(ids) => {
                     for id in ids {
+                        // Unmark the timers, so that the next tick fires them again.
                         self.generation.timers.end_settling(id);
                     }
                 }
@@ -189,7 +197,8 @@ impl State {
             return;
         }
 
-        // The sender has given up, perhaps because the store has lost the cause of these posts.
+        // Drop posts whose sender has stopped waiting. A failover of the store may have lost the commit that sent them,
+        // and the sender retries if they still exist.
         if matches!(submit.command, Command::ReceivePosts(_)) && submit.port.is_closed() {
             return self.isolated_command_decided(0);
         }
@@ -217,11 +226,14 @@ impl State {
         };
         self.isolated_command_decided(commit);
 
-        // Without the node's lease, another owner may have changed what is in memory.
+        // An answer that waits for no commit rests on memory alone. Without the node's lease, another owner may have
+        // changed the records since.
         let uncertain = commit <= self.commit.durable && !self.node_lease.holds();
         self.hold(submit, if uncertain { Err(self.unavailable()) } else { outcome }, commit);
     }
 
+    /// Decides a caller's command. If it delivers an intent, its changes commit only while the store still has the
+    /// sender's commit (the *cause*).
     fn decide_submitted(&mut self, submit: &Submit) -> Tried {
         let Some(cause) = &submit.cause else { return self.decide(&submit.command) };
         self.commit.slot.set_cause(Some(**cause));
@@ -295,6 +307,7 @@ impl State {
             }
         };
 
+        // Reject new work for other partitions while too much of it is still undelivered.
         if let Err(full) = self.generation.work.outbox.check_room(command, &changes) {
             return Tried::Decided(Err(full), self.commit.durable);
         }
@@ -318,6 +331,7 @@ impl State {
 
     /// Runs the command's rule on the cached records, catching a panic.
     fn verdict(&self, command: &Command, now: TimestampMs, random: f64) -> std::thread::Result<Verdict> {
+        // The rule must see a lease's confirmed expiry, which may be later than the stored one.
         let promised_until = match command.subject() {
             Subject::Execution(id) => self.generation.leases.promised_until(id.uuid()),
             Subject::Flow(_) | Subject::Partition(_) => None,
@@ -341,8 +355,8 @@ impl State {
         match self.decide(&command) {
             Tried::Decided(Ok(_), _) => {
                 if let Command::HoldBack(held) = &command {
-                    // If this command had to wait for records, claims have skipped the refused execution meanwhile.
-                    // wakes.
+                    // If this command had to wait for records, claims have skipped the refused execution meanwhile. It
+                    // is blocked now, so claims must be able to choose it as soon as its limit wakes it.
                     self.end_cooldown(held.execution_id.uuid());
                 }
             }
@@ -356,6 +370,7 @@ impl State {
 
     /// Creates the partition's first key for signing waitpoint tokens, if it has none.
     fn ensure_key(&mut self) {
+        // `Some(None)` means that the record is known not to exist.
         if !matches!(self.generation.cache.find(&WaitKey::Keyring.into()), Some(None)) {
             return;
         }
@@ -382,6 +397,7 @@ impl State {
         }
 
         let moment = self.moment();
+        // Use the normal path if a jump of the clock cannot be applied yet, or if this renewal times the attempt out.
         if !self.rebase_for(command, &moment) || self.triggered_timeout(command, moment.now).is_some() {
             return None;
         }

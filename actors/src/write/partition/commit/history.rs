@@ -2,6 +2,9 @@
 //! is exact up to a cutoff time, which advances periodically.
 //! A *census* is the scan that counts the stored executions for the metrics.
 //! See `docs/design/observability.md#counts`.
+//!
+//! A *tally* holds one partition's metrics, and its *inventory* is the part that counts executions. A *round* is one
+//! occasion on which all partitions of the node store their counts.
 
 use super::pending_metrics::PendingMetrics;
 use crate::env::Env;
@@ -44,6 +47,7 @@ impl History {
         set.changes.extend(next.and_then(|next| self.replace(next)));
     }
 
+    /// Makes `next` the current record, and returns the change that stores or deletes it, if it differs.
     fn replace(&mut self, next: EndedCounts) -> Option<Change> {
         let key = next.key();
         let new = next.is_worth_storing().then(|| Arc::new(next));
@@ -67,6 +71,7 @@ impl History {
         if round == self.round {
             return None;
         }
+        // The counts are not known before a census has finished. Request one, unless that has been tried already.
         if !tally.inventory.knows_ends() {
             if !tally.is_tried {
                 env.meters.census.notify_one();
@@ -74,6 +79,7 @@ impl History {
             return None;
         }
 
+        // The inventory counts only durable changes, so add the staged ones.
         let mut next = tally.inventory.ended.clone();
         for (version, delta) in metrics.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             if let Some(execution) = version {

@@ -1,4 +1,7 @@
-//! Queues the commands of a failed commit. Each gets a commit of its own, so that only the cause fails.
+//! Queues the commands of a failed commit, to retry them one at a time.
+//!
+//! A commit contains many commands, and the store does not say which of them it rejected. Each therefore gets a commit
+//! of its own, so that only the one that caused the failure fails. New commands queue behind them.
 
 use crate::write::messages::Submit;
 use std::collections::VecDeque;
@@ -7,6 +10,7 @@ use std::time::Duration;
 /// The progress of the command that runs alone.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Progress {
+    /// No command is running.
     #[default]
     Idle,
     /// It waits for its records.
@@ -15,6 +19,7 @@ enum Progress {
     Committing(u64),
 }
 
+/// The commands that must run alone, and the progress of the current one.
 #[derive(Default)]
 pub(crate) struct Isolation {
     queue: VecDeque<Submit>,
@@ -54,6 +59,7 @@ impl Isolation {
         }
     }
 
+    /// Lets the next command start, if the current one was waiting for this commit or an earlier one.
     pub fn durable(&mut self, commit: u64) {
         if matches!(self.current, Progress::Committing(alone) if alone <= commit) {
             self.current = Progress::Idle;
@@ -65,6 +71,7 @@ impl Isolation {
         self.queue.front().map(|submit| submit.deadline)
     }
 
+    /// Removes the first queued command if its deadline has passed.
     pub fn pop_overdue(&mut self, now: Duration) -> Option<Submit> {
         self.queue.pop_front_if(|submit| submit.deadline <= now)
     }

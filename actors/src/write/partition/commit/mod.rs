@@ -1,4 +1,8 @@
 //! Decides commands on cached records, stages their changes, and answers once those are durable.
+//!
+//! The changes are staged in the partition's *slot*, a buffer that a committer task empties. The partition numbers its
+//! commits, and each response waits for one of these numbers. A *generation* is the partition's in-memory state from
+//! one load to the next.
 
 mod commands;
 mod history;
@@ -26,15 +30,17 @@ pub(super) struct Commit {
     committer: CommitterHandle,
     events: EventHub,
     pub slot: Arc<Slot>,
-    /// The epoch at the latest load. Each recovery overwrites it.
+    /// The epoch at the latest load. It identifies the places in fair lanes that were assigned since that load.
     pub loaded_epoch: u64,
     /// The number of the latest durable commit.
     pub durable: u64,
     /// The commit of the latest staged change.
     pub last_staged: u64,
+    /// The metrics of staged changes, which are counted once those are durable.
     pub metrics: PendingMetrics,
     /// Maintains the stored counts of finished executions.
     pub history: History,
+    /// The responses, tasks and events that wait for a commit.
     pub waiting: Waiting,
     /// Retries the commands of a failed commit one by one, so that only the one that caused the failure fails.
     pub isolation: Isolation,

@@ -1,4 +1,8 @@
 //! Handles the outcome of a commit: sends the responses that waited for it, or reloads the partition if it failed.
+//!
+//! A failed commit needs a reload because the cache already contains its changes. `generation` is the state that a
+//! reload discards. To *park* work here means to keep it in memory until it can run, which is unrelated to a parked
+//! workflow.
 
 use super::release::{self, Release, answer};
 use crate::env::failure_log;
@@ -29,12 +33,14 @@ impl State {
         }
     }
 
+    /// Tells each part of the partition that a commit is durable, and sends the outputs that waited for it.
     fn became_durable(&mut self, commit: u64) {
         self.commit.durable = commit;
         self.commit.metrics.durable(commit);
         self.generation.ready.durable(commit);
         self.generation.backlog.durable(commit);
         self.generation.timers.durable(commit);
+        // Tell retention about the executions that have ended.
         self.reconcilers.unreported.durable(commit, &self.env.retention, self.partition, &mut self.generation.cache);
 
         for release in self.commit.waiting.take_until(commit) {
@@ -50,16 +56,19 @@ impl State {
 
         self.make_room();
         self.commit.isolation.durable(commit);
+        // Resume the work that was parked because the commit had reached its size limit, or too many timers had fired.
         let has_room = self.generation.full_commit.take_if(|full_commit| *full_commit <= commit).is_some();
         if std::mem::take(&mut self.generation.timers.awaits_room) || has_room {
             self.run_parked();
         }
     }
 
-    /// Evicts records if the cache is over its limit, unless a partial decision may still need them.
+    /// Evicts records if the cache is over its limit. Does nothing while a command waits for further records, because
+    /// it still needs those that it has already read.
     pub(crate) fn make_room(&mut self) {
         if !self.generation.loads.has_partial_decisions() {
-            // A load may return an earlier version of its record, and each claim reads the record of its lane.
+            // Keep a record that is being loaded, because the load may return an earlier version of it. Also keep the
+            // record of a lane that has work, because each claim reads it.
             let has_work =
                 |key: &RecordKey| matches!(key, RecordKey::Lane(lane) if self.generation.ready.has_work(lane));
             self.generation
@@ -68,6 +77,7 @@ impl State {
         }
     }
 
+    /// Logs a failed execution. An expired lease also counts as a failure in the supervision statistics.
     fn note_failure(&self, execution: &Execution) {
         self.env.failure_log.note(execution);
         if let Some(lease) = execution.lease.as_ref().filter(|_| failure_log::has_lapsed(execution)) {

@@ -1,4 +1,7 @@
 //! Defers the metrics of staged changes and responses until they are durable, so that a failed commit is not counted.
+//!
+//! The counts go into the partition's *tally*. Its `inventory` counts the executions by state, and its `traffic` counts
+//! what has happened in the current minute. The *census* is the scan of the store that initialises the inventory.
 
 use crate::env::Env;
 use crate::shared::meters::table::Metric;
@@ -27,16 +30,25 @@ const RETAINED_CAPACITY: usize = 256;
 /// An execution before or after a change. `None` means that it does not exist.
 type Version = Option<Arc<Execution>>;
 
+/// Something to count once its commit is durable.
 enum Entry {
+    /// An execution was created, changed or deleted.
     Change { old: Version, new: Version, at: TimestampMs },
+    /// A command was answered. Its start time is derived from its deadline.
     Answer { operation: &'static str, deadline: Duration },
+    /// A counter to increment, with its label.
     Note(Note),
+    /// A schedule fired.
     Fired(Box<ScheduleFired>),
+    /// A flow was created or deleted.
     Flow { header: Arc<Flow>, exists: bool },
+    /// A try of a step failed, and will be retried.
     FailedTry(Arc<Execution>, Box<StepEntry>),
+    /// The stored counts of ended executions changed.
     History(Option<Arc<EndedCounts>>),
 }
 
+/// One partition's metrics, and the entries that are not counted yet.
 pub(crate) struct PendingMetrics {
     env: Arc<Env>,
     partition: Partition,
@@ -113,7 +125,8 @@ impl PendingMetrics {
         })
     }
 
-    /// Counts a page of the census.
+    /// Counts a page of the census, which ends at the cursor `edge`. Executions with staged changes count in their last
+    /// durable version, because those changes are counted when they commit.
     pub fn page(&self, page: Vec<Arc<Execution>>, edge: CensusCursor) {
         // Iterate backwards, so that each execution ends up with the version before its first staged change.
         let mut durable = std::collections::BTreeMap::new();
@@ -130,6 +143,7 @@ impl Drop for PendingMetrics {
     }
 }
 
+/// Adds entries to a partition's tally.
 fn count(
     env: &Env,
     Tally { inventory, traffic, flows, history, .. }: &mut Tally,
@@ -137,9 +151,11 @@ fn count(
 ) {
     let now = env.clock.monotonic();
     let minute = env.meters.minute(now);
+    // The namespaces that get their own label in the metrics.
     let labelled = env.meters.namespaces.get().map_or(&[][..], Vec::as_slice);
 
     for entry in entries {
+        // Move the partition's counts to the node's totals when the minute ends, or when they have grown large.
         if traffic.minute != minute || traffic.is_large() {
             env.meters.drain(traffic);
             traffic.minute = minute;
@@ -194,6 +210,7 @@ fn timed_out(old: &Waits, new: &Waits) -> Option<&'static str> {
     let reached = after.closed.as_ref().map_or(after.timeout.is_none(), |closed| {
         matches!(closed.reason, TimedOutAutoResume | TimedOutCancel | TimedOutExpire | TimedOutFail)
     });
+    // The metric's label is the blocking reason, so build the state of an execution with such a suspension.
     let suspended = StateVector::created(Park::Eligible).leased().suspended(before.reason.suspended_for());
     reached.then_some(suspended.blocking_reason().as_str())
 }
@@ -205,7 +222,7 @@ fn fired(outcome: Result<&Reply, &EngineError>) -> Option<Entry> {
     Some(Entry::Fired(Box::new(fired.clone())))
 }
 
-/// Returns the counter to increment for a signal delivery or a fenced call.
+/// Returns the counter to increment for a signal delivery, or for a call that was rejected because its lease had ended.
 fn note(command: &Command, outcome: Result<&Reply, &EngineError>) -> Option<Note> {
     match outcome.map_err(EngineError::code) {
         Ok(Reply::DeliverSignal(outcome) | Reply::DeliverApprovalSignal(outcome)) => Some(match outcome {

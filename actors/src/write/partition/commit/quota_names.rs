@@ -2,9 +2,12 @@
 //!
 //! A quota's *name* here is the name of its record, which is its id.
 //!
-//! A key whose slots are pooled needs no record of its own. So the ids are listed only after the first change to pooled
-//! slots, once per generation. Changes are tracked from the start of the generation, so the set contains every stored
-//! quota, and possibly some deleted ones.
+//! A quota policy can have many *keys*, such as customers. While a key is below its limit, its slots (units of
+//! concurrency) are *pooled* in the policy's records, and it has no record of its own. Each request for such a key
+//! would otherwise read the store and find nothing.
+//!
+//! The ids are listed only after the first change to pooled slots, and once for each load of the partition. Changes are
+//! tracked from that load on, so the set contains every stored quota, and possibly some deleted ones.
 
 use leasehold_core::decision::Change;
 use leasehold_core::record::{RecordKey, RecordKind};
@@ -14,13 +17,18 @@ use uuid::Uuid;
 /// With more quotas than this, the partition forgets their names and loads each.
 pub(crate) const NAMES_MAX: usize = 1 << 16;
 
+/// The progress of reading the ids of all stored quotas.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Listing {
+    /// No pooled slots have changed, so the list is not needed.
     #[default]
     Unwanted,
+    /// The list is needed, and no read has started.
     Wanted,
     Running,
+    /// The set contains every stored quota.
     Complete,
+    /// There are more than [`NAMES_MAX`] quotas, so the set is not kept.
     TooLong,
 }
 
@@ -30,6 +38,7 @@ pub(crate) struct QuotaNames {
     listing: Listing,
 }
 
+/// Returns the id in the key of a quota's record, or `None` for any other key.
 fn id_of(key: &RecordKey) -> Option<Uuid> {
     match key {
         RecordKey::Named(key) if key.kind == RecordKind::Quota => Uuid::from_slice(&key.name).ok(),

@@ -3,6 +3,9 @@
 //! A record is never evicted before its changes are durable. Other records count against a byte limit for the whole
 //! node. The oldest is evicted first, with a second chance if it changed recently. Executions with a long delay and
 //! records of rarely read (*cold*) kinds are evicted as soon as they are durable.
+//!
+//! Rules are pure and cannot read the store, so the cache also remembers which records do not exist. A *blob* is an
+//! execution's payload or result, which is stored apart from its record.
 
 use super::quota_names::QuotaNames;
 use super::weight;
@@ -18,11 +21,13 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 struct Entry {
+    /// `None` means that the record is known not to exist.
     record: Option<Record>,
     /// The commit that contains the record's last change.
     staged_in: u64,
     /// True if the record has changed since it was cached or last passed over for eviction. Reads do not count.
     used: bool,
+    /// The estimated memory of the key and the record.
     bytes: usize,
 }
 
@@ -31,6 +36,7 @@ pub struct RecordCache {
     entries: HashMap<RecordKey, Entry, RandomState>,
     /// The blobs of cached executions. `None` means that the blob is known not to exist.
     blobs: HashMap<BlobKey, Option<Blob>, RandomState>,
+    /// The keys in the order of eviction. It may still list keys that were removed.
     order: VecDeque<RecordKey>,
     /// Executions with a long delay and cold records, each with the commit after which it can be evicted.
     evict_early: VecDeque<(u64, RecordKey)>,
@@ -76,7 +82,8 @@ fn is_dropped_early(key: &RecordKey) -> bool {
     matches!(key, RecordKey::Execution(_)) || is_uncached(key) || is_cold(key)
 }
 
-/// Returns the memory of a hash table with this capacity. An eighth of its slots stays free.
+/// Returns the memory of a hash table with this capacity. An eighth of its slots stays free, and each slot has one
+/// control byte.
 fn table_bytes<K, V>(capacity: usize) -> usize {
     (capacity + capacity / 7) * (size_of::<(K, V)>() + 1)
 }
@@ -163,6 +170,7 @@ impl RecordCache {
         self.count_tables();
     }
 
+    /// Updates the memory that is charged for the hash tables and the eviction queue.
     fn count_tables(&mut self) {
         let [entries, blobs] = &mut self.capacities;
         // Estimate twice the length, because repeated inserts and removals grow a hash table to about that capacity.
@@ -250,6 +258,7 @@ impl RecordCache {
                 self.drop_entry(&key);
             }
         }
+        // The 64 keeps a small queue from being reallocated after every commit.
         if is_sparse(self.evict_early.len() + 64, self.evict_early.capacity()) {
             self.evict_early.shrink_to_fit();
         }
@@ -276,10 +285,12 @@ impl RecordCache {
         }
     }
 
+    /// Removes a record, and the blobs of an execution.
     fn drop_entry(&mut self, key: &RecordKey) {
         if let Some(entry) = self.entries.remove(key) {
             self.part.shrink(entry.bytes);
         }
+        // After this eviction, a missing entry no longer proves that a record does not exist.
         self.complete &= is_dropped_early(key);
 
         if let RecordKey::Execution(id) = key {

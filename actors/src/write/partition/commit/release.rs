@@ -67,9 +67,11 @@ pub struct Retries {
     pub together: Vec<Parked>,
 }
 
-/// Fails or retries everything that waited for a failed commit. Notifications are dropped. If the store is full, the
-/// commands that add data fail and the rest are retried together. If an unknown command caused the failure, each is
-/// retried alone. If no command caused it, all fail.
+/// Fails or retries everything that waited for a failed commit. Notifications are dropped.
+///
+/// - If the store is full, the commands that add work fail, and the other commands and the claims are retried together.
+/// - If an unknown command caused the failure, each command is retried alone.
+/// - If no command caused it, all fail.
 pub fn plan_retries(waiting: Vec<Release>, error: &EngineError, blame: FailureCause) -> Retries {
     let mut retries = Retries::default();
     let grows = |release: &Release| matches!(release, Release::Answer { submit, .. } if submit.command.grows());

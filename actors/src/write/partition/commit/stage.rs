@@ -1,4 +1,8 @@
-//! Stages changes for the committer, and updates all that is derived from records.
+//! Stages changes for the committer, and updates the in-memory state that is derived from records.
+//!
+//! Every change passes through [`State::stage`], so the cache, the ready queues, the timers and the leases always agree
+//! with the staged records. Each of those has a method named `follow` or `staged` for this. The *slot* is the buffer
+//! from which a committer takes the changes.
 
 use super::release::Release;
 use crate::env::failure_log;
@@ -14,7 +18,8 @@ use std::sync::Arc;
 impl State {
     /// Stages changes and updates all state that is derived from records. Returns the number of their commit.
     pub(crate) fn stage(&mut self, mut changes: ChangeSet, time: TimestampMs) -> u64 {
-        // These steps add to the changes, so they come before the copy.
+        // These steps add to the changes, so they come before the copy. They add the places in fair lanes, the stored
+        // counts of ended executions, and the timers that delete generated idempotency keys.
         self.give_rounds(&mut changes, time);
         self.commit.history.follow(&mut changes);
         self.reconcilers.generated_keys.follow(&self.env, self.partition, &mut changes, time);
@@ -23,9 +28,11 @@ impl State {
         let records = changes.changes.clone();
         let blobs = changes.blobs.clone();
         let has_subscribers = self.commit.events.is_heard();
+        // An entry's `facts` say what happened to the execution. Subscribers get only the entries that have some.
         let published = changes.events.iter().filter(|entry| has_subscribers && !entry.facts.is_empty());
         let events: Vec<_> = published.map(|entry| entry.event.clone()).collect();
 
+        // Add the intents for other partitions that these changes cause.
         self.generation.work.outbox.pack(&mut changes, &self.commit.slot, &self.env.options.partitions);
         leasehold_core::mailbox::thin_events(&mut changes);
         #[cfg(any(test, feature = "chaos"))]
@@ -36,6 +43,7 @@ impl State {
         let staged = self.commit.slot.stage(changes, time);
         let derived = ChangeSet { changes: records, blobs, ..ChangeSet::default() };
         self.commit.last_staged = staged.commit;
+        // The commit has reached its size limit, so further work waits until it is durable.
         if self.commit.slot.size() >= self.env.commit_allowance.size() {
             self.generation.full_commit = Some(staged.commit);
         }
@@ -61,6 +69,7 @@ impl State {
         for event in events {
             self.commit.waiting.add(staged.commit, Release::Event(Arc::new(event)));
         }
+        // The committer is told later, by `announce`, so that further changes can join this commit.
         if staged.announce {
             self.generation.unannounced = Some(staged.turn);
         }

@@ -1,4 +1,7 @@
 //! Estimates the heap memory of cached records. An estimate errs upwards, and counts shared parts for each record.
+//!
+//! The record cache has a limit in bytes, and Rust cannot measure the size of a value on the heap. Each function here
+//! returns the estimated bytes of the value that it is named after.
 
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::record::flow::{FlowRecord, Member};
@@ -10,10 +13,10 @@ use std::collections::BTreeMap;
 /// The estimated bytes of a wait or flow record, excluding its strings and lists.
 const FIXED: usize = 400;
 
-/// The estimated bytes of the names in a lease, an attempt or a grant.
+/// The estimated bytes of the names in a lease, an attempt or a grant. Other small records use it too.
 const NAMES: usize = 200;
 
-/// Returns the cost of one allocation: its counters, and the allocator's rounding.
+/// Returns the cost of allocating `bytes`, including reference counts and the allocator's rounding.
 const fn block(bytes: usize) -> usize {
     bytes + bytes / 8 + 32
 }

@@ -1,6 +1,11 @@
 //! Asks the limits of a claim's candidates for admission, and resumes the claim with the results. The requests go to
 //! other partitions, so they run in background tasks.
 //!
+//! *Admission* is the permission of an execution's budgets and quotas to start it. A claim's *candidates* are the
+//! executions that it has chosen. They stay *reserved* while it waits, so that no other claim chooses them. A quota
+//! admits an execution with a numbered *ticket*, which is valid only while it is above the execution's `turn` counter.
+//! A refused execution is *held back*: it leaves the ready queue until its limit wakes it.
+//!
 //! [`crate::write::limits`] describes the whole protocol.
 
 use crate::supervision::Role;
@@ -24,6 +29,7 @@ const ADMISSION_TTL: Duration = Duration::from_secs(5);
 const REFUSALS_MAX: u64 = 4096;
 
 impl State {
+    /// Runs a request in a background task, and sends its result to this actor as a message.
     fn start_request(&mut self, request: impl Future<Output = AdmissionReply> + Send + 'static) {
         let myself = self.myself.clone();
         let generation = self.generation.number;
@@ -51,7 +57,8 @@ impl State {
         }
     }
 
-    /// Ends a candidate's cooldown, so that claims can choose it. Once it is held back, its limit may wake it at any
+    /// Ends a candidate's *cooldown*, the time for which it stays reserved after a refusal or a failed request, so that
+    /// claims can choose it again. This must happen once it is held back, because its limit may then wake it at any
     /// time.
     pub(crate) fn end_cooldown(&mut self, id: Uuid) {
         if self.generation.admissions.cooling_down.remove(&id) {
@@ -118,8 +125,8 @@ impl State {
                     full_key = full_key.or_else(|| FullKey::of(self.generation.cache.execution(id)?, &refusal));
                     let parked = self.parked.len();
                     self.run_internal(HoldBack { execution_id, refusal }.into_command());
-                    // A parked `HoldBack` is waiting for a flow's records. Until then, every claim would be refused
-                    // again.
+                    // `HoldBack` was parked, because it needs records of the execution's flow. Until it runs, the
+                    // execution is still ready and every claim of it would be refused again, so keep it reserved.
                     if self.parked.len() > parked {
                         cooling_down.push(id);
                     } else {
@@ -134,6 +141,7 @@ impl State {
             candidates.retain(|candidate| *candidate != id);
         }
 
+        // One key of a quota policy, such as a customer, is at its limit. Hold back its other executions too.
         if let Some(full) = full_key {
             self.set_aside(&full);
             self.dispatcher.refused(full);
@@ -152,6 +160,8 @@ impl State {
             });
         }
 
+        // A claim without a group did not come from the dispatcher, so nobody else would retry it. The request counter
+        // ends its search at the latest after `REFUSALS_MAX` requests.
         let may_try_others = failure.is_none() && request.group.is_none() && !number.is_multiple_of(REFUSALS_MAX);
         if may_try_others || !candidates.is_empty() {
             self.claim_candidates(request, sink, candidates);
@@ -170,6 +180,7 @@ impl State {
         };
 
         self.generation.admissions.cached.remove(&id);
+        // Unwrap the claim's own reply from that of `Admitted`.
         let outcome = outcome.map(|reply| Admitted::outcome(reply).map_or_else(|other| other, |inner| *inner));
 
         // The quota granted a slot that the claim did not use, so ask the quota to check it.

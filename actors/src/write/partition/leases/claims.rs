@@ -1,4 +1,9 @@
 //! Chooses executions from the ready windows, leases them and delivers them once the claim is durable.
+//!
+//! A *window* holds the first entries of a stored queue in memory. The executions that a claim chooses from it are its
+//! *candidates*. A claim may have to wait for their records, or for *admission* by their budgets and quotas. It is then
+//! *parked* in memory, and its candidates are *reserved* so that no other claim chooses them. To *want* a record is to
+//! request its load. A claim's `sink` is the callback that receives its tasks.
 
 use crate::write::delivery;
 use crate::write::last_suspension;
@@ -41,6 +46,7 @@ impl State {
             return;
         }
         if !self.serves() || self.awaits_scan(&request) {
+            // This wait may be long, so it must not count toward the node's limit on claims in flight.
             request.in_flight = None;
             self.parked.push_back(Parked::Claim(request, sink, Vec::new()));
             return;
@@ -55,6 +61,7 @@ impl State {
 
         let parked = self.parked.len();
         self.claim_candidates(request, sink, candidates);
+        // Record whether the claim had to wait for the store.
         self.env.read_order.count_claim(self.parked.len() > parked);
     }
 
@@ -80,11 +87,13 @@ impl State {
             self.claim(request, sink);
             return;
         }
+        // The poll has ended or its response is full, so leasing these executions would be wasted.
         if request.room.as_ref().is_some_and(PollBudget::is_closed) {
             self.generation.ready.unreserve(&candidates, &self.generation.cache);
             return self.deliver(sink, Vec::new(), &request);
         }
 
+        // The claim also waits while the next commit is at its size limit.
         let mut missing = self.want_lanes(&request) || self.generation.full_commit.is_some();
         for id in &candidates {
             missing |= self.want_candidate(*id);
@@ -105,6 +114,7 @@ impl State {
             return self.ask_limits(unadmitted, (request, sink, candidates));
         }
 
+        // The claim needs no further quota, so leave the admission queue and let later claims ask.
         request.position = None;
         self.generation.ready.unreserve(&candidates, &self.generation.cache);
         let mut tasks = Vec::with_capacity(candidates.len());
@@ -141,7 +151,9 @@ impl State {
         self.generation.ready.unreserve(&dropped, &self.generation.cache);
     }
 
+    /// Decides the claim of one execution, and builds its task from the cache.
     fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> CandidateOutcome {
+        // The lane turned out to be paused or disabled. The execution keeps its place in the queue.
         if self.generation.ready.is_in_closed_lane(id, &self.generation.cache) {
             return CandidateOutcome::Decided(None, 0);
         }

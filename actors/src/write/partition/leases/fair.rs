@@ -1,6 +1,13 @@
 //! Assigns fair-queueing rounds to executions as they are staged. The round determines the position in a fair lane.
 //!
-//! A command's rule cannot do this, because it may run several times and all partitions of a node share one table.
+//! In a *fair lane*, keys such as tenants alternate: each key gets a limited number of executions into each numbered
+//! *round*, and lower rounds run first. The dispatcher has the table of rounds for all partitions of the node. A
+//! command's rule cannot assign a round, because it may run several times and must not change that shared table.
+//!
+//! An *aged* execution has waited so long that it was moved ahead of all priorities, so its round says nothing about
+//! the queue's progress. A *group* is the ready executions of one lane that require the same worker capabilities. An
+//! execution's *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first. A
+//! *band* is the range of ranks of one priority.
 
 use crate::env::Env;
 use crate::write::dispatcher::{DispatcherHandle, Rounds};
@@ -34,11 +41,13 @@ pub(crate) async fn read_current_rounds(
         let mut after = None;
         for _ in 0..PRIORITIES_MAX {
             let page = env.read_order.queues.run(env.backend.scan_ready(partition, group, after, 1)).await;
+            // A failed read is not fatal, because the queue's round is also learned at its first claim.
             let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "could not read a fair queue"));
             let Some(first) = page.ok().and_then(|mut page| page.pop()) else { break };
             if let Some(round) = first.round().filter(|_| !first.is_aged()) {
                 dispatcher.rounds(partition, |rounds| rounds.inherit(&first, round));
             }
+            // Priority 0 is the last to read. Otherwise, continue after all ranks of this priority.
             if first.priority == 0 && !first.is_aged() {
                 break;
             }
@@ -55,7 +64,7 @@ fn waiting_round(execution: &Execution) -> Option<FairRound> {
         .filter(|_| vector.is_eligible() || vector.is_runnable() && execution.admission().waits_for.is_some())
 }
 
-/// Returns true if these events release the execution's lease as unclaimed.
+/// Returns true if these events give the execution's task back, so that it counts as never claimed.
 fn is_unclaimed(execution: &Execution, events: &[LogEntry]) -> bool {
     let mut facts = events.iter().filter(|entry| entry.execution_id == execution.id).flat_map(|entry| &entry.facts);
     facts.any(|fact| matches!(fact, Fact::Lease { what: LeaseFact::Released { reason }, .. } if reason == UNCLAIMED))
@@ -89,6 +98,7 @@ impl State {
             let old = change.old.as_ref().and_then(Record::as_execution).map(Arc::as_ref);
             let is_fair = self.is_fair(new);
             let before = old.zip(old.and_then(waiting_round));
+            // Skip an execution that neither leaves a fair queue nor enters one, unless it has an old round to clear.
             if before.is_none() && !(new.vector().is_eligible() && (is_fair || new.is_fair())) {
                 continue;
             }
@@ -137,7 +147,8 @@ impl State {
         })
     }
 
-    /// Updates the node's counts of waiting executions. They include only rounds that this generation assigned.
+    /// Updates the node's counts of waiting executions. They include only rounds that were assigned since the partition
+    /// last loaded, because the older ones were never counted. `before` is the execution's waiting version, if any.
     fn count_rounds(&self, rounds: &mut Rounds<'_>, before: Option<(&Execution, FairRound)>, new: &Execution) {
         let is_counted = |round: &FairRound| round.epoch == self.commit.loaded_epoch;
         if let Some(round) = waiting_round(new).filter(is_counted) {

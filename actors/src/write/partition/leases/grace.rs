@@ -1,6 +1,9 @@
 //! Grants a grace period to an overdue lease after a recovery or a stall, before any other decision about it.
 //! See `docs/design/workers.md#grace-after-an-outage`.
 //!
+//! A *stall* is a time in which the node or its store did not respond. Workers could not renew their leases then, and
+//! should not lose their work for it. The grace period is a stored extension of the lease.
+//!
 //! The grace period starts once a node has loaded the partition again. After a crash on PostgreSQL or Valkey, the new
 //! node first waits for the crashed node's lease to expire. With the default worker lease, the grace period is 35 s,
 //! and has these effects:
@@ -51,12 +54,15 @@ impl State {
         let env = &self.env;
         let execution = self.generation.cache.execution(id)?;
 
+        // `promised_until` is the expiry that the worker was last told, which may be later than the stored one.
         let context = Context { now, random: 0.0, promised_until: self.generation.leases.promised_until(id) };
         let is_needed = GrantGrace::is_overdue(execution, &context) || GrantGrace::saves_timeout(command, execution);
+        // `automatic` is off only in tests, where no timer fires by itself.
         if !is_needed || !env.options.automatic {
             return None;
         }
 
+        // A worker inside another node may have died with that node.
         let is_suspect = execution.lease.as_ref().is_some_and(|lease| self.is_of_another_engine(lease.holder));
         if is_suspect && env.cluster.is_none() {
             // Outside a cluster, a worker of another engine can no longer report a result.
@@ -65,14 +71,17 @@ impl State {
 
         self.detect_stall();
         let monotonic = env.clock.monotonic();
-        // An older stall no longer delays reports, but the handler has not got the lost time back.
+        // An older stall no longer delays the worker's reports. It still matters for an attempt that is past its
+        // timeout, because the handler has lost that time.
         let older_stall = || env.stalls.last().filter(|_| execution.times_out_on_call(now));
         let stall = env.stalls.recent(monotonic).or_else(older_stall);
+        // The outage ended with the last stall or the load of the partition, whichever is later.
         let since_outage = monotonic.saturating_sub(stall.unwrap_or_default().max(self.leases.loaded_at));
 
         let grant = GrantGrace {
             execution_id: execution.id,
             outage_until: now.minus(since_outage.as_millis() as u64),
+            // A change to the execution still waits for the store, which may be delaying the worker's renewal.
             is_held_up: self.generation.cache.staged_in(&[RecordKey::Execution(id)]) > self.commit.durable,
             is_suspect,
         };

@@ -2,6 +2,10 @@
 //!
 //! The rule of each claim checks the lane's record. A partition learns the state when it loads or changes that
 //! record, so a restart reads nothing for it.
+//!
+//! An operator's change of a lane's state is stored as a `LaneOrder` in the system partition, which holds the global
+//! records. A duty then applies it to all partitions, after which the order is `settled`. Another duty removes the
+//! registrations of dead workers. Both sleep until this file wakes them.
 
 use crate::write::partition::ClaimRequest;
 use crate::write::partition::state::State;
@@ -36,12 +40,14 @@ impl State {
 
         let workers = &self.env.workers;
         match (&change.old, &change.new) {
+            // An execution of a raised priority got a lease. Lower priorities in its lane may be starving.
             (Some(Record::Execution(old)), Some(Record::Execution(new)))
                 if old.priority > 0 && old.lease_epoch != new.lease_epoch && !old.is_aged() =>
             {
                 workers.overtook(&old.lane_id, old.priority);
             }
             (_, Some(new)) if self.partition == Partition::SYSTEM => {
+                // A worker outside this node has registered, so the duty must watch for its expiry.
                 if new.named::<Registration>().is_some_and(|worker| worker.node != Some(self.node)) {
                     workers.registry.notify_one();
                 }

@@ -3,6 +3,9 @@
 //! A lease renewal can be confirmed from memory and stored later, so a lease has both a *promised* and a *stored*
 //! expiry (`table.rs`). After an outage, overdue leases get a grace period in which their workers can still report
 //! (`grace.rs`). A claim of executions with a budget or a quota first needs [admission](crate::write::limits).
+//!
+//! An *ownership term* is the period in which this node is a partition's only owner. Live actors run only within one. A
+//! *generation* is the partition's in-memory state from one load to the next.
 
 mod admission;
 pub(super) mod claims;
@@ -26,11 +29,13 @@ use uuid::Uuid;
 /// The state of a partition's workers that survives a reload. Workers are not linked to the actor, because their work
 /// continues when the partition moves.
 pub(super) struct Leases {
+    /// Reports the number of leases to the supervision statistics.
     attempts: RunningGuard,
     /// The monotonic time at which the partition was last loaded.
     pub loaded_at: Duration,
     /// The current ownership term, which is issued on first request.
     pub term: Option<Issued>,
+    /// The last result of `may_issue_term`, so that `review_term` acts only on a change.
     could_issue_term: bool,
 }
 
@@ -41,6 +46,7 @@ pub(super) struct Admissions {
     pub running: usize,
     /// Claims that wait for admission results, with their candidates, by request number.
     pub claims: BTreeMap<u64, (Box<ClaimRequest>, ClaimSink, Vec<Uuid>)>,
+    /// The number of the last claim that requested admission.
     claims_begun: u64,
     /// Admitted candidates, each with its ticket and the monotonic time at which the admission expires.
     cached: BTreeMap<Uuid, (Option<u64>, Duration)>,

@@ -1,4 +1,8 @@
 //! Issues the ownership term under which live actors run, and pauses it while the partition is not served.
+//!
+//! An *ownership term* is the period in which this node is a partition's only owner. It ensures that no live actor runs
+//! on two nodes. The partition actor holds a guard for the term in `leases.term`, and dropping that guard pauses the
+//! term.
 
 use crate::apps::ownership_term::OwnershipTerm;
 use crate::write::partition::state::State;
@@ -6,6 +10,7 @@ use leasehold_backend::Owner;
 use tokio::sync::oneshot;
 
 impl State {
+    /// Returns true if the partition is loaded, and is not being handed over to another node.
     fn may_issue_term(&self) -> bool {
         self.serves() && self.handover.reply_to.is_none()
     }

@@ -1,7 +1,9 @@
 //! Tracks the stored and the promised expiry of each lease.
 //!
-//! A renewal is answered from memory and stored by a later commit. It promises at most one durable ttl beyond
-//! the durable expiry. A new owner of the partition waits that long, so the promise survives a takeover.
+//! Storing every renewal would cost a commit for each. So a renewal is answered from memory, and a later commit stores
+//! (*flushes*) it. The expiry that the worker is told is the *promised* one. It is at most one stored lease duration
+//! (TTL) later than the stored expiry. A new owner of the partition waits that long, so the promise survives a
+//! takeover.
 
 use foldhash::fast::RandomState;
 use leasehold_core::ids::{LeaseFence, RequestId};
@@ -16,7 +18,7 @@ use uuid::Uuid;
 pub struct LeaseEntry {
     /// The lease's fence.
     pub fence: LeaseFence,
-    /// The place in which the worker runs.
+    /// Says whether the worker runs inside a node or connects from outside.
     pub holder: Holder,
     /// The claim request that created the lease.
     pub request_id: Option<RequestId>,
@@ -28,7 +30,7 @@ pub struct LeaseEntry {
     pub durable_renewed_at: TimestampMs,
     /// The expiry that the worker was promised.
     pub promised_until: TimestampMs,
-    /// The end of its stored grace after an outage. No promise is shorter.
+    /// The end of the stored grace period that the lease got after an outage. The promised expiry is never earlier.
     pub grace_until: Option<TimestampMs>,
     /// The deadline for storing a renewal that was answered from memory.
     pub flush_at: Option<TimestampMs>,
@@ -40,7 +42,9 @@ pub struct LeaseEntry {
 #[derive(Debug, Default)]
 pub struct LeaseTable {
     entries: HashMap<Uuid, LeaseEntry, RandomState>,
+    /// The leases by promised expiry.
     due: BTreeSet<(TimestampMs, Uuid)>,
+    /// The leases with a renewal to store, by the deadline for that.
     flushes: BTreeSet<(TimestampMs, Uuid)>,
 }
 
@@ -119,8 +123,10 @@ impl LeaseTable {
         }
     }
 
+    /// Replaces a lease's entry, and updates both indexes.
     fn insert(&mut self, id: Uuid, mut entry: LeaseEntry) {
         self.drop_entry(id);
+        // A grace period is already stored, so a promise within it needs no flush.
         if let Some(until) = entry.grace_until.filter(|until| *until >= entry.promised_until) {
             entry.promised_until = until;
             entry.flush_at = None;
@@ -189,7 +195,8 @@ impl LeaseTable {
         MemoryRenewal::Promised(promised_until)
     }
 
-    /// Returns the next time at which a lease expires or a renewal must be stored. Looks at the first `limit` leases.
+    /// Returns the next time at which a lease expires or a renewal must be stored. Looks at the first `limit` leases,
+    /// and skips those whose expiry is already being applied (`is_settling`).
     pub fn next_due(&self, limit: usize, is_settling: impl Fn(Uuid) -> bool) -> Option<TimestampMs> {
         let lapse = self.due.iter().take(limit).find(|(_, id)| !is_settling(*id)).map(|(at, _)| *at);
         let flush = self.flushes.first().map(|(at, _)| *at);

@@ -1,5 +1,8 @@
 //! Times an attempt out when its worker renews it after the time limit.
 //! See `docs/design/workers.md#attempt-timeouts`.
+//!
+//! A timer cannot tell a slow handler from a dead worker, and the two are retried differently. A call from the worker
+//! proves that it is alive, so that call triggers the timeout. The lease of a dead worker expires instead.
 
 use crate::write::partition::parked::Tried;
 use crate::write::partition::state::State;
@@ -28,7 +31,7 @@ impl State {
         true
     }
 
-    /// Returns the timeout that a command triggers, unless a grace defers it first.
+    /// Returns the timeout that a command triggers, unless a grace period after an outage has deferred it.
     pub(crate) fn triggered_timeout(&self, command: &Command, now: TimestampMs) -> Option<ExpireExecution> {
         let Subject::Execution(id) = command.subject() else { return None };
         let execution =

@@ -27,22 +27,29 @@ pub(in crate::write::partition) struct Generation {
     pub tasks: Tasks,
 
     pub cache: RecordCache,
-    /// The slot's turn number, if the committer has not yet been told about its staged changes.
+    /// The reset count of the buffer of staged changes, if the committer has not yet been told about those changes.
     pub unannounced: Option<u64>,
     /// A commit that has reached its size limit. Commands, claims and timers wait until it is durable.
     pub full_commit: Option<u64>,
     /// The callers that wait for an execution to end.
     pub watchers: BTreeMap<Uuid, Vec<Watcher>>,
 
+    /// The records that commands are waiting for.
     pub loads: Loads,
+    /// The start of each ready queue.
     pub ready: Ready,
+    /// Ready executions that were read ahead of their claims.
     pub backlog: Backlog,
+    /// The next timers of executions.
     pub timers: Timers,
 
     pub leases: LeaseTable,
+    /// The claims that wait for a budget or a quota.
     pub admissions: Admissions,
 
+    /// The intents, stored timers and alarms of limits that the reconcilers must handle.
     pub work: PendingWork,
+    /// The flows with changes that did not fit into one commit.
     pub flows: FlowsLeft,
 }
 

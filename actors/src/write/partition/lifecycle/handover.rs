@@ -18,6 +18,7 @@ impl State {
         // Only a serving partition starts to leave. One that is loading may still be taking a new epoch.
         if self.serves() {
             self.phase = Phase::Leaving;
+            // Remove the route and the offers of work, so that no new command or claim comes here.
             self.handover.is_withdrawn = true;
             self.router.routes().set(self.partition, None);
             self.dispatcher.gone(self.partition);

@@ -1,10 +1,14 @@
 //! Performs a partition's *initial load*, which reads the state that it needs before it can serve: leases, ready
 //! groups, first timers, intents and unfinished flows.
 //!
-//! If the store supports joint reads, many partitions share one call for their epochs and one for their first pages.
-//! The remaining pages of all lists are read concurrently, under the node's limit on scans. Pages are kept when
-//! another read fails. That is safe, because nothing writes to a partition between its new epoch and the end of its
-//! load.
+//! A *joint read* is one call to the store for many partitions, which shortens the start of a node. If the store
+//! supports it, many partitions share one call for their epochs and one for their first pages. The remaining pages of
+//! all lists are read concurrently, under the node's limit on scans. Pages are kept when another read fails. That is
+//! safe, because nothing writes to a partition between its new epoch and the end of its load.
+//!
+//! A *kept* record is one that the store keeps under its key and can list by kind. A *group* is the ready executions of
+//! one lane that require the same worker capabilities. The *nonce* is a random number that the node draws each time it
+//! registers, and that the store checks together with the epoch.
 
 use super::phase::TAKEN_BY_ANOTHER;
 use crate::env::Env;
@@ -33,9 +37,13 @@ enum Purpose {
     Outbound,
     /// The alarms of budgets and quota policies.
     Limits,
+    /// Changes to flows that are not finished.
     Flows,
+    /// The list of bulk operations.
     Jobs,
+    /// The fairness settings of lanes.
     Lanes,
+    /// The counts of ended executions.
     History,
 }
 
@@ -53,6 +61,7 @@ const KEPT: [(RecordKind, usize, Purpose); 9] = [
 ];
 
 impl Purpose {
+    /// Returns true if this partition can have such records.
     fn is_in(self, partition: Partition) -> bool {
         match self {
             Self::Outbound => true,
@@ -75,6 +84,7 @@ impl<T: Send> List<T> {
         Self { entries: Vec::new(), wanted: if is_needed { wanted } else { 0 } }
     }
 
+    /// Appends a page. A page shorter than `asked` is the end of the index.
     fn add(&mut self, page: Vec<T>, asked: usize) {
         self.wanted = if page.len() < asked { 0 } else { self.wanted.saturating_sub(page.len()) };
         self.entries.extend(page);
@@ -102,14 +112,18 @@ pub(crate) struct InitialLoad {
     partition: Partition,
     /// The node and nonce under which to take a new epoch. `None` if no new epoch is needed any more.
     taker: Option<(NodeId, u64)>,
+    /// The new epoch, once this load has taken one.
     taken: Option<Taken>,
     /// True when nothing is stored.
     empty: bool,
     /// True until the joint read has succeeded or failed permanently.
     try_joint_read: bool,
+    /// The claimed executions.
     active: List<Arc<Execution>>,
     groups: List<ReadyGroup>,
+    /// The first timers of executions.
     due: List<DueEntry>,
+    /// One list for each entry of [`KEPT`].
     kept: [List<Record>; KEPT.len()],
 }
 
@@ -131,6 +145,8 @@ impl InitialLoad {
     }
 
     /// Reads the missing parts. After a failure, the next call resumes where this one stopped.
+    ///
+    /// Cancelling `prioritise` stops nothing. It moves this load ahead of others, because a caller is waiting.
     pub(crate) async fn read(&mut self, env: &Env, prioritise: &CancellationToken) -> StoreResult<()> {
         if env.backend.joint_reads().is_some() {
             self.read_jointly(env, prioritise).await?;
@@ -153,12 +169,14 @@ impl InitialLoad {
         env.read_order.partition_scans.run_with_priority(prioritise.cancelled(), alone).await
     }
 
+    /// Stores the new epoch. `None` means that another node owns the partition, which fails the load.
     fn record_epoch(&mut self, taken: Option<Taken>) -> StoreResult<()> {
         self.taken = Some(taken.ok_or_else(|| StoreError::refused(TAKEN_BY_ANOTHER))?);
         self.taker = None;
         Ok(())
     }
 
+    /// Takes the epoch and reads the first pages, in calls that are shared with other loading partitions.
     async fn read_jointly(&mut self, env: &Env, prioritise: &CancellationToken) -> StoreResult<()> {
         let order = &env.read_order;
         if let Some(taker) = self.taker {
@@ -206,6 +224,7 @@ impl InitialLoad {
         Ok(())
     }
 
+    /// Reads the remaining pages of all lists concurrently.
     async fn complete(&mut self, env: &Env) -> StoreResult<()> {
         let partition = self.partition;
         let mut lists = Vec::new();
@@ -260,6 +279,7 @@ fn take(
     (node, nonce): (NodeId, u64),
     partitions: Vec<Partition>,
 ) -> BoxFuture<'static, StoreResult<Vec<Option<Taken>>>> {
+    // The new epoch is at least the current time in milliseconds.
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     // A partition can appear twice: once for a stopped actor and once for its replacement.
     let mut distinct = partitions.clone();

@@ -1,4 +1,8 @@
-//! Defines the phases of a partition actor.
+//! Defines the phases of a partition actor, which decides commands only while it is `Serving`.
+//!
+//! *Recovery* is the load of the partition's state from the store. In a *move*, the actor consents to another node
+//! taking the partition, by replying with its epoch once all its changes are durable. A *generation* is the partition's
+//! in-memory state from one load to the next.
 
 use tokio::sync::oneshot;
 
@@ -38,6 +42,6 @@ pub(crate) enum Start {
 pub(crate) struct Handover {
     /// Receives the epoch.
     pub reply_to: Option<oneshot::Sender<u64>>,
-    /// True once the route is removed.
+    /// True once the actor has removed its route, so that the router sends it no more commands.
     pub is_withdrawn: bool,
 }

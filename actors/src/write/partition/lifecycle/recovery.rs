@@ -4,6 +4,10 @@
 //! same path serves start-up, a restart after a panic, a takeover and a reload after a failed commit.
 //!
 //! A busy store, an unknown outcome or a call that panics causes a retry. Any other error stops the actor.
+//!
+//! In a *fair lane*, executions run in the order of numbered *rounds*, which all partitions of a node share. A *sweep*
+//! shifts the timers after the clock has jumped. A *generation* is the partition's in-memory state from one load to the
+//! next.
 
 use super::initial_load::InitialLoad;
 use super::phase::{Phase, Start, TAKEN_BY_ANOTHER};
@@ -62,6 +66,7 @@ impl State {
 
         self.scanners.prioritise = CancellationToken::new();
         let prioritise = self.scanners.prioritise.clone();
+        // The partition counts as loading until this guard is dropped.
         let loading = partition.holds_executions().then(|| env.read_order.loading.begin());
         let tasks = self.generation.tasks.clone();
         let dispatcher = self.dispatcher.clone();
@@ -76,6 +81,7 @@ impl State {
             }
             drop(loading);
 
+            // At the first load, let other partitions report their rounds before this one assigns any new ones.
             if fair.is_some() && generation == 1 {
                 tokio::select! {
                     biased;
@@ -107,12 +113,14 @@ impl State {
         if let Some(taken) = recovered.taken {
             self.commit.slot.reset(taken.epoch);
         }
+        // Nothing is staged after a load, so every commit before the next one counts as durable.
         self.commit.durable = self.commit.slot.commit() - 1;
         self.phase = Phase::Serving;
         self.leases.loaded_at = self.env.clock.monotonic();
 
         self.commit.history.recover(&self.env, &self.commit.metrics, recovered.ended);
         self.recover_lanes(recovered.empty);
+        // Readers of output streams may have missed changes, so they must read the store again.
         self.env.tails.reload(self.partition);
 
         // `recover` clears the fairness settings, so it must come before `note_shares`.
@@ -158,7 +166,7 @@ impl State {
             self.generation.ready.inherit(&execution);
             self.generation.timers.inherit(&execution);
 
-            // No other engine can be running on an exclusive store.
+            // On a store that only one process can open, a worker inside another engine must be dead.
             if let Some(lease) = self.generation.leases.get(execution.id.uuid())
                 && self.env.backend.exclusive()
                 && self.is_of_another_engine(lease.holder)
@@ -184,6 +192,7 @@ impl State {
 
     /// Fails the commands whose deadline has passed while the partition is not serving.
     pub(crate) fn refuse_overdue(&mut self, now: Duration) {
+        // Name a busy store if that is what delays the load.
         let error = match self.env.store_health.cause() {
             Some(cause @ StoreError::Busy { .. }) => engine_error("load", self.env.backend.tag(), cause),
             _ => self.unavailable(),

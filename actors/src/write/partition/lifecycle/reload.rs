@@ -1,4 +1,8 @@
 //! Discards a partition's in-memory state and loads it again, after a failed commit or the repair of an index.
+//!
+//! In both cases, memory no longer matches the store. A *generation* is the partition's in-memory state from one load
+//! to the next. Callers' requests survive the reload: they are *parked*, which means that they wait in memory until the
+//! partition serves again.
 
 use super::phase::{Phase, Start};
 use crate::supervision::Tasks;
@@ -28,7 +32,8 @@ impl State {
         // The partition's own work was derived from the discarded state. Callers keep waiting.
         self.parked.retain(|parked| !matches!(parked, Parked::Due(_) | Parked::Internal(_)));
         for parked in &mut self.parked {
-            // The load may take long, and must not hold up claims for partitions on other store servers.
+            // The load may take long. The claim must not count toward the node's limit on claims in flight meanwhile,
+            // or it would hold up claims for partitions on other store servers.
             if let Parked::Claim(request, ..) = parked {
                 request.in_flight = None;
             }
@@ -40,7 +45,7 @@ impl State {
         self.start_recovery(if epoch.is_some() { Start::Taken } else { Start::Retake });
     }
 
-    /// Stops the reconcilers and then the tasks, and parks the claims that were waiting for admission.
+    /// Stops the reconcilers and then the tasks, and parks the claims that were waiting for a budget or a quota.
     ///
     /// The records stay, because a handover still has to finish its last commit.
     pub(super) fn stop_background_work(&mut self) {
@@ -51,6 +56,7 @@ impl State {
         self.parked.extend(claims.map(|(request, sink, _)| Parked::Claim(request, sink, Vec::new())));
     }
 
+    /// Returns an empty set of background tasks. Dropping the set that it replaces cancels the tasks in that one.
     fn new_tasks(&self) -> Tasks {
         Tasks::of(self.myself.get_cell(), &self.env.tree, Some(self.partition))
     }

@@ -1,4 +1,8 @@
 //! Stops a partition actor, and fails every caller that still waits for it.
+//!
+//! A caller whose command was staged gets an unknown outcome, because the commit may still land. All other callers get
+//! `partition_unavailable`, and can safely retry. *Poisoning* the slot, which is the buffer of staged changes, keeps
+//! the committer from taking any more of them.
 
 use super::phase::Phase;
 use crate::write::partition::commit::release::answer;
@@ -48,6 +52,7 @@ impl State {
     /// Cleans up when the actor stops.
     pub(crate) fn end(&mut self) {
         self.stop_background_work();
+        // Dropping this guard pauses the partition's live actors.
         self.leases.term = None;
         self.commit.slot.poison();
         self.fail_everything();
@@ -57,12 +62,14 @@ impl State {
         if self.phase != Phase::Given {
             self.dispatcher.gone(self.partition);
         }
+        // Readers of output streams get no more notices from this actor, so they must read the store again.
         self.env.tails.reload(self.partition);
     }
 }
 
 impl Drop for State {
-    /// An actor that panics or is killed skips [`Self::end`], and its partition may start next on another node.
+    /// Wakes the readers of output streams here too. An actor that panics or is killed skips [`Self::end`], and its
+    /// partition may start next on another node.
     fn drop(&mut self) {
         self.env.tails.reload(self.partition);
     }

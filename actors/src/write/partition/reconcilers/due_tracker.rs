@@ -1,6 +1,9 @@
 //! Tracks the earliest time among the stored records of one kind, which sort by time.
 //!
 //! The records stay in the store. When that time comes, a reconciler job scans them and reports the next time.
+//!
+//! A partition has one tracker for its stored timers, and one for the alarms of its limits. It can thus sleep until the
+//! first of them without holding them all in memory.
 
 use leasehold_core::record::AT_ONCE;
 use leasehold_core::time::TimestampMs;
@@ -12,6 +15,7 @@ pub(crate) struct DueTracker {
     first: Option<TimestampMs>,
     /// Staged times with their commits. A scan does not find them yet.
     staged: VecDeque<(u64, TimestampMs)>,
+    /// True while a job is running. Only one runs at a time.
     has_job: bool,
 }
 
@@ -39,7 +43,10 @@ impl DueTracker {
         self.first.filter(|_| !self.has_job)
     }
 
-    /// Starts a job if one is due, and returns the time up to which it acts. Calls `until` only if necessary.
+    /// Starts a job if one is due, and returns the time up to which it acts.
+    ///
+    /// `durable` is the number of the last durable commit. `until` reads the clock, and is called only if a record
+    /// exists.
     pub fn begin_job(&mut self, durable: u64, until: impl FnOnce() -> TimestampMs) -> Option<TimestampMs> {
         while let Some((_, at)) = self.staged.pop_front_if(|(commit, _)| *commit <= durable) {
             self.note(Some(at));
@@ -58,6 +65,7 @@ impl DueTracker {
         self.end_job(self.has_job.then_some(AT_ONCE));
     }
 
+    /// Records that the job has finished. `next` is the earliest time among the records that it has left.
     pub fn end_job(&mut self, next: Option<TimestampMs>) {
         self.has_job = false;
         self.note(next);

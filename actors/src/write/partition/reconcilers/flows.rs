@@ -3,6 +3,9 @@
 //! Such a change runs in bounded steps. Each step has its own commit, which also stores the remaining work.
 //! The partition finds unfinished flows in its own commits and, during recovery, in the store. It runs one
 //! step at a time, so that other commands can run in between.
+//!
+//! A *step* here is one `AdvanceFlow` command, and not a step of a workflow. The *node's lease* is the node's own
+//! registration in the store, which its heartbeat renews.
 
 use crate::env::allowance::ROW;
 use crate::write::partition::PartitionMsg;
@@ -17,7 +20,8 @@ use leasehold_core::time::TimestampMs;
 use leasehold_core::view::Source;
 
 impl State {
-    /// Returns the time of a flow's next step. A flow that was due stays due when the clock steps back.
+    /// Returns the time at which to decide a flow's next step: now, or the deadline that made the flow due if that is
+    /// later. The rule thus still sees the flow as due after the clock has jumped back.
     fn time_of_step(&mut self, id: FlowId) -> TimestampMs {
         let now = self.moment().now;
         let due = [

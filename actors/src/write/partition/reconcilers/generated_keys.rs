@@ -1,5 +1,6 @@
 //! Sets the timers that delete the SDKs' own idempotency keys, which keeps the index of keys small.
 //!
+//! The SDKs generate a key for a submit so that they can retry it safely, and that key is useless after a few minutes.
 //! One timer deletes many keys. The list of keys that have no timer yet is only in memory. If a restart loses it, those
 //! keys stay as long as their executions, like user-supplied keys.
 
@@ -65,6 +66,7 @@ impl GeneratedKeys {
             })
             .ok()?;
 
+        // The execution's id makes the timer's name unique.
         let name = [&b"keys"[..], &last.execution_id.uuid().as_bytes()[..]].concat();
         let timer = Arc::new(Timer::new(last.expires_at, &name, command));
         Some(Change { key: timer.key(), old: None, new: Some(timer.into_record()) })

@@ -1,4 +1,8 @@
 //! Assigns jobs to the reconcilers, handles their reports, and restarts a reconciler that fails.
+//!
+//! The partition decides what is due, and a reconciler only runs the job and reports back. So a reconciler that fails
+//! loses no work. The *outbox* holds the undelivered intents. An *alarm* is a stored time at which a budget or a quota
+//! needs attention.
 
 use super::Kind;
 use crate::env::Env;
@@ -19,6 +23,7 @@ use ractor::ActorId;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The shortest interval between two warnings about failing jobs.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Delays a failed result, because the partition retries as soon as it gets the report.
@@ -31,15 +36,18 @@ async fn delay_if_failed<T>(env: &Env, result: EngineResult<T>) -> EngineResult<
 
 /// One piece of work for a reconciler. It may be interrupted and repeated.
 enum Job {
+    /// Deliver these intents to this partition.
     Deliver(Partition, Vec<Arc<Intent>>),
     /// Act on the alarms of limits up to this time.
     CheckLimits(TimestampMs),
+    /// Read the ids of all stored quotas, so that the cache knows which do not exist.
     ListQuotas,
     /// Fire the stored timers up to this time.
     Fire(TimestampMs),
 }
 
 impl Job {
+    /// Returns the reconciler that runs this job.
     const fn kind(&self) -> Kind {
         match self {
             Self::Deliver(..) => Kind::Delivery,
@@ -48,6 +56,7 @@ impl Job {
         }
     }
 
+    /// Runs the job for the partition `home`, which has this epoch.
     async fn run(self, router: &Router, home: Partition, epoch: u64) -> Report {
         let env = router.env();
         let upkeep = LimitMaintenance { env, router, home };
@@ -79,10 +88,13 @@ impl State {
         }
 
         let reconcilers = &mut self.reconcilers;
+        // Update the metric for the age of the oldest undelivered post.
         if let Some(outbox) = self.generation.work.outbox.if_changed() {
             crate::shared::meters::lock(&self.commit.metrics.tally).oldest_post = outbox.oldest_post();
         }
 
+        // Hold a receiver of `env.outbound` while work for other partitions is pending. That lets a test wait until no
+        // partition has any.
         if self.generation.admissions.running > 0 || reconcilers.is_pending(&self.generation.work, self.commit.durable)
         {
             reconcilers.busy.get_or_insert_with(|| self.env.outbound.subscribe());
@@ -92,8 +104,10 @@ impl State {
         }
     }
 
+    /// Returns the next job that is due, and marks it as running.
     fn next_job(&mut self) -> Option<Job> {
         let durable = self.commit.durable;
+        // With `automatic` off, as in some tests, only the records that are marked `AT_ONCE` count as due.
         let until = || if self.env.options.automatic { self.env.time.now() } else { AT_ONCE };
         let delivery = self.generation.work.outbox.begin(durable);
         delivery
@@ -103,6 +117,7 @@ impl State {
             .or_else(|| self.generation.cache.quota_names.begin_listing().then_some(Job::ListQuotas))
     }
 
+    /// Sends a job to its reconciler, which reports the result in a message.
     fn assign(&mut self, job: Job) {
         let router = self.router.clone();
         let myself = self.myself.clone();
@@ -127,6 +142,7 @@ impl State {
 
         match report {
             Report::Delivered(target, Ok(count)) => {
+                // Delete the delivered intents now, unless `end` says that this can wait for the next commit.
                 if !self.generation.work.outbox.end(target, count) {
                     self.clear_delivered();
                 }

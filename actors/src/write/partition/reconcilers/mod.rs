@@ -2,6 +2,9 @@
 //!
 //! The first three each have a linked child actor, which starts with its first job and stops with the generation. The
 //! partition keeps the pending work, so a child that fails loses nothing. The partition advances flows itself.
+//!
+//! An *alarm* is a stored time at which a budget or a quota needs attention. A *generation* is the partition's
+//! in-memory state from one load to the next.
 
 mod due_tracker;
 pub(super) mod flows;
@@ -30,8 +33,11 @@ use tokio::sync::watch;
 /// A kind of reconciler.
 #[derive(Clone, Copy)]
 enum Kind {
+    /// Delivers intents to other partitions.
     Delivery,
+    /// Maintains budgets and quotas.
     Upkeep,
+    /// Fires stored timers.
     Timers,
 }
 
@@ -57,13 +63,15 @@ struct Reconciler {
 /// The child actors of a partition, and the related state that survives a reload.
 pub(super) struct Reconcilers {
     children: [Reconciler; Kind::ALL.len()],
-    /// Held while any request to a partition is under way.
+    /// Held while this partition has work for any partition pending. Tests wait until no partition holds one.
     busy: Option<watch::Receiver<()>>,
     /// The monotonic time of the last warning.
     warned_at: Option<Duration>,
     /// Delays the stored timers after a reload interrupted their job, because one of them may have failed the commit.
     timers_paused_until: Option<TimestampMs>,
+    /// The SDKs' idempotency keys that still need a timer for their deletion.
     pub generated_keys: GeneratedKeys,
+    /// The notices for retention that wait for their commits.
     pub unreported: Unreported,
 }
 

@@ -1,4 +1,8 @@
 //! Keeps the intents of a partition from their commit to their delivery, in order for each target.
+//!
+//! An intent is stored in the same commit as its cause, is delivered once that commit is durable, and is deleted after
+//! the target has stored it. It holds a list of *effects* for one target partition, such as posts or the release of a
+//! quota's slot. An effect's *weight* measures its size, and an intent has a maximum weight.
 
 use crate::write::slot::Slot;
 use leasehold_core::command::Command;
@@ -35,9 +39,10 @@ fn take_chunk<'e>(effects: &mut &'e [Effect]) -> Option<&'e [Effect]> {
     effects.split_off(..fitting.count().max(1))
 }
 
+/// The undelivered intents of one partition.
 #[derive(Default)]
 pub(crate) struct Outbox {
-    /// Intents with their commits. No queue is empty.
+    /// The intents for each target, with the numbers of the commits that store them. No queue is empty.
     queues: BTreeMap<Partition, VecDeque<(u64, Arc<Intent>)>>,
     /// The targets with a delivery in progress. Allowing one per target keeps intents in order.
     sending: BTreeSet<Partition>,
@@ -97,6 +102,7 @@ impl Outbox {
     /// Adds a decision's intents, and the deletions of delivered intents, to its changes.
     pub fn pack(&mut self, set: &mut ChangeSet, slot: &Slot, config: &PartitionConfig) {
         let mut found = Vec::new();
+        // Derive the effects that the changes have on other partitions, such as freeing a quota's slot.
         for change in &set.changes {
             effects(change, &mut found);
         }

@@ -1,4 +1,8 @@
 //! Tells the retention sweep about ended executions, cleanup markers and new rules, once they are durable.
+//!
+//! The *sweep* is the duty that deletes old executions. These reports tell it when it next has work, so that it need
+//! not poll the store. A *cleanup marker*, called `Reminder` in the code, is a record that schedules the deletion of
+//! other data.
 
 use crate::env::Env;
 use crate::shared::retention::Retention;
@@ -10,11 +14,15 @@ use leasehold_core::time::TimestampMs;
 use std::collections::VecDeque;
 use uuid::Uuid;
 
+/// A change that retention must learn of.
 enum Report {
+    /// An execution ended at this time.
     End(TimestampMs),
     /// A cleanup marker is due at this time. It is unrelated to the reminders of durable actors.
     Reminder(TimestampMs),
+    /// An execution was deleted.
     Removed(Uuid),
+    /// The retention rules changed.
     Rules,
 }
 
@@ -28,6 +36,7 @@ impl Unreported {
         if inherited {
             retention.reports().inherited = true;
             if partition.holds_executions() {
+                // The time 0 makes the partition due at once.
                 retention.report_reminder(partition, TimestampMs(0));
             } else if partition == Partition::SYSTEM && env.cluster.is_some() {
                 // Another node has run the sweep meanwhile, so this node does not know when any partition is due.
@@ -69,6 +78,7 @@ impl Unreported {
                 Report::End(at) => retention.report_end(at),
                 Report::Reminder(at) => retention.report_reminder(partition, at),
                 Report::Removed(id) if cache.execution(id).is_none() => cache.forget(id, durable),
+                // An execution with the same id has been created since, and must stay cached.
                 Report::Removed(_) => {}
                 Report::Rules => retention.report_rules(),
             }

@@ -1,6 +1,10 @@
 //! Buffers ready executions that were read ahead of their claims.
 //! See `docs/design/storage.md#reading-ahead`.
 //!
+//! Without these buffers, each claim from a stored backlog would wait for a load. A *group* is the ready executions of
+//! one lane that require the same worker capabilities. An execution's *rank* is its sort key in the queue, and a lower
+//! rank runs first.
+//!
 //! Each ready group has a buffer. A scan stores its records there in encoded form, which takes much less memory than
 //! the record cache. Payloads are then read for the first ones. A full buffer drops the executions that run last.
 //!
@@ -26,6 +30,7 @@ const UNUSED_MAX: Duration = Duration::from_mins(10);
 /// The progress of the read for an item.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Read {
+    /// No read has been started.
     #[default]
     Unasked,
     /// The read with this number is under way.
@@ -34,9 +39,11 @@ pub(crate) enum Read {
     Ended,
 }
 
+/// One buffered execution.
 #[derive(Default)]
 pub(crate) struct Item {
     rank: i64,
+    /// The encoded record, once a scan or a read has returned it.
     pub record: Option<Box<[u8]>>,
     pub payload: Option<Blob>,
     pub read: Read,
@@ -55,10 +62,12 @@ fn encode(execution: &Execution) -> Option<Box<[u8]>> {
     codec::encode(execution).ok().map(|bytes| bytes.as_slice().into())
 }
 
+/// The buffered executions of one group.
 #[derive(Default)]
 struct Buffer {
     items: BTreeMap<Uuid, Item>,
     bytes: usize,
+    /// The monotonic time of the last scan or read for this group.
     used_at: Duration,
     /// The size of an execution at the last read ahead.
     usual_bytes: Option<usize>,
@@ -81,6 +90,7 @@ impl Buffer {
     }
 }
 
+/// The buffers of one partition, which share `bytes_max` equally.
 #[derive(Default)]
 pub(crate) struct Backlog {
     bytes_max: usize,
@@ -89,8 +99,9 @@ pub(crate) struct Backlog {
     scans: BTreeMap<Arc<ReadyGroup>, u64>,
     /// The changes of ready executions that a scan may miss, with their commits.
     changed: VecDeque<(u64, Uuid)>,
+    /// The number of the last read.
     reads: u64,
-    /// True if a claim has missed the cache since the last look ahead.
+    /// True if a claim has missed the cache since the partition last considered reading ahead.
     pub is_needed: bool,
 }
 
@@ -150,6 +161,7 @@ impl Backlog {
         self.buffers.retain(|_, buffer| now < buffer.used_at + UNUSED_MAX);
     }
 
+    /// Returns a group's buffer, creating it unless there are already [`BUFFERS_MAX`].
     fn buffer(&mut self, group: &ReadyGroup, now: Duration) -> Option<&mut Buffer> {
         self.buffers.retain(|_, buffer| !buffer.items.is_empty());
         if self.buffers.len() < BUFFERS_MAX && !self.buffers.contains_key(group) {
@@ -160,12 +172,14 @@ impl Backlog {
         Some(buffer)
     }
 
+    /// Shrinks each buffer to its share of the memory.
     fn trim(&mut self) {
         self.buffers.retain(|_, buffer| !buffer.items.is_empty());
         let share = self.share();
         self.buffers.values_mut().for_each(|buffer| buffer.trim(share));
     }
 
+    /// Notes that a scan starts while `durable` is the last durable commit. The scan may miss any later change.
     pub fn begin_scan(&mut self, group: Arc<ReadyGroup>, durable: u64) {
         self.scans.insert(group, durable);
     }

@@ -1,4 +1,8 @@
 //! Tracks the records and blobs that a partition lacks. One load is under way at a time.
+//!
+//! A command *wants* the records that it needs and that are not cached. All keys that are wanted during one load share
+//! the next, which batches the reads without a timer. A *blob* is an execution's payload or result, which is stored
+//! apart from its record.
 
 use crate::env::Env;
 use crate::env::allowance::ROW;
@@ -36,7 +40,9 @@ fn take_first<T: Ord>(set: &mut BTreeSet<T>, count: usize) -> BTreeSet<T> {
 
 #[derive(Default)]
 pub(crate) struct Loads {
+    /// The keys for the next load.
     wanted: Keys,
+    /// The keys of the running load.
     loading: Keys,
     /// True if a decision is waiting for more records. Evicting those it has already read could stop it from finishing.
     has_partial_decisions: bool,
@@ -71,7 +77,8 @@ impl Loads {
         if !self.loading.is_empty() || self.wanted.is_empty() {
             return None;
         }
-        // The allowance is the byte budget of one load, in which each record counts as `ROW` bytes.
+        // The allowance is the size limit of one load in bytes, which shrinks while the store is slow. Each record
+        // counts as `ROW` bytes.
         self.loading.records =
             take_first(&mut self.wanted.records, (env.loads.allowance.size() / ROW).clamp(1, LOAD_MAX));
         self.loading.blobs =
@@ -89,10 +96,12 @@ impl Loads {
         self.failures > LOADS_UNPAUSED
     }
 
+    /// Notes that a rule has read some records and now waits for more, which pauses eviction.
     pub fn begin_partial_decision(&mut self) {
         self.has_partial_decisions = true;
     }
 
+    /// Allows eviction again, because the waiting commands are about to run or fail.
     pub fn end_partial_decisions(&mut self) {
         self.has_partial_decisions = false;
     }

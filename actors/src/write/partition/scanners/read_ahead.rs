@@ -2,6 +2,11 @@
 //!
 //! The results go into `generation.backlog`, which has one buffer for each group and is separate from the record cache.
 //! An execution moves from there into the cache when a claim chooses it.
+//!
+//! A *group* is the ready executions of one lane that require the same worker capabilities. A *window* holds the first
+//! entries of a stored queue in memory. A claim's *candidates* are the executions that it has chosen. To *want* a
+//! record is to request that it be loaded from the store. To *park* work here means to keep it in memory until it can
+//! run, which is unrelated to a parked workflow.
 
 use super::backlog::Read;
 use super::ready::group_of;
@@ -49,6 +54,7 @@ impl State {
 
         // Remember the cache miss, so that `read_ahead` acts after this claim.
         self.generation.backlog.is_needed = true;
+        // A read-ahead is already fetching it. Wait for that read, and move it ahead of other background reads.
         if self.generation.backlog.get(id).is_some_and(|item| matches!(item.read, Read::Coming(_))) {
             self.env.prioritise_loads(self.partition);
             return true;
@@ -69,6 +75,7 @@ impl State {
 
         // `want` requests a load, and returns true, if the record is still not cached.
         let lacks_record = self.want(&[key]);
+        // An execution that is known not to exist has no payload to wait for.
         let lacks_payload = !self.generation.cache.knows_blob(&payload)
             && (lacks_record || self.generation.cache.execution(id).is_some());
         if lacks_payload {
@@ -148,6 +155,7 @@ impl State {
 
         let myself = self.myself.clone();
         let mut wanted = Wanted::new(self.partition, keys, blobs);
+        // Skip unusually large payloads, which would push many others out of the buffer.
         wanted.blob_bytes_max = Some(OUTLIER_FACTOR * bytes);
         let done = move |wanted, result| drop(myself.cast(PartitionMsg::ReadAhead { number, wanted, result }));
         self.env.load_ahead(wanted, Box::new(done));

@@ -1,7 +1,15 @@
 //! Holds the ready work of a partition by group, and tracks what the dispatcher knows of it.
 //!
-//! The dispatcher gets a [`QueueSummary`] for each group. A group is *dirty* when its summary may
+//! A *group* is the ready executions of one lane that require the same worker capabilities. Only the start of each
+//! group's queue is in memory, in a *window*. An execution's *rank* is its sort key in the queue, which combines
+//! priority and age, and a lower rank runs first. A *band* is the range of ranks of one priority.
+//!
+//! The partition *offers* the dispatcher a [`QueueSummary`] for each group. A group is *dirty* when its summary may
 //! have changed since the last offer.
+//!
+//! A claim's *candidates* are the executions that it has chosen. A *grant* reserves an execution for one named worker.
+//! To *prefetch* a task is to claim it before its worker has a free slot. In a *fair* lane, keys such as tenants
+//! alternate.
 
 mod offers;
 
@@ -23,16 +31,19 @@ use uuid::Uuid;
 /// The rank and id of an execution.
 type Key = (i64, Uuid);
 
+/// The ready queues of one partition.
 #[derive(Default)]
 pub(crate) struct Ready {
+    /// The most entries in one window.
     capacity: usize,
     /// The length of a queue's first scan.
     preview: usize,
     /// True if executions with lost leases are offered again, which requires the `automatic` option.
     offers_reclaims: bool,
     windows: BTreeMap<ReadyGroup, Window<Key>>,
-    /// Groups with stored work that nobody has wanted yet. They have no window.
+    /// Groups with stored work whose lane has had no worker yet. They have no window.
     unread: BTreeSet<ReadyGroup>,
+    /// Executions whose lease was lost, and that another worker may claim. All of them are in memory.
     reclaimable: BTreeMap<ReadyGroup, BTreeSet<Key>>,
     /// Candidates of claims that wait for records or admission.
     reserved: HashSet<Uuid>,
@@ -54,8 +65,11 @@ pub(crate) struct Ready {
 /// A scan that a window has asked for.
 pub(crate) struct Refill {
     pub group: Arc<ReadyGroup>,
+    /// The key after which to read, or `None` for the start of the queue.
     pub after: Option<Key>,
+    /// The number of executions to read.
     pub asked: usize,
+    /// True if nothing of this queue has been read yet.
     pub is_first: bool,
 }
 
@@ -66,7 +80,7 @@ fn preview_length(options: &EngineOptions) -> usize {
     const TOTAL: usize = 12_288;
     let share = TOTAL / usize::from(options.partitions.num_flow_partitions).max(1);
 
-    // A prefetch leaves an eighth of the window for free slots, and should find one claim in front of that.
+    // Prefetching leaves an eighth of the window for workers with free slots. Read at least one claim more than that.
     share.max(options.ready_window / 8 + options.claim_batch as usize).max(1)
 }
 
@@ -83,11 +97,12 @@ fn position_of(execution: &Execution) -> Option<(ReadyGroup, Key)> {
     (execution.vector().is_eligible() && execution.grant.is_none()).then(|| (group_of(execution), key_of(execution)))
 }
 
+/// Returns the range of groups that starts with the first group of a lane.
 fn from_lane(lane: &LaneId) -> RangeFrom<ReadyGroup> {
     ReadyGroup { lane_id: lane.clone(), requirements: CapabilitySet::EMPTY }..
 }
 
-/// Following the records.
+/// Methods that keep the queues in step with the records.
 impl Ready {
     pub fn new(options: &EngineOptions) -> Self {
         Self {
@@ -191,6 +206,8 @@ impl Ready {
         }
     }
 
+    /// Adds an execution to `reclaimable`, or removes it if `present` is false. Ignores an execution whose lease is not
+    /// lost, or that a grant or a limit keeps from being claimed.
     fn follow_reclaimable(&mut self, execution: &Execution, present: bool) {
         let free = execution.vector().is_reclaimable() && execution.grant.is_none();
         if !self.offers_reclaims || !free || execution.admission().waits_for.is_some() {
@@ -211,6 +228,7 @@ impl Ready {
         self.dirty.insert(group);
     }
 
+    /// Lets the windows forget the changes up to a durable commit, because scans now see those.
     pub fn durable(&mut self, commit: u64) {
         for window in self.windows.values_mut() {
             window.durable(commit);
@@ -273,7 +291,7 @@ impl Ready {
     }
 }
 
-/// Reading the queues.
+/// Methods that read the queues from the store.
 impl Ready {
     /// Gives a group that has not been read yet its window.
     fn open_group(&mut self, group: &ReadyGroup) {
@@ -330,7 +348,7 @@ impl Ready {
             Some(found) => {
                 let key = |execution: &Arc<Execution>| key_of(execution);
                 let keys: Vec<_> = found.iter().map(key).collect();
-                // The store lists an execution under a grant; the window leaves it out.
+                // The store's queue includes executions that a grant reserves, but the window leaves them out.
                 let granted: Vec<_> = found.iter().filter(|execution| execution.grant.is_some()).map(key).collect();
                 window.finish_scan_without(&keys, &granted, asked);
             }
@@ -343,7 +361,7 @@ impl Ready {
     }
 }
 
-/// Choosing candidates.
+/// Methods that choose the candidates of a claim.
 impl Ready {
     /// Returns the best executions for a worker, over all groups it can do.
     pub fn candidates(&self, request: &ClaimRequest) -> Vec<Uuid> {

@@ -1,8 +1,12 @@
 //! Preserves the length of leases, backoffs and attempt timeouts when the clock steps.
 //!
-//! After a step, each execution is *rebased* before the first decision about it. This covers the timers that
-//! a forward step makes due. A backward step makes none due, so a *sweep* visits every timer, one page at a
-//! time.
+//! A *step* here is a jump of the wall clock. These timers are stored as points in time, so a step would expire them
+//! early or late. To *rebase* an execution is to shift them by the size of the step.
+//!
+//! After a step, each execution is rebased before the first decision about it. This covers the timers that a forward
+//! step makes due. A backward step makes none due, so a *sweep* visits every timer, one page at a time. A `Moment` is
+//! the current time together with the steps so far. A *generation* is the partition's in-memory state from one load to
+//! the next.
 
 use super::sweep::{PAGE, Scan, Sweep};
 use crate::env::time::{Moment, StepCount};
@@ -21,6 +25,7 @@ impl State {
     pub(crate) fn moment(&mut self) -> Moment {
         let moment = self.env.time.moment();
         if moment.steps() != self.scanners.rebasing.seen {
+            // After a new step, no execution has changed since it yet. Otherwise the set of changed ones is unknown.
             let new_era = moment.steps().all != self.scanners.rebasing.seen.all;
             self.begin_sweep(moment.steps(), new_era.then(HashSet::new));
         }
@@ -37,8 +42,12 @@ impl State {
         }
     }
 
+    /// Starts a sweep over the claimed executions and, after a backward step, over all stored timers.
+    ///
+    /// `changed` is the set of executions that have changed since the step, or `None` if that is unknown.
     fn begin_sweep(&mut self, steps: StepCount, changed: Option<HashSet<Uuid>>) {
         let back = steps.back != self.scanners.rebasing.swept_back;
+        // A backward step would lengthen the grace periods of cancelled flows, so end them now.
         if back {
             self.generation.flows.end_graces();
         }
@@ -57,6 +66,7 @@ impl State {
 
     /// Rebases the executions that a command names. Returns false while records are missing.
     pub(crate) fn rebase_for(&mut self, command: &Command, moment: &Moment) -> bool {
+        // The clock has never stepped.
         if moment.steps() == StepCount::default() {
             return true;
         }
@@ -69,6 +79,8 @@ impl State {
     /// Rebases an execution that is in memory. Returns false while records of its flow are missing.
     fn rebase(&mut self, id: Uuid, moment: &Moment) -> bool {
         let Some(execution) = self.generation.cache.execution(id) else { return true };
+        // After a backward step, the same timestamp occurs twice. If the execution is known not to have changed since
+        // the step, its timestamp is from before the step.
         let by_ms = match &self.scanners.rebasing.sweep {
             Some(Sweep { changed: Some(changed), .. }) if !changed.contains(&id) => {
                 moment.stepped_since_past(execution.last_mutation_at)
@@ -83,6 +95,7 @@ impl State {
         let promise = self.generation.leases.get(id).cloned();
         match (self.decide_at(&command, moment.now, 0.0), promise) {
             (Tried::Missing, _) => return false,
+            // Also shift the expiry that was confirmed to the worker from memory and is not stored yet.
             (Tried::Decided(Ok(Reply::Rebase(Rebased { moved: true })), _), Some(promise)) => {
                 self.generation.leases.carry_promise(id, &promise, by_ms);
             }
@@ -107,6 +120,7 @@ impl State {
         let moment = self.moment();
         let mut pending =
             self.scanners.rebasing.sweep.as_mut().map(|sweep| std::mem::take(&mut sweep.pending)).unwrap_or_default();
+        // Keep the executions that still wait for records. `want` requests a load, and returns true, if one is missing.
         pending.retain(|id| self.want(&[RecordKey::Execution(*id)]) || !self.rebase(*id, &moment));
 
         let Some(sweep) = &mut self.scanners.rebasing.sweep else { return };
@@ -124,10 +138,12 @@ impl State {
                 sweep.scanning = true;
                 self.scan_timers(after);
             }
+            // Wait until the timers that were staged before the step are in the store.
             Scan::After(_) => {}
         }
     }
 
+    /// Reads the next page of stored timers in the background. It arrives as `PartitionMsg::Swept`.
     fn scan_timers(&self, after: Option<(TimestampMs, Uuid)>) {
         let env = self.env.clone();
         let myself = self.myself.clone();

@@ -1,4 +1,9 @@
 //! Fills the windows from the store. Timers are always read; a queue is read once its lane has a worker.
+//!
+//! A *window* holds the first entries of a stored queue, or of the executions' timers, in memory. A *group* is the
+//! ready executions of one lane that require the same worker capabilities. A lane is *wanted* once it has a worker.
+//! That worker waits until every partition has dropped its `LaneTicket`, so that its first claim sees the oldest work.
+//! A claim that waits for a scan is *parked* in memory.
 
 use super::ready::Refill;
 use crate::env::Env;
@@ -66,6 +71,7 @@ impl State {
 
     /// Reads a lane for its first worker, and holds the ticket meanwhile.
     pub(crate) fn read_lane(&mut self, ticket: LaneTicket) {
+        // A ticket without a lane stands for all wanted lanes.
         let Some(lane) = ticket.lane.clone() else { return self.open_wanted() };
         self.generation.ready.open_lane(&lane);
         if !self.serves() || self.generation.ready.is_reading(&lane) {
@@ -73,7 +79,8 @@ impl State {
         }
     }
 
-    /// Returns true when a claim that names no group has to wait for a first scan.
+    /// Returns true when a claim that names no group has to wait for a first scan, and starts reading its lanes. A
+    /// claim with a group comes from the dispatcher, which knows only groups that have been read.
     pub(crate) fn awaits_scan(&mut self, request: &ClaimRequest) -> bool {
         if request.group.is_some() {
             return false;

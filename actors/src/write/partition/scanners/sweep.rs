@@ -21,11 +21,13 @@ pub(crate) enum Scan {
     Done,
 }
 
+/// A sweep in progress.
 #[derive(Debug)]
 pub(crate) struct Sweep {
     /// The executions to rebase next, once their records are loaded.
     pub(crate) pending: Vec<Uuid>,
     pub(crate) scan: Scan,
+    /// True while a page is being read.
     pub(crate) scanning: bool,
     /// The scan must wait until this commit is durable, or it would miss timers that were staged before the step.
     pub(crate) after_commit: u64,
@@ -42,6 +44,7 @@ pub(crate) struct Sweep {
 /// The clock steps that a partition has handled.
 #[derive(Debug, Default)]
 pub(crate) struct Rebasing {
+    /// The clock's count of steps when the last sweep began.
     pub(crate) seen: StepCount,
     /// The number of backward steps whose sweep has finished. Only those need a scan of the stored timers. A forward
     /// step makes timers due early, and they are rebased when they fire.

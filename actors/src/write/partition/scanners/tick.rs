@@ -2,6 +2,9 @@
 //!
 //! `Timers` holds the next timers of executions. The lease table holds those of leases. The actor
 //! sleeps until the earliest one, so an idle partition never queries the store.
+//!
+//! The *alarm* is the task that wakes the actor, with the message `Tick`. To *settle* an execution here means to apply
+//! its due timers, and not to finish it. Timers fire only with the option `automatic`, which is off only in tests.
 
 use crate::supervision::Role;
 use crate::write::partition::PartitionMsg;
@@ -31,6 +34,7 @@ impl State {
 
     /// Returns true if another timer may fire. Timers use at most half of the commit capacity, leaving room for claims.
     fn has_room_for_timer(&self) -> bool {
+        // Each fired timer holds a clone of this `Arc` until it is durable, so the count covers the whole node.
         let is_within_share = || Arc::strong_count(&self.env.fired_timers) <= FIRED_MAX.min(self.env.changes_max() / 2);
         self.generation.full_commit.is_none() && (self.generation.timers.fired.is_empty() || is_within_share())
     }
@@ -62,6 +66,7 @@ impl State {
 
         let mut due = self.generation.leases.lapsed(now, batch_size);
         due.extend(self.generation.timers.due(now, batch_size));
+        // Skip the executions whose timers are already being applied.
         due.retain(|id| self.generation.timers.begin_settling(*id));
         self.generation.flows.tick(now);
         self.settle_all(due);

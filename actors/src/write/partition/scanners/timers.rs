@@ -1,4 +1,11 @@
 //! Holds the next timers of a partition's executions, and the alarm that wakes its actor.
+//!
+//! An execution's timer is the next time at which it needs a decision, such as the end of a delay or a timeout. The
+//! store indexes the timers of unclaimed executions, and a `Window` holds the first of them. Claimed executions are all
+//! in memory, so their timers are too.
+//!
+//! To *settle* an execution here means to apply its due timers, and not to finish it. A *generation* is the partition's
+//! in-memory state from one load to the next.
 
 use super::window::Window;
 use crate::supervision::Task;
@@ -11,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
+/// The due time and the id of an execution.
 type Key = (TimestampMs, Uuid);
 
 pub(crate) struct Timers {
@@ -29,10 +37,12 @@ pub(crate) struct Timers {
     alarm: Option<(Duration, Task)>,
 }
 
+/// Returns an execution's entry in the store's index of timers, if it has one.
 fn stored_key(execution: &Execution) -> Option<Key> {
     stored_due(execution).map(|at| (at, execution.id.uuid()))
 }
 
+/// Returns the next timer of a claimed execution.
 fn claimed_key(execution: &Execution) -> Option<Key> {
     if !execution.vector().is_active() {
         return None;
@@ -92,6 +102,7 @@ impl Timers {
         self.claimed.extend(new.and_then(claimed_key));
     }
 
+    /// Forgets the changes and the fired timers up to a durable commit.
     pub fn durable(&mut self, commit: u64) {
         self.stored.durable(commit);
         while self.fired.pop_front_if(|(staged_in, _)| *staged_in <= commit).is_some() {}
@@ -156,7 +167,7 @@ impl Timers {
         self.settling.remove(&id);
     }
 
-    /// Sets the alarm, unless it is already set for that time or earlier.
+    /// Sets the alarm, unless it is already set for that time or earlier. `start` spawns the task that sleeps.
     pub fn wake_at(&mut self, until: Duration, start: impl FnOnce() -> Task) {
         if self.alarm.as_ref().is_none_or(|(set, _)| *set > until) {
             self.alarm = Some((until, start()));

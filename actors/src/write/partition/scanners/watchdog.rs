@@ -1,8 +1,9 @@
 //! Counts stuck executions: those missing from an index, and those with an overdue timer or commit.
 //!
-//! The partition's execution counts (its *inventory*) come from the records, and the windows come from the store's
-//! indexes.
-//! If a window holds a whole index but has fewer entries than the counts predict, the index is missing some.
+//! Such an execution would never run or time out, and nothing else would report it. The partition's execution counts
+//! (its *inventory*) come from the records. Its *windows*, which hold the start of each ready queue and of the timers
+//! in memory, come from the store's indexes. If a window holds a whole index but has fewer entries than the counts
+//! predict, the index is missing some.
 //!
 //! After a restart, the watchdog skips partitions whose executions are still being counted. The checks for `not_queued`
 //! and `no_timer` cover only the part of a backlog that the node has loaded into memory. The settings
@@ -45,12 +46,14 @@ impl State {
     /// Returns the number of executions missing from the ready queues, and the number missing a timer.
     fn unindexed(&self) -> (u64, u64) {
         let tally = lock(&self.commit.metrics.tally);
+        // The counts are not reliable until all stored executions have been counted.
         if !tally.inventory.is_exact() {
             return (0, 0);
         }
 
         let mut depths = BTreeMap::new();
         tally.inventory.add_to(&mut depths, None);
+        // Each of these three ends up as the expected number of entries minus the number in memory.
         let mut timed = tally.inventory.timed as i64;
         let mut leased =
             depths.values().map(|depth| depth.leased as i64).sum::<i64>() - self.generation.leases.ids().count() as i64;
@@ -67,6 +70,7 @@ impl State {
         for (lane, length) in self.generation.ready.lengths() {
             match (length, queued.get_mut(lane)) {
                 (Some(length), Some(count)) => *count -= length as i64,
+                // Part of this lane's queue is not in memory, so the lane cannot be checked.
                 _ => drop(queued.remove(lane)),
             }
         }

@@ -1,5 +1,7 @@
 //! Caches a bounded prefix of an ordered index and keeps it consistent with changes.
 //!
+//! A partition's ready queues and timers can be far larger than memory, but only their first entries are needed.
+//!
 //! A window holds every key up to its *edge*. A *complete* window holds the whole index. Inserts beyond the
 //! edge are left out. When an incomplete window has room, the caller scans the store beyond the edge.
 //!
@@ -11,10 +13,12 @@
 use leasehold_backend::PAGE_MAX;
 use std::collections::{BTreeSet, VecDeque};
 
+/// A staged change that a scan may not see yet.
 #[derive(Clone, Copy, Debug)]
 struct Logged<K> {
     commit: u64,
     key: K,
+    /// True if the key was inserted, and false if it was removed.
     present: bool,
 }
 
@@ -31,9 +35,11 @@ pub struct Window<K> {
     preview: Option<usize>,
     /// True from the start of a preview until [`Window::note_use`].
     is_unused: bool,
+    /// True while a scan is running.
     scanning: bool,
     /// True if the last scan failed.
     has_failed: bool,
+    /// The changes to replay over the result of the next scan, oldest first.
     log: VecDeque<Logged<K>>,
 }
 
@@ -127,6 +133,7 @@ impl<K: Ord + Copy> Window<K> {
         self.entries.remove(&key);
     }
 
+    /// Inserts a key unless it is beyond the edge. If the window overflows, drops its last key and moves the edge back.
     fn insert_if_covered(&mut self, key: K) {
         if !self.complete && self.edge.is_none_or(|edge| key > edge) {
             return;
@@ -172,8 +179,8 @@ impl<K: Ord + Copy> Window<K> {
         self.finish_scan_without(found, &[], asked);
     }
 
-    /// Like [`Self::finish_scan`], but leaves out the `foreign` keys. A logged change still takes precedence, because
-    /// it may have made such a key valid since the scan started.
+    /// Like [`Self::finish_scan`], but leaves out the `foreign` keys, which the store lists but the caller cannot use.
+    /// A logged change still takes precedence, because it may have made such a key valid since the scan started.
     pub fn finish_scan_without(&mut self, found: &[K], foreign: &[K], asked: usize) {
         self.scanning = false;
         self.has_failed = false;

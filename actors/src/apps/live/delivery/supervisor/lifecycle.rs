@@ -1,4 +1,8 @@
 //! Starts an instance for the first message of a mailbox, stops it, and replaces it after a panic.
+//!
+//! An *instance* is the application's value for one key, from its start hook to its stop hook. A mailbox outlives its
+//! instances, so a panic loses only the message that caused it. An *ownership term* is the period in which this node is
+//! a partition's only owner. The sender of an *ask* waits for a reply, and the sender of a *tell* does not.
 
 use super::{Supervisor, when};
 use crate::apps::live::ActorContext;
@@ -50,6 +54,8 @@ impl Supervisor {
         let mut failing_since = None;
         while let Some(mut running) = Box::pin(self.next_instance(&mut failing_since)).await {
             let started = Started::new(&self.mailbox);
+            // A shutdown keeps accepting asks only for the stop hooks of instances that started before its `stopping`
+            // phase.
             let is_awaited = !self.phases().stopping.is_set();
             let served = tokio::select! {
                 biased;
@@ -69,7 +75,8 @@ impl Supervisor {
         }
     }
 
-    /// Waits until the running message or start hook must be cancelled.
+    /// Waits until the running message or start hook must be cancelled: shortly after the grace period of a shutdown,
+    /// or once the key has moved and its next actor may have been running for a while.
     async fn out_of_time(&self) {
         when(|| self.is_over()).await;
         Box::pin(async {
@@ -85,6 +92,7 @@ impl Supervisor {
     /// Starts an instance for the first message. Returns `None` if there will be no such message in this mailbox.
     async fn next_instance(&self, failing_since: &mut Option<Duration>) -> Option<Running> {
         let Mailbox { target, term, .. } = &*self.mailbox;
+        // Wait until the key's earlier actors have run their stop hooks.
         self.while_open(handover::wait(&self.engine, term, Some((&target.kind, &target.key)), Until::Stopped)).await?;
 
         loop {
@@ -96,7 +104,9 @@ impl Supervisor {
                 continue;
             };
 
-            // A late heartbeat may still extend the lease. After a move, the next owner may be running an instance.
+            // Do not start while this node's ownership is in doubt. Wait instead of giving up, because a late heartbeat
+            // may still extend the node's lease. After a move, also wait while the next owner may be running an
+            // instance.
             if !term.holds() || self.is_extended && !is_alone(&self.engine, term) {
                 self.while_open(self.clock().sleep(LOOK_EVERY)).await?;
                 continue;
@@ -112,7 +122,8 @@ impl Supervisor {
         }
     }
 
-    /// Returns the sort of the first message. If `waits`, an empty mailbox is given its idle time to get one.
+    /// Returns whether the first message is an ask or a tell, or `None` if the mailbox is empty. If `waits`, an empty
+    /// mailbox is given its idle time to get a message.
     async fn first_message(&self, waits: bool) -> Option<FirstMessage> {
         let mut idle = waits.then(|| self.clock().sleep(self.mailbox.kind.options.idle));
         poll_fn(|context| {
@@ -146,6 +157,7 @@ impl Supervisor {
                 kind.counters.panics.fetch_add(1, Ordering::Relaxed);
                 format!("it panicked: {panic}")
             }
+            // Only a keyed actor, of the older API, gets here. Its panic fails the first message.
             Err(panic) | Ok(Err(StartFailure::Constructor(panic))) => {
                 report_panic(&self.engine, mailbox, &panic, take_receipt());
                 return None;
@@ -164,6 +176,7 @@ impl Supervisor {
         None
     }
 
+    /// Logs a failed start if it is the first in a row, and fails the ask that waits for it, if any.
     fn report_failed_start(&self, error: &str, is_first: bool, receipt: Option<Receipt>) {
         let Target { kind, key } = &self.mailbox.target;
         let message = format!("the start hook of the actor {kind:?} with the key {key:?} failed: {error}");

@@ -1,4 +1,13 @@
 //! Computes what a partition offers to the dispatcher: a summary of the ready work in each group.
+//!
+//! The dispatcher chooses the partition for each claim from these summaries. Only the *dirty* groups, which may have
+//! changed, are computed again. A *group* is the ready executions of one lane that require the same worker
+//! capabilities. A *window* holds the first entries of a stored queue in memory. An execution's *rank* is its sort key
+//! in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of ranks of one
+//! priority.
+//!
+//! An execution is *reserved* while a waiting claim has chosen it. To *prefetch* a task is to claim it before its
+//! worker has a free slot.
 
 use super::{Key, Ready};
 use crate::write::dispatcher::QueueSummary;
@@ -21,7 +30,7 @@ impl Ready {
         self.dirty.insert((**group).clone());
     }
 
-    /// Returns the summaries that changed since the last offer, and true if there is more work.
+    /// Returns the summaries that changed since the last offer, and true if one of them has more work than before.
     /// A partition that does not serve has no summaries.
     pub fn changed_summaries(&mut self, serves: bool) -> (Vec<(ReadyGroup, Option<QueueSummary>)>, bool) {
         let mut summaries = Vec::new();
@@ -92,6 +101,7 @@ impl Ready {
             is_fair: self.is_fair(&group.lane_id) == Some(true),
             ..QueueSummary::default()
         };
+        // List the lowest ranks, so that the dispatcher can compare the age of this work with other partitions'.
         summary.name(queues().map(|keys| self.unreserved_ranks(keys)));
         for keys in queues() {
             match (keys.first(), keys.last()) {
@@ -106,7 +116,8 @@ impl Ready {
         // A window full of work that waits for a limit is not refilled, so its unread part must not block other work.
         let may_not_refill = summary.has_limit && !self.reserved.is_empty();
         summary.unread = window.and_then(Window::unread_from).filter(|_| !may_not_refill).map(|(rank, _)| rank);
-        // This is half of what a window still holds when its next scan begins.
+        // If more work is stored, keep some executions from being prefetched, so that the window does not run empty
+        // during its refill. The next scan begins at a quarter of the capacity, and this is half of that.
         summary.kept_for_slots = summary.unread.map_or(0, |_| self.capacity / 8);
         Some(summary).filter(|summary| !summary.is_empty())
     }
