@@ -11,6 +11,11 @@ T = TypeVar("T")
 
 
 class Twin(Protocol):
+    """A blocking class, such as `Client`.
+
+    `_async` is the asyncio object that it wraps, and `_await` runs a coroutine.
+    """
+
     @property
     def _async(self) -> Any: ...
     def _await(self, work: Coroutine[Any, Any, T]) -> T: ...

@@ -48,6 +48,7 @@ def load(target: str) -> Worker:
     try:
         module = importlib.import_module(path)
     except ModuleNotFoundError as error:
+        # If the missing module is another one, which the worker's module imports, the traceback is more useful.
         if not f"{path}.".startswith(f"{error.name}."):
             raise
         raise SystemExit(
@@ -73,7 +74,7 @@ def run(
     max_tasks: int | None = None,
     max_memory: str | None = None,
 ) -> None:
-    """Runs the worker under a supervisor if any option is given. Each process then gets `load` as a pickle."""
+    """Runs the worker, under a supervisor if any option is given. `load` must be picklable, to reach each process."""
     if processes is None and max_tasks is None and max_memory is None:
         return load(target).run()
     for flag, count in ("--processes", processes), ("--max-tasks", max_tasks):
@@ -85,7 +86,8 @@ def run(
         raise SystemExit(f"leasehold: {error}") from None
     size = processes or 1
     if size > 1:
-        # Reports a faulty import once. An application for one process may take a port or a GPU as it is imported.
+        # Import here too, so that an error is reported once and not by each process. With only one process this is
+        # skipped, because such an application may take a port or a GPU when it is imported.
         load(target)
     log_to_stderr()
     sys.exit(Pool(partial(load, target), size, limits).run())

@@ -1,4 +1,7 @@
-"""Gives a library the arguments of the handler that has called it."""
+"""Holds the context variables behind `Context.current()`, `Steps.current()` and `Step.current()`.
+
+A library that a handler calls, such as an agent adapter, finds the handler's arguments through them.
+"""
 
 from contextvars import ContextVar
 from typing import Self

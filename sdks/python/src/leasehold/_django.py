@@ -1,4 +1,8 @@
-"""Looks after Django's connections, each of which belongs to one thread. It never loads Django."""
+"""Manages Django's database connections in the SDK's threads, without ever importing Django.
+
+Each connection belongs to one thread, and Django closes only those of its requests. A handler's thread would otherwise
+keep a stale connection. In a program that has not imported Django, these functions do nothing.
+"""
 
 from __future__ import annotations
 
@@ -9,11 +13,11 @@ if TYPE_CHECKING:
     from .django.testing import Engine
 
 kit: Engine | None = None
-"""The test kit of the Django test that runs now."""
+"""The test kit of the running Django test, if there is one. Submits then go to its server."""
 
 
 def unknown_kind_hint() -> str:
-    """Returns the remedy that only a worker of Django's tasks knows."""
+    """Returns extra advice for the warning about an unknown kind, if this worker runs Django tasks."""
     serves_tasks = "leasehold.django._handlers" in sys.modules
     return ". If it is a Django task, import it in the tasks.py of an installed app" if serves_tasks else ""
 

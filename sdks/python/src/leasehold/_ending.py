@@ -1,4 +1,9 @@
-"""Waits for the end of an execution, through outages. The result comes with the end where the server can send it."""
+"""Waits for an execution to finish, and keeps waiting through outages.
+
+A newer server can return the result in the same long poll that waits for the end, which saves a request. With an older
+server or a limited API key, the client falls back to the *plain wait*, `wait_terminal`, which returns only the final
+state.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +21,10 @@ if TYPE_CHECKING:
     from .execution import AsyncExecution
 
 ERASED_TAG = "leasehold.erased"
+"""The tag of an execution whose personal data was erased."""
 
 _WAITING_RESULT = "result with wait_ms"
+"""The name under which the transport remembers that a server cannot wait for a result."""
 
 
 class Ending(NamedTuple):
@@ -56,6 +63,7 @@ async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) 
             # An execution from a transactional submit does not exist until the server has read its inbox.
             is_early = execution._is_in_inbox and isinstance(error, Refused) and error.code == "execution_not_found"
             is_temporary = is_overload(error) or (is_outage(error) and transport.servers().is_proven)
+            # An error that is not temporary gets a patience of 0, and so is raised at once.
             patience = PATIENCE if is_early else OUTAGE_MAX * is_temporary
             left = min(heard + patience, end) - time.monotonic()
             if left <= 0:
@@ -65,7 +73,8 @@ async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) 
 
         if time.monotonic() >= end:
             cause = ""
-            with suppress(LeaseholdError):  # The timeout is the error, also for a key that may not read.
+            # The explanation is optional. The caller gets the timeout even if the API key may not read the explanation.
+            with suppress(LeaseholdError):
                 found = await execution._call("explain_execution", deadline=2)
                 cause = f" ({'; '.join(one['detail'] for one in found['blockers']) or found['summary']})"
             raise StillRunning(f"{id} did not finish in time{cause}; run `leasehold explain {id}` to see why")
@@ -86,6 +95,7 @@ async def check_not_erased(execution: AsyncExecution[Any], header: str | None = 
 
 
 def _seconds_until(end: float) -> float:
+    """Returns the length of the next long poll."""
     return max(min(end - time.monotonic(), WAIT_MAX), 0)
 
 
@@ -96,7 +106,11 @@ async def _without_result(execution: AsyncExecution[Any], seconds: float) -> End
 
 
 async def _with_result(execution: AsyncExecution[Any], seconds: float) -> Ending | None:
-    """Returns none if it has not ended, or if only the plain wait can say: the server is older, or the key limited."""
+    """Waits for the end and the result in one request.
+
+    Returns `None` if the execution has not ended, or if only the plain wait can tell, because the server is older or
+    the API key is limited.
+    """
     servers = execution._client._transport.servers()
     wait = {"wait_ms": math.ceil(seconds * 1000)}
     headers: list[Mapping[str, str]] = []

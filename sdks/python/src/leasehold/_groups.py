@@ -1,4 +1,8 @@
-"""Cancels a group, and warns of submits that would escape that."""
+"""Cancels all executions of a group, the name that submits can give to related work.
+
+The server cancels only the members that existed at a cut-off time, and needs several requests for a large group. A
+member that is submitted after the cut-off escapes, so this module also warns a handler that submits into its own group.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +19,7 @@ ROUND = 5
 
 
 async def cancel_all(transport: Transport, arguments: Json) -> int:
+    """Cancels the group's members, and returns their number."""
     # The first request only fixes the cut-off. Its cursor carries that, so no later repeat can move it.
     answer = await _round(transport, arguments | {"wait_ms": 0})
     cancelled: int = answer["cancelled"]
@@ -25,6 +30,7 @@ async def cancel_all(transport: Transport, arguments: Json) -> int:
 
 
 async def _round(transport: Transport, arguments: Json) -> Json:
+    """Sends one request, and retries it through an outage of a server that has responded before."""
     end = time.monotonic() + OUTAGE_MAX
     while True:
         try:

@@ -1,6 +1,10 @@
-"""Creates executions inside the application's transaction, as rows of the store's inbox.
+"""Submits executions inside the application's own database transaction, for `submit(..., within=connection)`.
 
-The engine refuses a row only after the commit, so its checks are made here too.
+If the application and the engine share a PostgreSQL or SQLite database, the SDK inserts each submit into the engine's
+inbox table. The task then exists exactly if the application's transaction commits.
+
+No server takes part, so this module chooses the partition and encodes the row as the engine would. The engine could
+reject a row only after the commit, when nobody is left to tell, so `check` repeats its validation.
 """
 
 from __future__ import annotations
@@ -23,10 +27,15 @@ from .task import Request, hook_of
 ELSEWHERE = "submit after the commit instead, for example with Django's transaction.on_commit"
 
 LANE = r"[ -~]{1,64}"
+"""The pattern of a valid lane name."""
 
 _HAS_FORMAT = """pg_proc WHERE pronamespace = CAST('"{}"' AS regnamespace) AND proname = 'refuse_older_program'
     AND CAST(substring(prosrc FROM 'format ([0-9]+)') AS integer) >= {}"""
-"""Each switch writes its format into that function. An application's role may not read the table of migrations."""
+"""The FROM and WHERE of a query that finds a row if a PostgreSQL store has at least a given format.
+
+Each format upgrade writes its number into the function `refuse_older_program`. The query reads that, because an
+application's role may have no access to the table of migrations.
+"""
 
 _NEWER_MEMBERS = {
     6: (
@@ -46,7 +55,7 @@ _SQLITE_VERSIONS = {5: 8, 6: 9}
 
 
 async def create(connection: Any, schema: str | None, requests: list[Request], bodies: list[Json]) -> list[str]:
-    """Returns the ids. Nothing is inserted unless all are valid."""
+    """Inserts one row for each request, and returns the executions' ids. Nothing is inserted unless all are valid."""
     for request, body in zip(requests, bodies, strict=True):
         check(request, body, len(request.payload.data))
 
@@ -82,6 +91,7 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
 
 
 async def _check_format(sql: Sql, schema: str, bodies: list[Json]) -> None:
+    """Raises `ValueError` if a policy uses an option that the store's format does not support yet."""
     policies = [body.get("policy", {}) for body in bodies]
     policies += [policy.get("after_failure", {}).get("policy", {}) for policy in policies]
     for format, (members, refusal) in _NEWER_MEMBERS.items():
@@ -95,7 +105,10 @@ async def _check_format(sql: Sql, schema: str, bodies: list[Json]) -> None:
 
 
 async def _lock(sql: Sql) -> None:
-    """Takes SQLite's write lock. A transaction that has read first cannot wait for it, and fails."""
+    """Takes SQLite's write lock with a statement that changes nothing.
+
+    This comes before any read, because a transaction that has read cannot wait for the lock, and fails instead.
+    """
     try:
         await sql.rows("DELETE FROM inbox WHERE 0")
     except Exception as error:
@@ -104,7 +117,11 @@ async def _lock(sql: Sql) -> None:
 
 
 def choose_partition(body: Json, count: int) -> int:
-    """Chooses the partition of a create, among `count`."""
+    """Chooses one of `count` partitions for a create.
+
+    The server must reach the same choice for a mailbox or an idempotency key, or it would not see their other
+    executions. A mailbox's partition derives from a UUIDv5 of its address.
+    """
     if address := mailbox_of(body):
         digest = hashlib.sha1("\0".join([*address, ""]).encode(), usedforsecurity=False).digest()
         return binascii.crc_hqx(UUID(bytes=digest[:16], version=5).bytes, 0) % count
@@ -119,13 +136,14 @@ def partition_of(namespace: str, key: str, count: int) -> int:
 
 
 def uuid7() -> UUID:
+    """Returns a UUIDv7: the time in milliseconds, and then random bits with the version and the variant."""
     data = bytearray((time.time_ns() // 1_000_000).to_bytes(6) + os.urandom(10))
     data[6], data[8] = 0x70 | data[6] & 0x0F, 0x80 | data[8] & 0x3F
     return UUID(bytes=bytes(data))
 
 
 def encode(partition: int, id: UUID, body: Json, payload: bytes, encoding: str | None, policy: bytes | None) -> bytes:
-    """Writes version 1 of a row, which is bincode."""
+    """Encodes an inbox row: a version byte of 1, and then the fields in Rust's bincode format."""
     tags = sorted((key.encode(), value.encode()) for key, value in body.get("tags", {}).items())
     return b"".join(
         [

@@ -1,7 +1,7 @@
-"""The two ways to wait for the network.
+"""Provides HTTP and waiting for both clients: `AsyncIo` on aiohttp, and `BlockingIo` on urllib3.
 
-Every rule of the client is a coroutine over an `Io`. Those of `BlockingIo` never suspend, so `drive` runs them
-to their end without an event loop.
+All logic of the client is written once, as coroutines that use an `Io`. The methods of `BlockingIo` block and never
+suspend, so `drive` can run those coroutines to their end without an event loop.
 """
 
 from __future__ import annotations
@@ -21,10 +21,11 @@ from urllib.parse import unquote_to_bytes, urlsplit
 T = TypeVar("T")
 
 CONNECT_TIME = 5
+"""The seconds allowed for opening a connection."""
 
 
 class Unanswered(Exception):
-    """A request has no answer. `was_sent` is false only if it cannot have arrived."""
+    """A request got no response. `was_sent` is false only if it cannot have arrived, and `is_late` means a timeout."""
 
     def __init__(self, error: BaseException, *, was_sent: bool, is_late: bool = False) -> None:
         while cause := error.__cause__:
@@ -112,7 +113,10 @@ class _BlockingEvent:
 
 
 class BlockingIo:
+    """The connection pool of one process. `forget` removes it from its transport when it closes."""
+
     owner = staticmethod(os.getpid)
+    """Returns the key under which a transport keeps this pool. A forked child must not use its parent's sockets."""
 
     def __init__(self, context: ssl.SSLContext | None, proxy: Proxy | None, forget: Callable[[], object]) -> None:
         import urllib3
@@ -151,6 +155,7 @@ class BlockingIo:
 
     @contextmanager
     def _translated(self) -> Iterator[None]:
+        """Converts urllib3's errors to `Unanswered`, and decides whether the request may have been sent."""
         from urllib3 import exceptions
 
         try:
@@ -184,6 +189,8 @@ class BlockingIo:
 
 
 class AsyncIo:
+    """The connection pool of one event loop. `forget` removes it from its transport when it closes."""
+
     @staticmethod
     def owner() -> object:
         return os.getpid(), asyncio.get_running_loop()
@@ -191,7 +198,8 @@ class AsyncIo:
     def __init__(self, context: ssl.SSLContext | None, proxy: Proxy | None, forget: Callable[[], object]) -> None:
         import aiohttp
 
-        # A node that stops accepts requests on its open connections for a little longer than this.
+        # A node that shuts down accepts requests on its open connections for a little longer than this keep-alive time,
+        # so a reused connection does not meet a closed socket.
         connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=3, ssl=context or True)
         self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
         self._proxy = proxy
@@ -199,7 +207,10 @@ class AsyncIo:
         drive(anext(self._life))
 
     async def _live(self, forget: Callable[[], object]) -> AsyncGenerator[None]:
-        """Closes the session. An event loop closes its open generators when it ends."""
+        """Closes the session when this generator is closed.
+
+        An event loop closes its open async generators when it ends, so an application need not close the client.
+        """
         try:
             yield
         finally:
@@ -217,6 +228,7 @@ class AsyncIo:
         via: dict[str, Any] = {}
         if proxy := self._proxy:
             via = {"proxy": f"http://{proxy.host}", "proxy_headers": proxy.headers}
+            # Without TLS there is no CONNECT request, so the proxy's login has to go with the request itself.
             headers = headers if url.startswith("https") else headers | proxy.headers
         try:
             # The limit on silence is our own, because that of aiohttp begins only once the body is sent.

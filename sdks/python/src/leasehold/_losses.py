@@ -1,4 +1,7 @@
-"""Names the fields of a value that JSON would change. Each search runs only if a cheap check suggests a loss.
+"""Detects values that would silently change when they are stored as JSON and read back, and names the field.
+
+Pydantic writes a secret as asterisks and NaN as null, for example, so a handler would get other data than was
+submitted. Encoding is on the hot path, so each search runs only if a cheap check suggests a loss.
 
 Fields that are left out on purpose are allowed, for example with Pydantic's `exclude`, or by passing a subclass of the
 declared type.
@@ -23,6 +26,7 @@ from ._once import Once
 from ._schema import Schema
 
 MASK = "**********"
+"""The text that Pydantic writes for a secret."""
 
 _warned = Once()
 
@@ -32,6 +36,7 @@ def _is_model(value: object) -> bool:
 
 
 def _parts(value: Any) -> Mapping[str, Any] | None:
+    """Returns the members of a model or a container by name, or `None` for any other value."""
     if isinstance(value, BaseModel):
         return vars(value)
     if _is_model(value):
@@ -45,7 +50,8 @@ def differences(one: Any, other: Any, path: str = "") -> Iterator[tuple[str, Any
     """Yields the innermost parts in which two values differ, each with its dotted path."""
     ones, others = _parts(one), _parts(other)
     if ones is None or others is None:
-        if (one == other) is False:  # An array answers with an array.
+        # Comparing NumPy arrays gives an array and not a bool, which must not count as a difference.
+        if (one == other) is False:
             yield path or "the value", one, other
     elif (_is_model(one) or _is_model(other)) and not isinstance(one, type(other)):
         yield path or "the value", one, other
@@ -60,7 +66,7 @@ def _warn(schema: Schema, field: str, fault: str) -> None:
 
 
 def check(schema: Schema, value: Any, data: bytes) -> None:
-    """Raises `ValueError` for a field that is lost. Warns of a change on which a program may rely."""
+    """Compares a value with its JSON, `data`. Raises `ValueError` for a lost field, and warns of a changed one."""
     is_suspect = data.find(MASK.encode()) >= 0 or _has_no_number(data)
     if is_suspect or (schema.has_floats and data.find(b"null") >= 0):
         try:
@@ -82,15 +88,18 @@ def check(schema: Schema, value: Any, data: bytes) -> None:
 
 
 def _plain(value: Any, depth: int = 32) -> Any:
+    """Converts a value to nested dicts without Pydantic, up to a fixed depth."""
     parts = _parts(value) if depth else None  # An excluded field may close a circle.
     return value if parts is None else {key: _plain(part, depth - 1) for key, part in parts.items()}
 
 
 def _has_no_number(data: bytes) -> bool:
+    """Returns true if the JSON may contain NaN or an infinity."""
     return data.find(b"NaN") >= 0 or data.find(b"Infinity") >= 0  # For short bytes, `in` is slower.
 
 
 def _check_leaves(schema: Schema, plain: Any, data: bytes) -> None:
+    """Finds the secrets and non-finite numbers in `plain` that the JSON in `data` has lost."""
     nulled = None
     written = pydantic_core.from_json(data)
     for field, sent, stored in differences(plain, written):
@@ -118,10 +127,13 @@ def _non_finite(value: Any, path: str = "") -> Iterator[tuple[str, float]]:
 
 
 def _check_classes(schema: Schema, value: Any, data: bytes) -> None:
+    """Reads the JSON back, to find a member of a union that returns as another type."""
     try:
         if (back := read(schema, data)) == value:
             return
-    except ValueError:  # It is written for another reader. One of this type refuses it, and names the field.
+    # The value may be meant for a reader with another type. A reader of this type will reject it and name the field, so
+    # nothing is lost silently.
+    except ValueError:
         return
     for field, sent, arrived in differences(value, back):
         fault = f"is {type(sent).__name__}, but is read back as {type(arrived).__name__}"

@@ -1,4 +1,8 @@
-"""The phrases of servers up to 0.3.0, which name no cause. No other module searches the text of a refusal."""
+"""Recognises the errors and responses of servers up to version 0.3.0.
+
+Newer servers name the cause of an error in a machine-readable field. Older ones have only a message, so the SDK must
+search it for known phrases. No other module searches the text of a server's error.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ _PHRASES = {
     "unknown_partition": r"(partition_id|execution_id): partition \d",
     "timeout_in_past": r"(timeout_at)_in_past",
 }
-"""The group of each is the field."""
+"""The pattern for each cause. Its capture group is the name of the field at fault."""
 
 
 def fault(code: str, message: str) -> dict[str, str]:
@@ -29,13 +33,17 @@ def lacks_route(error: str) -> bool:
 
 
 def lack(message: str) -> str | None:
-    """Returns the words in which a server refuses a route, a field or a value that may be newer than itself."""
+    """Returns the error's text if the server did not know a route, a field or a value, and so may be too old."""
     is_unknown = any(phrase in message for phrase in ("no route", "unknown field", "unknown variant"))
     return message.partition(". Known")[0] if is_unknown else None
 
 
 def is_newer_message(mailbox: Mapping[str, object]) -> bool:
-    """Returns true for a message from a server that lets it yield in a deadlock, and bounds its tells only by bytes."""
+    """Returns true if an actor's message comes from a newer server.
+
+    Such a server can abort the message to resolve a deadlock, and limits the messages that it sends only by their
+    bytes, not by their number.
+    """
     return "sent_at" in mailbox
 
 

@@ -1,4 +1,4 @@
-"""Keeps a warning from filling the log."""
+"""Remembers which warnings were logged, so that one that applies to every task is logged only once."""
 
 from __future__ import annotations
 

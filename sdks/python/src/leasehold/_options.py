@@ -1,4 +1,8 @@
-"""Checks options, and turns them into the policy, the mailbox and the lane of the HTTP API."""
+"""Checks options, and turns them into the policy, the mailbox and the lane of the HTTP API.
+
+The SDK offers flat keyword options, such as `retries=3`, while the server takes a nested JSON policy. Checking here
+reports a mistake at the call, under the name that the user wrote.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +19,7 @@ from ._values import Duration, Json, instant, ms, present
 from .limits import limit_id
 
 ORDERED = "ordered"
+"""The name of the mailbox for tasks with `ordered_by` that name no mailbox of their own."""
 
 
 @dataclass(frozen=True)
@@ -38,6 +43,7 @@ class Backoff:
 
 
 def check_options(options: Mapping[str, Any], known: Any) -> Mapping[str, Any]:
+    """Raises `TypeError` for an option that is not a key of the `TypedDict` class `known`."""
     for name in options.keys() - known.__optional_keys__:
         hint = "".join(f"; did you mean {near!r}?" for near in get_close_matches(name, known.__optional_keys__, 1))
         raise TypeError(f"unknown option {name!r}{hint}")
@@ -65,6 +71,7 @@ def group_name(given: object) -> str:
 
 
 def _start_policy(options: Mapping[str, Any]) -> Json:
+    """Converts `start_within` and `start_by`, which limit how long an execution may wait for its start."""
     policy = Json()
     if (within := options.get("start_within")) is not None:
         policy["start_within_ms"] = ms(within, "start_within")
@@ -97,6 +104,7 @@ def listed(given: Any) -> list[Any]:
 
 
 def categories(retry_on: Sequence[str | type[BaseException]]) -> list[str]:
+    """Returns the error categories that `retry_on` lists. An exception class stands for its name."""
     return [category if isinstance(category, str) else category.__name__ for category in listed(retry_on)]
 
 
@@ -164,6 +172,7 @@ def lanes_of(options: Mapping[str, Any]) -> list[str]:
 
 
 def lane_of(options: Mapping[str, Any]) -> str | None:
+    """Returns the lane for a submit. With `fair_by`, a hash of that value picks one of the numbered fair lanes."""
     if "fair_by" not in options:
         return options.get("lane")
     if "fair_lanes" not in options:

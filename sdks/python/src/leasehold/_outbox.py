@@ -3,6 +3,9 @@
 There is no timer and no background task. Each caller queues its creates, and then either takes the next batch from the
 queue and sends it for everyone, or waits. When a request ends, the callers that it has answered wake up, and one other
 caller gets the *turn* to send. So a batch contains whatever arrived during the previous request.
+
+A *create* is the request for one new execution. This outbox is only a queue in memory, and is not related to the outbox
+table of the Django integration.
 """
 
 from __future__ import annotations
@@ -23,32 +26,40 @@ from ._values import Json
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
 BYTES_MAX = 512 << 10
+"""The size of the payloads after which a request takes no further create."""
 
 REQUESTS_MAX = 4
 """The requests that are open at once. Further creates wait, so that a burst goes at the server's pace."""
 
 TOKEN_PAUSE = 60
-"""The seconds for which no token is sent after a server has refused one."""
+"""The seconds for which no `Create.token` is sent, after an older server has rejected one."""
 
 _UNCONFIRMED = "the server could not confirm the submit, which may have taken effect"
 
 
 @dataclass(eq=False, slots=True)
 class Create:
+    """One submit on its way through the outbox."""
+
     body: Json
     size: int
     answer: Json | Exception | None = None
+    """The server's response or the error. `None` until there is one."""
     needs_now: bool = False
-    """True while its delay still counts from 0."""
+    """True if `delay_until` holds a duration, to which `_add_now` must add the server's time."""
     token: str | None = None
-    """Lets the server recognise a repeat where the key alone does not."""
+    """Identifies a submit with `singleton`, `replacing` or `debounce`.
+
+    A retry could not otherwise be told from a new submit with the same key.
+    """
     mailbox: Hashable = None
+    """The address of its mailbox, if it has one."""
     wait_ms: int = 0
     """The time for which the sender of a message waits for its result."""
     is_apart: bool = False
     """True for a message that a shared request has not stored. It is sent again with those of its key alone."""
     is_withdrawn: bool = False
-    """True once its caller has left."""
+    """True once its caller has been cancelled or has failed. It is then not sent or retried."""
     may_be_stored: bool = False
     """True once a request with this create has had an unknown outcome."""
 
@@ -59,6 +70,8 @@ class _Withdrawn(LeaseholdError):
 
 @dataclass(frozen=True, slots=True)
 class _Request:
+    """An open request: the keys of its creates, and the value of `Outbox._responses` when it began."""
+
     keys: set[Hashable]
     responses_before: int
 
@@ -79,9 +92,14 @@ class Outbox:
         self._open: dict[Create, _Request] = {}
         """The open requests, by their first create."""
         self._responses = 0
+        """The number of requests that have ended without showing that the server is down."""
         self._waits_for_key = False
-        """Saves each waiting caller from comparing the keys again."""
+        """True if the next batch shares a key with an open request.
+
+        It saves each caller from comparing the keys again.
+        """
         self._tokens_from = 0.0
+        """The monotonic time from which tokens are sent again."""
         self._waiting: dict[Create, Event] = {}
         """Each event is set when its create has an answer, or when its caller must send the next request."""
 
@@ -118,7 +136,7 @@ class Outbox:
         return answers
 
     def _take(self, own: Create) -> list[Create] | Event:
-        """Returns the next request, or the event for which `own` has to wait."""
+        """Returns the next batch to send, or the event to wait for. An empty list means that `own` has its answer."""
         with self._lock:
             if own.answer is not None:
                 return []
@@ -135,7 +153,10 @@ class Outbox:
         self._open[batch[0]] = _Request(_keys(batch), self._responses)
 
     def _may_send(self) -> bool:
-        """Beside open requests, only a full one may start, and only if it has none of their keys."""
+        """Returns true if a request may start.
+
+        While others are open, it must be full, and must share no mailbox or idempotency key with them.
+        """
         if not self._open:
             return bool(self._queue)
         if self._waits_for_key or len(self._open) >= REQUESTS_MAX or len(self._queue) < self.creates_max:
@@ -176,11 +197,13 @@ class Outbox:
         return True
 
     async def _send(self, batch: list[Create]) -> None:
+        """Sends a batch, gives each create its answer, and wakes their callers and the next sender."""
         try:
             await self._add_now([create for create in batch if create.needs_now])
             has_tokens = time.monotonic() >= self._tokens_from
             unsent = [create for create in batch if create.answer is None]
             await self._placement.place([create.body for create in unsent])
+            # A create that needs a token cannot be retried safely while tokens are off.
             for repeat, creates in groupby(unsent, lambda create: has_tokens or not create.token):
                 await self._answer(list(creates), repeat=repeat)
         finally:
@@ -193,9 +216,7 @@ class Outbox:
             self._pass_turn()
 
     def _fail_behind(self, batch: list[Create]) -> list[Create]:
-        """Fails the queued creates of each mailbox whose earlier create has failed, because they would overtake that
-        one.
-        """
+        """Fails the queued creates of each mailbox whose earlier create has failed, because they would overtake it."""
         errors = {
             one.mailbox: one.answer
             for one in batch
@@ -210,12 +231,16 @@ class Outbox:
         return behind
 
     def _pass_turn(self) -> None:
+        """Wakes the caller that has waited longest, so that it sends the next batch."""
         with self._lock:
             if self._waiting:
                 self._waiting.pop(next(iter(self._waiting))).set()
 
     async def _add_now(self, creates: list[Create]) -> None:
-        """Reads the server's time only here, where no other submit can overtake."""
+        """Turns delays into times on the server's clock.
+
+        The time is read only once the batch is taken, because a later submit could overtake one that waited before.
+        """
         try:
             now = (await self._transport.call("server_time_ms", {}))["server_time_ms"] if creates else 0
         except Exception as error:
@@ -225,6 +250,7 @@ class Outbox:
                 create.body["delay_until"] += now
 
     async def _answer(self, batch: list[Create], *, repeat: bool) -> None:
+        """Sends the creates in bulk, and then one by one those that still have no answer."""
         if len(batch) > 1:
             await self._answer_together(batch, repeat=repeat)
         for create in batch:
@@ -234,7 +260,7 @@ class Outbox:
                 fail(batch if concerns_all(error) else [create], error)
 
     async def _answer_together(self, batch: list[Create], *, repeat: bool) -> None:
-        """Leaves the creates without an answer that must be sent alone."""
+        """Sends a bulk request. A create that must be sent again on its own is left without an answer."""
         try:
             results = await self._send_batch(batch, partial(self._bulk, repeat=repeat))
         except Exception as error:
@@ -243,6 +269,7 @@ class Outbox:
                 fail(batch, error)
             return
 
+        # These creates failed in a way that may have stored them, and have only their id to prevent a duplicate.
         doubted = []
         for create, result in zip(batch, results, strict=True):
             create.may_be_stored |= is_unconfirmed(result)
@@ -270,6 +297,7 @@ class Outbox:
         return [Refused(item["Error"].get("status", 500), item["Error"]) if "Error" in item else item for item in items]
 
     async def _alone(self, create: Create, *, repeat: bool) -> Json:
+        """Sends one create in its own request. `repeat` says that it is safe to send twice."""
         body = _body(create, repeat)
         may_repeat = partial(self._placement.may_repeat, [body])
         check = partial(_check_wanted, [create])
@@ -285,7 +313,8 @@ class Outbox:
                 return await self._alone(create, repeat=repeat)
             if not (repeat and create.token and refusal.code in ("invalid_policy_json", "unavailable")):
                 raise
-        # An older server would take a repeat for a new submit, which may replace a later one.
+        # An older server has rejected the token. Send the create once without it, and without retries, because that
+        # server would take a retry for a new submit, which may replace a later one.
         answer = await self._alone(create, repeat=False)
         self._tokens_from = time.monotonic() + TOKEN_PAUSE
         return answer
@@ -343,9 +372,11 @@ def _unsent(error: Exception) -> Exception:
 
 
 def concerns_all(error: Exception) -> bool:
+    """Returns true for an error that each create of a batch would get on its own too."""
     return is_outage(error) or (isinstance(error, Refused) and error.status in (401, 403))
 
 
 def fail(creates: list[Create], error: Exception) -> None:
+    """Gives the error to each create that has no answer yet."""
     for create in creates:
         create.answer = create.answer or error

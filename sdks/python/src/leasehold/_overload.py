@@ -32,7 +32,7 @@ def is_overload(error: object) -> bool:
 
 
 def is_busy(error: object) -> bool:
-    """Also counts a commit that a slow store has rolled back, as it may at the start of a burst."""
+    """Returns true for an overload, or for a commit that a slow store rolled back, as at the start of a burst."""
     return is_overload(error) or (isinstance(error, Refused) and error.code == "retry_exhausted")
 
 

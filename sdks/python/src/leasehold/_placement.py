@@ -3,6 +3,9 @@
 If the server keeps finished executions long enough for a retry to find them, such a create gets a client-generated id.
 Otherwise it gets a generated key, which costs the store an additional row. Consecutive creates share a partition,
 because a store reads and writes neighbouring rows more cheaply.
+
+A *create* is the request for one new execution. Without an id or a key, a retry after a lost response would create the
+execution twice.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ from .errors import LeaseholdError, Refused
 
 RUN_MIN = 16
 RUN_MAX = 256
-"""A run is a series of consecutive creates that share a partition."""
+"""`RUN_MIN` and `RUN_MAX` bound a *run*, which here means consecutive creates that share a partition."""
 
 RUN_SHARE = 1 / 16
 """A longer run holds at most this share of the creates since the last lookup."""
@@ -44,7 +47,10 @@ class Placement:
         self._partition = 0
         self._left_in_run = 0
         self._clock_lead_ms: float | None = None
-        """The server's time less the monotonic time. None unless the server keeps ended executions."""
+        """The server's time minus the monotonic time, for generating ids.
+
+        It is `None` if the server does not keep finished executions long enough for ids to prevent duplicates.
+        """
 
     async def place(self, bodies: list[Json]) -> None:
         """Adds an id, or a key and perhaps a partition, to each body that has no key."""
@@ -113,6 +119,7 @@ class Placement:
         return int(now * 1000 + lead_ms)
 
     async def _learn(self) -> None:
+        """Asks the server for its partitions and its time."""
         try:
             answer = await self._transport.call("placement", {}, deadline=2)
         except LeaseholdError:  # An older server lacks the route, and the create itself reports an outage.
@@ -126,6 +133,7 @@ class Placement:
 
 
 def _needs_key(body: Json) -> bool:
+    """Returns true if an id is not enough: the execution may be removed too soon, or an option needs a key."""
     policy = body.get("policy", {})
     retention_ms = policy.get("retention_ms")
     is_brief = isinstance(retention_ms, int) and retention_ms < REPEAT_WINDOW_MS
@@ -133,6 +141,9 @@ def _needs_key(body: Json) -> bool:
 
 
 def _give_key(body: Json) -> None:
-    """The prefix lets the server delete the key once it lapses. The time keeps new keys together in an index."""
+    """Adds a generated idempotency key.
+
+    The prefix `~lh` lets the server delete the key once it expires. The time keeps new keys together in an index.
+    """
     body["idempotency_key"] = f"~lh{time.time_ns() // 1_000_000:011x}{secrets.token_hex(10)}"
     body["policy"] = body.get("policy", {}) | {"dedup_window_ms": REPEAT_WINDOW_MS}

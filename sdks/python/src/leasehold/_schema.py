@@ -1,4 +1,9 @@
-"""Reads a type's Pydantic schema once, to find the ways in which its values can change on their way through JSON."""
+"""Reads a type's Pydantic schema once, to find the ways in which its values can change on their way through JSON.
+
+`_losses.py` runs a slow check only for a type that can need it. The main case is aliases: Pydantic can write a field
+under one key and read it under another, so that a stored value would silently lose the field. A *node* is one dict of
+Pydantic's core schema.
+"""
 
 from __future__ import annotations
 
@@ -9,11 +14,13 @@ from pydantic import TypeAdapter
 
 Node = dict[str, Any]
 Path = list[str | int]
+"""The keys and indexes at which Pydantic looks for a field when it validates."""
 
 _INNER = ("schema", "json_schema", "lax_schema", "steps", "choices")
 """The members of a node that describe the same value."""
 
 _PARTS = ("items_schema", "values_schema", "fields", "definitions", "arguments_schema", "extras_schema")
+"""The members of a node that describe the parts of its value."""
 _SCALARS = {"str", "int", "float", "bool", "none", "literal"}
 _CONSTANT_FACTORIES = (None, list, dict, set, frozenset, tuple, str)
 
@@ -44,11 +51,12 @@ def _fields(node: Node) -> Iterator[tuple[str, list[Path], Node]]:
 
 
 def _may_vary(node: Node) -> bool:
+    """Returns true if a node's default factory may give a different value each time, as `uuid4` does."""
     return node.get("default_factory") not in _CONSTANT_FACTORIES
 
 
 class Schema:
-    """A declared type. One without the traits below costs no further check."""
+    """A declared type with its traits. A type that has none of these traits needs no further checks."""
 
     def __init__(self, declared: Any) -> None:
         self.adapter: TypeAdapter[Any] = TypeAdapter(declared)
@@ -61,14 +69,19 @@ class Schema:
         self.has_floats = any(node.get("type") in ("float", "any") for node in nodes) or any(
             config.get("extra_fields_behavior") == "allow" for config in configs
         )
+        """True if a value may contain a float, and so NaN or an infinity."""
         self.asks_for_null = any(config.get("ser_json_inf_nan") == "null" for config in configs)
+        """True if the type's configuration explicitly writes non-finite floats as null."""
         self.is_ambiguous = any(one["type"] not in _SCALARS for node in unions for one in _children(node, _INNER))
+        """True if the type has a union whose JSON may be read back as another member."""
         self.has_factories = any(map(_may_vary, nodes))
+        """True if a field's default may differ each time that the value is read."""
         self.has_aliases = any([key] not in paths for fields in self._fields.values() for key, paths, _ in fields)
         """True if a field is not read under the key under which it is written."""
         self.swapped = [
             key for fields in self._fields.values() for key, paths, _ in fields if _clashes(key, paths, fields)
         ]
+        """The keys under which one field is written and a different field is read."""
 
     def rename(self, data: Any) -> bool:
         """Moves the written keys of plain JSON to where they are read. Returns true if there were any."""
@@ -85,7 +98,10 @@ class Schema:
         return is_changed
 
     def _objects(self, node: Node, data: Any, keeps_keys: bool = True) -> Iterator[tuple[list[Any], Node, bool]]:
-        """Yields each object with its fields, the innermost first, and true if it ignores other keys."""
+        """Yields the JSON objects in `data` that the schema describes, innermost first.
+
+        Each comes after its fields, and before a flag that is true if its type ignores unknown keys.
+        """
         if not isinstance(data, dict | list):
             return
         if "config" in node:
@@ -107,6 +123,7 @@ class Schema:
 
 
 def _clashes(key: str, paths: list[Path], fields: list[Any]) -> bool:
+    """Returns true if a field is written under a key from which only another field is read."""
     return [key] not in paths and any([key] in other for _, other, _ in fields)
 
 
@@ -120,6 +137,7 @@ def _has(data: Any, path: Path) -> bool:
 
 
 def _put(data: Any, path: Path, value: Any) -> Any:
+    """Sets a value at a path, creates the dicts and lists on the way, and returns the updated `data`."""
     if not path:
         return value
     if isinstance(part := path[0], str):

@@ -1,4 +1,8 @@
-"""Speaks to the application's database through whichever library it uses. No library is imported here."""
+"""Speaks to the application's database through whichever library it uses. No library is imported here.
+
+`submit(..., within=)` and `transact` run SQL on the application's own connection. They are written once, as coroutines,
+for psycopg, asyncpg, SQLAlchemy, Django and sqlite3. With a blocking library those never suspend.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,7 @@ LIBRARIES = ("psycopg", "psycopg_pool", "asyncpg", "sqlalchemy", "django", "sqli
 
 
 def _library(thing: object) -> str | None:
+    """Returns the library that an object's class or one of its bases comes from."""
     roots = (kind.__module__.partition(".")[0] for kind in type(thing).__mro__)
     return next((root for root in roots if root in LIBRARIES), None)
 
@@ -26,6 +31,7 @@ def is_async(database: Any) -> bool:
 
 
 async def _settled(value: Any) -> Any:
+    """Awaits a value if it is awaitable, so that one code path serves blocking and async libraries."""
     return await value if inspect.isawaitable(value) else value
 
 
@@ -138,6 +144,7 @@ async def transaction(database: Any) -> AsyncIterator[Sql]:
 
 @contextmanager
 def _immediate(connection: Any) -> Iterator[None]:
+    """Runs a sqlite3 transaction that takes the write lock at once, because one that has read cannot wait for it."""
     connection.execute("BEGIN IMMEDIATE")
     try:
         yield
@@ -149,8 +156,10 @@ def _immediate(connection: Any) -> Iterator[None]:
 
 @contextmanager
 def _atomic(connection: Any) -> Iterator[None]:
+    """Runs a transaction on a Django connection, and commits it even if the project has turned autocommit off."""
     from django.db.transaction import atomic
 
+    # `_begin` has ruled out the application's own `atomic`, so an open one belongs to a `TestCase`.
     is_in_test = connection.in_atomic_block
     if not is_in_test:
         connection.close_if_unusable_or_obsolete()
@@ -177,6 +186,7 @@ def _alchemy(handle: Any) -> Iterator[None]:
         if not (driver.isolation_level is None if dialect.name == "sqlite" else getattr(driver, "autocommit", False)):
             yield
             return
+    # The driver is in autocommit mode, where `begin` has no effect. Turn that mode off, and begin again.
     with ExitStack() as stack:
         if connection.closed:  # A session returns its connection at the commit, before the mode could be restored.
             stack.callback(setattr, handle, "bind", handle.bind)
@@ -189,6 +199,7 @@ def _alchemy(handle: Any) -> Iterator[None]:
 
 
 async def _begin(stack: AsyncExitStack, sql: Sql) -> None:
+    """Begins a transaction that ends with `stack`."""
     if sql.is_in_transaction():
         raise TypeError(
             "the connection is already in a transaction; pass transact a pool, or a function that opens a connection"

@@ -1,4 +1,8 @@
-"""Turns the submits of a client into creates, for its outbox or for the inbox of a transaction."""
+"""Turns a client's submits into *creates*, the requests for new executions, and sends them.
+
+They normally go through the client's outbox, an in-memory queue that merges concurrent submits into bulk requests. With
+`within=`, they are inserted into the engine's inbox table, in the application's own transaction.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,7 @@ log = logging.getLogger("leasehold")
 
 
 def _requests(task: Task[Any, Any], payloads: Iterable[Any], options: Mapping[str, Any], keys: Any) -> list[Request]:
-    """Gives each payload its key. Refuses keys under which a payload would be dropped."""
+    """Builds a request for each payload. Raises if different payloads share a key, because only one would run."""
     requests = Request.of_each(task, payloads, options, SubmitOptions)
     if keys is None and options.get("idempotency_key") is None:
         return requests
@@ -51,7 +55,7 @@ def _requests(task: Task[Any, Any], payloads: Iterable[Any], options: Mapping[st
 
 
 def _bodies(requests: list[Request], now: int) -> list[Json]:
-    """Builds the other members than the payload once for the requests that share their options."""
+    """Returns the JSON of each request. The part without the payload is built once for requests with shared options."""
     bodies, options, head = list[Json](), None, Json()
     trace = _tracing.current()
     for request in requests:
@@ -64,6 +68,7 @@ def _bodies(requests: list[Request], now: int) -> list[Json]:
 
 
 def warn_of_difference(verb: str, kind: str, execution: AsyncExecution[Any]) -> None:
+    """Warns if a submit was dropped as a duplicate although it differs from the first one with its key."""
     if execution.differs not in ([], ["unknown"]):
         log.warning(
             "the %s of %r was ignored as a duplicate: its idempotency key belongs to %s, which differs in %s; "
@@ -78,6 +83,7 @@ def warn_of_difference(verb: str, kind: str, execution: AsyncExecution[Any]) -> 
 async def submit_within(
     client: AsyncClient, task: Task[Any, Out], requests: list[Request], bodies: list[Json], options: Mapping[str, Any]
 ) -> list[AsyncExecution[Out]]:
+    """Inserts the submits into the engine's inbox, through the connection in the option `within`."""
     requests = [await client._transport.for_inbox(*pair) for pair in zip(requests, bodies, strict=True)]
     ids = await _inbox.create(options["within"], options.get("schema"), requests, bodies)
     executions: list[AsyncExecution[Out]] = [AsyncExecution(client, id, task.output) for id in ids]
@@ -122,6 +128,7 @@ async def submit(
 
     executions: list[AsyncExecution[Out]] = []
     for request, answer in zip(requests, await outbox.send(creates), strict=True):
+        # Without a key from the caller, a duplicate can only be the SDK's own retry, so it counts as new.
         found, is_duplicate = answer.get("Created") or answer["Duplicate"], is_keyed and "Duplicate" in answer
         executions.append(execution := AsyncExecution(client, found["id"], task.output, is_duplicate=is_duplicate))
         execution.differs = found.get("differs", []) if is_duplicate else []

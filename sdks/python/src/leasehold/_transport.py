@@ -45,7 +45,7 @@ LACK_PAUSE = 60
 """The seconds for which older calls are used, after a server has lacked a newer one."""
 
 SEPARATOR = b"\x1e"
-"""Ends the head of an exchange. Raw bytes follow it."""
+"""Ends the JSON part of a body of the `exchange` route, the workers' compact format. Raw bytes follow it."""
 
 _OPTIONAL = ("exchange", "placement")
 """The operations without which the SDK works too, if a server or a proxy lacks them."""
@@ -99,6 +99,7 @@ class Servers:
                 )
             self.headers["Authorization"] = f"Bearer {token}"
         self.preferred = 0
+        """The index of the address to try first. It moves on when that address fails."""
         self.is_proven = False
         """True once a Leasehold server has responded. From then on, a failure means an outage rather than a wrong
         address.
@@ -107,6 +108,7 @@ class Servers:
         self._lacking_until: dict[str, float] = {}
 
     def lacks(self, feature: str) -> bool:
+        """Returns true if a server recently turned out not to support this feature."""
         return time.monotonic() < self._lacking_until.get(feature, 0)
 
     def note_lack(self, feature: str) -> None:
@@ -146,6 +148,7 @@ class Transport:
             self.servers()
 
     def servers(self) -> Servers:
+        """Returns the addresses and the token in effect, which follow changes to the environment variables."""
         url, token, ca_file = self._given
         key = (
             os.environ.get("LEASEHOLD_URL", "").strip() or "http://127.0.0.1:7420" if url is None else url,
@@ -155,6 +158,7 @@ class Transport:
         return self._servers.get(key) or self._servers.setdefault(key, Servers(*key, self._proxy))
 
     def io(self) -> Io:
+        """Returns the connection pool of this process or event loop, and creates it on first use."""
         owner = self._io.owner()
         if owner not in self._open:
             servers = self.servers()
@@ -167,9 +171,10 @@ class Transport:
             await io.close()
 
     async def store_id(self) -> str | None:
-        """Returns the id of the engine's store, or none if the server is older or away.
+        """Returns the id of the engine's store, or `None` if the server is older or unreachable.
 
-        A submit in a transaction must work without a server. An object without an owner is merely never removed.
+        A codec records it as the owner of the large values that it uploads. A failure is ignored, because a submit in a
+        transaction must work without a server. A value without an owner is merely never removed.
         """
         servers = self.servers()
         if servers.store_id is None:
@@ -203,6 +208,7 @@ class Transport:
         is_retry = False
 
         while True:
+            # `pause` stays `None` unless some error of this round is worth another round.
             pause, first = None, servers.preferred
             overload: Refused | None = None
             for step in range(len(servers.urls)):
@@ -266,6 +272,7 @@ class Transport:
         read: Callable[[bytes], Any],
         on_headers: Callable[[Mapping[str, str]], object] | None,
     ) -> Any:
+        """Sends one HTTP request to one address, and parses the response with `read`."""
         name, headers = path.removeprefix("/v1/"), servers.headers
         if name == "exchange":
             headers = headers | {"Content-Type": "application/octet-stream"}
@@ -349,6 +356,7 @@ class Transport:
 
 
 def _request(operation: str, arguments: Json) -> tuple[str, str, bytes | None]:
+    """Returns the HTTP method, the path with its query, and the body for an operation."""
     if operation == "exchange":
         return "POST", "/v1/exchange", b"".join([dumps(arguments["head"]), SEPARATOR, *arguments["tail"]])
     if operation not in operations():
@@ -374,6 +382,10 @@ def _request(operation: str, arguments: Json) -> tuple[str, str, bytes | None]:
 
 
 def _refusal(url: str, response: Response, data: bytes, *, has_route: bool) -> Refused | Unanswered:
+    """Converts an error response, which may come from the server, from a proxy or from another program.
+
+    `has_route` is true if the server is known to have the route. A bare 404 is then a proxy's, and counts as an outage.
+    """
     status = response.status
     envelope: Json = {}
     with suppress(ValueError, TypeError):
@@ -398,6 +410,7 @@ def _refusal(url: str, response: Response, data: bytes, *, has_route: bool) -> R
 
 
 def _foreign(url: str, status: int) -> Refused:
+    """Returns the error for a response that does not come from a Leasehold server."""
     message = (
         f"{url} returned HTTP {status}, but the response is not from a Leasehold server; "
         "check LEASEHOLD_URL and any proxy in between"
@@ -411,6 +424,7 @@ def _is_a_move(refusal: Refused) -> bool:
 
 
 def _unanswered(operation: str, url: str, cause: Unanswered | Refused, *, is_write: bool) -> LeaseholdError:
+    """Converts a missing response to the caller's error. A write that may have arrived gives `OutcomeUnknown`."""
     if isinstance(cause, Refused):
         return cause
     if cause.was_sent and is_write:

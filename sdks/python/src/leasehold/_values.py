@@ -64,7 +64,7 @@ def time_of(instant: int) -> datetime:
 
 
 def fitted(text: str, bytes_max: int) -> str:
-    """Returns a text that every store keeps. A long one loses its middle."""
+    """Returns a text that every store accepts: valid UTF-8 without NUL. A text over `bytes_max` loses its middle."""
     data = text.replace("\0", "\ufffd").encode(errors="replace")
     if len(data) > bytes_max:
         half = (bytes_max - 7) // 2
@@ -85,6 +85,7 @@ class Encoded:
     is_json: bool = True
 
     def member(self, json_name: str, base64_name: str) -> Json:
+        """Returns the request member that carries this value, under the name for its form."""
         if self.is_json and not self.data:
             return {}
         return {json_name: Verbatim(self.data)} if self.is_json else {base64_name: base64.b64encode(self.data).decode()}
@@ -112,6 +113,7 @@ def annotated_types(function: Callable[..., Any], payload: inspect.Parameter | N
         "payload": payload.annotation if payload else Any,
     }
 
+    # `get_type_hints` resolves all annotations of a function, so it gets a dummy with only these two.
     def holder() -> None: ...
 
     holder.__annotations__ = {name: hint for name, hint in wanted.items() if hint is not inspect.Parameter.empty}
@@ -181,7 +183,7 @@ class Verbatim:
 
 
 class Composed(Verbatim):
-    """The text of an object, with its members for a codec."""
+    """The JSON text of an object that also keeps its members, so that a codec can still replace values in it."""
 
     __slots__ = ("members",)
 
@@ -191,10 +193,11 @@ class Composed(Verbatim):
 
 
 _GAP = secrets.token_hex(16)
+"""A random placeholder for each `Verbatim`, which no user's string can equal."""
 
 
 def dumps(body: Any) -> bytes:
-    """Writes the body of a request."""
+    """Serialises a request's body, and embeds the text of each `Verbatim` unchanged."""
     texts: list[bytes] = []
 
     def gap(value: Any) -> str:
@@ -208,14 +211,18 @@ def dumps(body: Any) -> bytes:
 
 
 _VALUE = re.compile(r'"(?<=[{,]")(?:value|stored|followers)":\s*')
+"""Finds the keys whose values `loads_verbatim` keeps as text. The lookbehind skips quotes inside strings."""
 _NESTING = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|[][{}]')
 _SKIPPER = json.JSONDecoder(parse_int=len)
+"""Parses a value only to find its end. `len` avoids Python's limit on the digits of an integer."""
 
 
 def loads_verbatim(data: bytes) -> Any:
-    """Reads an answer to a worker. An entry's `value`, and an actor's `stored` and `followers`, stay JSON text.
+    """Parses a response to a worker, but leaves the users' values in it as JSON text.
 
-    The declared type thus reads the stored digits, and one odd value cannot spoil the answer.
+    Those are a journal entry's `value`, an actor's `stored` state, and its `followers`, the next messages in its
+    mailbox. They are decoded later with their declared type, so numbers keep all their digits, and one value that
+    cannot be parsed does not spoil the whole response.
     """
     text, parts, at = data.decode(), [], 0
     while found := _VALUE.search(text, at):
@@ -238,6 +245,7 @@ def members_of(data: bytes) -> dict[str, Verbatim]:
 
 
 def _end_of_value(text: str, start: int) -> int:
+    """Returns the index after the JSON value at `start`. If it is nested too deeply to parse, this counts brackets."""
     try:
         return _SKIPPER.raw_decode(text, start)[1]
     except RecursionError:
@@ -250,7 +258,7 @@ def _end_of_value(text: str, start: int) -> int:
 
 
 MAILBOX_MARK = '{"step":"'
-"""Begins the payload of a retry mark in a mailbox, which readers hide."""
+"""Begins the payload of the stream frame that withdraws a retried step's output in an actor. Readers hide it."""
 
 FALLBACK = "leasehold.wait/fallback/"
 """A fallback marker's name is this prefix and a journal position. Released SDKs ignore results under this prefix."""

@@ -33,6 +33,7 @@ from .task import In, Out, SubmitOptions, Task, as_task
 from .wait import Waitpoint
 
 _NOT_JSON = ("get_execution_result", "backup", "metrics", "exchange")
+"""The operations whose response `call` returns as bytes."""
 
 log = logging.getLogger("leasehold")
 
@@ -65,9 +66,11 @@ class AsyncClient:
         self._transport = CodedTransport(codec, self._io, url, token, ca_file, proxy)
         self._namespace = present(namespace=namespace)
         self._outboxes: WeakKeyDictionary[Io, Outbox] = WeakKeyDictionary()
+        """The queue that merges concurrent submits, for each event loop or process."""
         self._sends: WeakValueDictionary[object, Sends] = WeakValueDictionary()
         self._checked = Once()
         self._skip_time: Callable[[str, float], Awaitable[None]] | None = None
+        """Set by the test kit. It advances the server's clock until an execution has ended."""
 
     async def submit(
         self, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[SubmitOptions]
@@ -87,6 +90,7 @@ class AsyncClient:
         return await submit(self, task, payloads, options, idempotency_keys)
 
     async def _check_limits(self, task: Task[Any, Any], policy: Json, options: Json | None = None) -> None:
+        """Warns once if a submit names a budget or a quota that does not exist."""
         names = [name for option in ("budgets", "quota") for name in listed((options or {}).get(option, ()))]
         await warn_of_missing(self._transport, self._checked, task.kind, policy, names)
 
@@ -319,6 +323,8 @@ class AsyncClient:
 
 
 class _OnBlockingIo(AsyncClient):
+    """An `AsyncClient` whose coroutines never suspend, so that `Client` can run them without an event loop."""
+
     _io = BlockingIo
 
 

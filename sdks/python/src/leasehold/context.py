@@ -27,6 +27,8 @@ T = TypeVar("T")
 
 
 class _Facts:
+    """The part of `ctx` that makes no calls, which `Context` and `SyncContext` share."""
+
     def __init__(self, lease: Lease) -> None:
         self._lease, task = lease, lease.task
         self.id: str = lease.id
@@ -59,6 +61,7 @@ class _Facts:
         self._hooks.append(hook)
 
     async def _end_run(self) -> None:
+        """Calls the `on_run_end` hooks. A hook's error is only logged, so that the others still run."""
         while self._hooks:
             try:
                 if inspect.isawaitable(result := self._hooks.pop()()):
@@ -95,6 +98,7 @@ class Context(_Facts):
     """The `ctx` of an `async def` handler."""
 
     _agents: Shared | None = None
+    """The state of the agent adapters in this run."""
 
     async def emit(self, data: Any, *, type: str | None = None, ttl: Duration | None = None) -> None:
         """Appends a string, bytes or a JSON value to the stream.
@@ -172,7 +176,10 @@ class Reserved:
         await _count(self._lease, "settle_budget", self._budget, self._key, amounts)
 
     async def _settle_paid(self, /, **amounts: int) -> None:
-        """Settles without the lease, so that a breach cannot end the run before it has stored what it has paid for."""
+        """Settles an amount that was already paid for, such as a model's tokens.
+
+        The call does not name the lease, so exceeding the budget cannot end the run before it has stored the response.
+        """
         self._is_settled = True
         settlement = {
             "budget_id": limit_id(self._budget, "budget"),
@@ -190,6 +197,7 @@ class Reserved:
 async def _count(
     lease: Lease, operation: str, budget: str | UUID, key: str, amounts: Mapping[str, int], **more: int
 ) -> None:
+    """Makes a call on a budget. Raises `BudgetExceeded`, or `Delay` if the server says when to try again."""
     with lease.hold():
         answer = await lease.call(
             operation, {"budget_id": limit_id(budget, "budget"), "idempotency_key": key, "dimensions": amounts, **more}

@@ -49,6 +49,7 @@ class OutcomeUnknown(LeaseholdError):
     """The response was lost, or the server could not confirm the write. The call may have taken effect."""
 
     _has_response = False
+    """True if the server responded and could not confirm the write, and false if the response was lost."""
 
 
 class CodecError(LeaseholdError):
@@ -118,6 +119,8 @@ class StepFailed(Permanent):
         self.name, self.reason = name, reason
         self.others: Sequence[StepFailed] = ()
         self._choice: Sequence[str] = ()
+        """The steps of the `first` or `receive` that this failure has decided."""
+        # `_is_rejection` is true for an actor method's own `Permanent`, which does not pause its mailbox.
         self._tries, self._is_rejection = 0, False
 
     def __str__(self) -> str:

@@ -1,4 +1,7 @@
-"""The feed of events."""
+"""Implements `Client.events`, a feed of the changes in the engine, such as claims and completions.
+
+The feed can be resumed from a *cursor*. The server sends a new cursor now and then, in a `checkpoint` item.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +52,11 @@ class Event:
 
 
 async def subscribe(transport: Transport, options: Json) -> AsyncGenerator[Event]:
-    """Fixes the start at once, and holds a connection only while the feed is read."""
+    """Returns the feed.
+
+    It connects once to get a cursor, so that the feed starts at this call and not at its first read. After that, it
+    holds a connection only while it is being read.
+    """
     query = dict(check_options(options, EventOptions))
     has_checkpoints = query.pop("checkpoints", False)
     for option, member in ("lane", "lane_id"), ("kind", "kind"):
@@ -61,6 +68,7 @@ async def subscribe(transport: Transport, options: Json) -> AsyncGenerator[Event
 
 
 async def _follow(transport: Transport, query: Json, has_checkpoints: bool) -> AsyncGenerator[Event]:
+    """Yields the events. `passed` has the position of the last one from each partition, to drop repeats."""
     cursor, passed = query["cursor"], dict[str, list[float]]()
     async with aclosing(transport.events("subscribe_events", query)) as items:
         async for item in items:

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 ENDS = ("completed", "failed", "cancelled", "expired", "skipped")
+"""The final states of an execution."""
 
 
 @dataclass(frozen=True)
@@ -61,13 +62,15 @@ def log_warnings(answer: Json) -> None:
 
 
 def _end_of(timeout: Duration | None) -> float:
+    """Returns the monotonic time at which a timeout expires."""
     return math.inf if timeout is None else time.monotonic() + wait_ms(timeout, "timeout") / 1000
 
 
 def _first_seq(entries: list[Json], wanted: str) -> int | None:
-    """Returns the first entry of a step or scope that is not forgotten, or else of the one that was forgotten last.
+    """Returns the journal position from which to replay the step or scope `wanted`, or `None` if it has no entry.
 
-    Tries that were retried do not count, because the steps that finished between them do not depend on this one.
+    That is its first entry that has not been forgotten, or else the first of those that were forgotten last. Tries that
+    were retried do not count, because the steps that finished between them do not depend on this one.
     """
     kept, retried, forgotten = dict[str, int](), set[str](), None
     for entry in entries:
@@ -99,6 +102,7 @@ class AsyncExecution(Generic[Out]):
         self.differs: list[str] = []
         self._client, self._output = client, output
         self._is_in_inbox = False
+        """True after a submit in a transaction, which the server may not have read yet."""
         self._earlier_holders: list[str] = []
         """The open executions that had the key by which `find` has returned this one."""
 
@@ -138,6 +142,7 @@ class AsyncExecution(Generic[Out]):
         return result
 
     async def _failure(self, state: str) -> ExecutionFailed:
+        """Reads the reason and the category of an execution that has not completed, and returns them as an error."""
         status = await self.status()
         reason = status.get("failure_reason") or status.get("cancellation_reason") or status.get("reason") or state
         last = status["current_attempt_index"]
@@ -224,7 +229,7 @@ class AsyncExecution(Generic[Out]):
             await self._client._transport.io().sleep(pause := min(pause * 2, 0.5))
 
     async def _refuse_ambiguous(self, key: str) -> None:
-        """Refuses a vote that may be meant for an earlier holder of the key."""
+        """Rejects a vote if an earlier execution with the same idempotency key also waits at the waitpoint `key`."""
         for id in self._earlier_holders:
             try:
                 page = await self._call("list_pending_waitpoints", {"execution_id": id, "limit": 1000})

@@ -1,4 +1,7 @@
-"""Budgets and quotas by name."""
+"""Creates budgets and quotas by name.
+
+The server identifies them by UUID. A name stands for a UUIDv5 that is derived from it, so no lookup is needed.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +48,7 @@ async def create(transport: Transport, operation: str, limit: Json, given: str |
 
 
 def quota_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: Duration) -> Json:
+    """Returns the request members for a quota's limits per key. The window is rounded up to whole seconds."""
     quota = present(quota_policy_id=limit_id(id, "quota"), max_concurrent=max_concurrent)
     if rate is not None:
         seconds = -(-ms(per, "per") // 1000)
@@ -57,7 +61,10 @@ def quota_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: 
 
 
 def total_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: Duration) -> Json:
-    """Returns the members that set a total. There are none without one, because an older server refuses them."""
+    """Returns the members for the limits over all keys.
+
+    Unset ones are omitted, because an older server rejects them.
+    """
     limits = quota_of(id, max_concurrent, rate, per)
     del limits["quota_policy_id"]
     if rate == 0:
@@ -69,6 +76,8 @@ async def put(transport: Transport, quota: Json, given: str | UUID) -> Json:
     """Creates a quota policy, or replaces its limits."""
     if (answer := await create(transport, "create_quota_policy", quota, given))["outcome"] == "created":
         return answer
+    # An update keeps the limits that it does not mention, and 0 removes one. Totals are removed in a second call, and
+    # only if the response shows any.
     lifted = {limit: 0 for limit in _LIMITS if limit not in quota}
     updated = await transport.call("update_quota_policy", quota | lifted, repeat=True)
     stored = [f"total_{limit}" for limit in _LIMITS if updated.get("total", {}).get(limit)]
@@ -80,7 +89,10 @@ async def put(transport: Transport, quota: Json, given: str | UUID) -> Json:
 
 
 async def warn_of_missing(transport: Transport, checked: Once, kind: str, policy: Json, names: list[Any]) -> None:
-    """Warns once of each quota and budget that does not exist, because it limits nothing."""
+    """Warns once of each quota and budget in a policy that does not exist, and so limits nothing.
+
+    `names` are the names that the caller gave, which the warning shows in place of the ids.
+    """
     limits: list[tuple[Of, str, str, Any]]
     limits = [("budget", "get_budget_status", "budget_id", id) for id in policy.get("budget_ids") or ()]
     limits.append(("quota", "read_quota_policy_limits", "quota_policy_id", policy.get("quota_policy_id")))

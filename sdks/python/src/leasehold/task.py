@@ -1,4 +1,7 @@
-"""Tasks, and the options with which they are submitted."""
+"""Tasks, and the options with which they are submitted.
+
+In the SDK's API, a `Task` is the declaration of a kind of work, which clients and workers share.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +64,7 @@ _SAMPLE = Encoded(
     b'{"execution_id":"a","kind":"a","lane":"a","tags":{},"outcome":"failed","reason":"a","category":null,'
     b'"replays":0,"undos_failed":0}'
 )
-"""A `Failure`, on which the input type of a hook is tried."""
+"""A sample `Failure`, to check that the task of `after_failure` accepts one as its input."""
 
 
 class Options(TypedDict, total=False):
@@ -196,6 +199,7 @@ class TaskOptions(Options, total=False):
 
 
 def check_step_options(options: Mapping[str, Any], known: Any) -> None:
+    """Raises for an unknown option or an invalid value. The policy is built only to validate the values."""
     policy_of(check_options(options, known))
     if (on_error := options.get("on_error")) is not None and not callable(on_error):
         raise TypeError(f"on_error must be a function that takes the error, got {on_error!r}")
@@ -261,7 +265,7 @@ class Child:
 
 
 def child_options(options: Mapping[str, Any]) -> Json:
-    """Turns a time limit that has run out into 1 ms, because 0 means no limit."""
+    """Turns a negative time limit, such as the time left until a past due date, into 1 ms. 0 would mean no limit."""
     limits = ("timeout", "deadline", "start_within")
     return {**options, **{name: 0.001 for name in limits if is_negative(options.get(name))}}
 
@@ -356,13 +360,17 @@ class Request:
             policy["debounce_max_ms"] = ms(given.at_most, "at_most")
         if mode == "debounce" and given.after_end:
             policy["debounce_waits"] = True
-        # The key lasts as long as its execution anyway. A namespace has one set of keys for all kinds.
+        # These keys should last only while their execution is open, which they do anyway, so the window is minimal.
+        # They get the kind as a prefix, because all kinds in a namespace share one set of keys.
         policy["dedup_window_ms"] = policy.get("dedup_window_ms") or 1
         return f"{self.task.kind}:{key}"
 
 
 def hook_of(given: Task[Any, Any] | str) -> Request:
-    """Checks the task of `after_failure`. The server adds its payload."""
+    """Checks the task of `after_failure`, and returns its request with a sample payload.
+
+    The server adds the real one.
+    """
     task = as_task(given)
     options = present(**task.options)
     for name in options.keys() & {"after_failure", "ordered_by"}:
@@ -377,6 +385,7 @@ def hook_of(given: Task[Any, Any] | str) -> Request:
 
 
 def policy_of(options: Mapping[str, Any]) -> Json:
+    """Converts options into the policy of the HTTP API, including `after_failure`."""
     policy = own_policy(options)
     if (hook := options.get("after_failure")) is not None:
         policy["after_failure"] = hook_of(hook).body()

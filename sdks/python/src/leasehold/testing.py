@@ -79,7 +79,9 @@ class Engine:
         self._stubs: dict[str, Handler] = {}
         self._method_stubs: dict[object, Callable[..., Any]] = {}
         self._faults: list[str] = []
+        """The problems that background threads have found. The next wait, or `close`, raises them in the test."""
         self._poisons: set[str] = set()
+        """The ids of the messages that have already been reported for pausing their mailbox."""
         self.url: str = self._open()
         """The server's address, for the application's own clients."""
         self.client = Client(self.url, token="", codec=codec)
@@ -189,6 +191,10 @@ class Engine:
         await self._skip(client, {"until": id}, min(end, time.monotonic() + self._timeout))
 
     async def _skip(self, client: AsyncClient, goal: Json, end: float) -> Json:
+        """Advances the server's clock until `goal` is reached.
+
+        Raises `StillRunning` if it is stuck, or busy until `end`.
+        """
         was_stuck = False
         while True:
             lanes = sorted({lane for worker, _, _ in self._running for lane in worker.lanes})
@@ -205,7 +211,7 @@ class Engine:
                 raise StillRunning("\n".join([answer["message"], *causes]))
 
     async def _note_poison(self, client: AsyncClient) -> None:
-        """Counts each message that has paused its mailbox as a fault, once. Nobody else may wait for it."""
+        """Records a fault for each failed message that has paused its mailbox, because the test may never await it."""
         if any(service.has_met_mailboxes for _, service, _ in self._running):
             for mailbox in (await client.call("list_actors", stuck=True))["items"]:
                 if (poison := (mailbox["paused"] or {}).get("poison")) and poison not in self._poisons:

@@ -34,13 +34,15 @@ TABLES = (
 """The statements, for an application that has migrations of its own."""
 
 _KEPT_MS = 86_400_000
+"""The time for which the rows of a completed execution are kept."""
 
 
 async def acreate_tables(database: Any) -> None:
     """The form of `create_tables` for asyncio."""
     async with transaction(database) as sql:
         if sql.dialect == "postgresql":
-            await sql.rows("SELECT pg_advisory_xact_lock(7810756276994469748)")  # IF NOT EXISTS races.
+            # Concurrent `CREATE TABLE IF NOT EXISTS` statements can fail, so take a lock. The number only names it.
+            await sql.rows("SELECT pg_advisory_xact_lock(7810756276994469748)")
         for statement in TABLES:
             await sql.rows(statement)
 
@@ -73,6 +75,7 @@ def prune(client: Client, database: Any) -> int:
 
 
 async def _is_done(client: AsyncClient, execution: str, now: int) -> bool:
+    """Returns true if an execution was removed, completed a day ago, or its id now belongs to a newer one."""
     id, _, created_at = execution.rpartition("@")
     try:
         status = await client.execution(id).status()

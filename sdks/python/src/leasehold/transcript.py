@@ -1,4 +1,9 @@
-"""Folds the items of a followed execution into its text. `tests/sdks/vectors/transcripts.json` has the cases."""
+"""Folds the items of a followed execution into its text. `tests/sdks/vectors/transcripts.json` has the cases.
+
+A stream is append-only, so it still has the output of tries and attempts that failed. A transcript drops that output.
+It withdraws a step's frames at a `step_retry` frame, or when a later attempt writes for the same step. It withdraws the
+frames outside steps when a new attempt begins to write.
+"""
 
 from __future__ import annotations
 
@@ -66,8 +71,10 @@ class Transcript:
         part.data += item.data
 
     def _open_part(self, step: str | None) -> _Part | None:
+        """Returns the part that a new frame extends: its step's part, or the last part if both are outside steps."""
         parts = reversed(self._parts) if step else self._parts[-1:]
         return next((part for part in parts if part.step == step), None)
 
     def _withdraw(self, step: str | None) -> None:
+        """Drops the output of a step, or with `None` all output outside steps."""
         self._parts = [part for part in self._parts if part.step != step]

@@ -99,6 +99,7 @@ class Wait:
         return cls("waiting_for_operator_review", options)
 
     def _suspension(self, step: str, now: int) -> Json:
+        """Returns the arguments of the `suspend` call. `now` is the server's time, from which a timeout counts."""
         keys = [step] if self.keys is None else self.keys
         matcher = {"by_name": self.options["named"]} if "named" in self.options else None
         condition: Json | str = {"single": {"waitpoint_key": step, "matcher": matcher or "wildcard"}}
@@ -171,7 +172,10 @@ class Resumed:
 
 
 def outcome_of(suspension: Json | None, pointer: str) -> Json | None:
-    """Returns the stored form of `Resumed`, if the suspension has this pointer and has ended by a resume."""
+    """Returns the stored form of `Resumed`, if the suspension belongs to the step with the key `pointer` and has ended.
+
+    Returns `None` if the wait is still open or must start again.
+    """
     if not suspension or suspension.get("continuation_metadata_pointer") != pointer:
         return None
     match suspension.get("closed"):
@@ -179,7 +183,7 @@ def outcome_of(suspension: Json | None, pointer: str) -> Json | None:
             how = "satisfied"
         case {"reason": "resumed", **closed} if not closed.get("resume_trigger") and _has_rejection(suspension):
             how = "rejected"
-        # A worker resumes with that trigger if it could not tell anybody of the wait.
+        # A worker resumes with `auto_resume` if the wait's `tell` has failed. The wait then starts again.
         case {"reason": "resumed", **closed} if closed.get("resume_trigger") != "auto_resume":
             how = "overridden"
         case {"reason": "timed_out_auto_resume"}:
@@ -195,6 +199,7 @@ def _has_rejection(suspension: Json) -> bool:
 
 
 def _stored(signal: Json) -> Json:
+    """Converts a signal from the server's form to the fields of `Signal`."""
     payload: str | list[int] | None = None
     if signal.get("payload") is not None:
         data = base64.b64decode(signal["payload"])

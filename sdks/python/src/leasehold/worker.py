@@ -90,6 +90,7 @@ class Worker:
         self._service: Service | None = None
         self._supervision: Supervision | None = None
         self._is_stopped_early = False
+        """Set by `stop`, so that a stop that comes just before the start is not lost."""
 
     def on(self, task: Task[Any, Any] | str) -> Callable[[Function], Function]:
         """Registers the handler of a task. With a kind as text, its annotations give the types.
@@ -157,6 +158,7 @@ class Worker:
         return sorted({lane for handler in handlers for lane in lanes_of(handler.options)}) or None
 
     def _offered(self, *, actors: bool) -> list[str]:
+        """Returns the capabilities for a poll: the user's, support for steps, and one for each actor that it serves."""
         handlers = [handler for handler in self._handlers.values() if actors or not handler.actor]
         steps = ["leasehold.steps", "leasehold.steps.2"] * any(handler.takes_steps for handler in handlers)
         return [*self._capabilities, *steps, *sorted({f"leasehold.actor.{one.actor}" for one in handlers if one.actor})]

@@ -1,4 +1,8 @@
-"""The start of a supervised process."""
+"""The entry point of a worker process that the supervisor has spawned.
+
+It starts a Unix session, so that the supervisor can later kill the worker together with all its subprocesses. It also
+starts the *guard*, a watchdog process that does this if the supervisor itself dies.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +30,11 @@ def main(
     lifeline: socket.socket,
     start_method: str,
 ) -> None:
+    """Loads the worker and runs it.
+
+    `end` is this side of the socket for messages to the supervisor. `lifeline` is the guard's socket, which closes when
+    the supervisor dies. `start_method` is the supervisor's `multiprocessing` start method.
+    """
     link = Link(end)
     with lifeline:
         if sys.platform != "win32":
@@ -38,6 +47,7 @@ def main(
     try:
         worker.run()
     except SystemExit as exit:
+        # A rejection by the server or an invalid setting would recur after a restart, so the supervisor must stop.
         if not isinstance(exit.__cause__, Refused | ValueError):
             raise
         link.send(Word.FAILED, str(exit))

@@ -1,6 +1,8 @@
-"""Ends its session once the supervisor has died. It runs as a script, because the worker may be frozen.
+"""A watchdog that stops a worker and its subprocesses if the supervisor dies, so that they do not run on as orphans.
 
-Its argument is the worker's process id. Its input is the seconds that a stop may take, and closes with the supervisor.
+It is a separate script in the worker's Unix session, because the worker itself may be blocked. Its argument is the
+worker's process id. Its standard input is a socket from the supervisor, which sends the seconds that a graceful stop
+may take. The end of that input means that the supervisor has gone.
 """
 
 import os
@@ -54,6 +56,7 @@ def main() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     worker = int(sys.argv[1])
+    # This read blocks until the supervisor closes its socket or dies.
     stop_time = float(sys.stdin.read() or 0)
     end = time.monotonic() + stop_time
     with suppress(ProcessLookupError):

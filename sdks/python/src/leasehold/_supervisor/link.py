@@ -1,4 +1,10 @@
-"""The socket between the supervisor and one process. Each message is a line with a word and its details."""
+"""The socket between the supervisor and one process. Each message is a line with a word and its details.
+
+The supervisor is the parent process that starts, replaces and kills worker processes. It learns from these messages
+when a process should *retire*, which means to stop claiming so that it can be replaced. A worker is *frozen* while a
+handler blocks its event loop or holds the GIL. Its *keeper*, a helper process that renews its leases, then reports for
+it. A task is *overdue* if it still runs after its cancellation and the worker's `grace`.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +19,22 @@ class Word(StrEnum):
     """The messages of a process. A running worker repeats its state, which also shows that it is not frozen."""
 
     LOADED = "loaded"
-    """The application is imported. The details are the worker's `grace` and `blocked_max`."""
+    """The application is imported.
+
+    The details are the worker's options `grace` and `blocked_max`, which is the longest that the supervisor waits for a
+    frozen or retiring process.
+    """
     FAILED = "failed"
-    """A restart cannot mend the error in the details."""
+    """The process failed in a way that a restart cannot fix. The details are the error."""
     WORKING = "working"
+    """The worker is healthy."""
     OVERDUE = "overdue"
-    """It asks to retire, because a cancelled handler of this execution has outlasted its grace."""
+    """The worker asks to retire, because a cancelled handler has outlasted its grace.
+
+    The details name the execution.
+    """
     RETIRING = "retiring"
-    """It claims no more, for this reason."""
+    """The worker has stopped claiming. The details are the reason."""
     ENDED = "ended"
     """The worker has ended. The details are true if cancelled handlers still run."""
     FROZEN = "frozen"
@@ -30,7 +44,7 @@ class Word(StrEnum):
 
 
 RETIRE = b"r"
-"""The only message of the supervisor."""
+"""The supervisor's only message, which tells the process to retire."""
 
 
 class Link:
@@ -48,6 +62,8 @@ class Link:
 
     def receive(self) -> list[tuple[Word, Any]]:
         """Returns the messages that have arrived."""
+        # `BlockingIOError` means that nothing more has arrived, and skips the line that clears `is_open`. That line is
+        # reached only at the end of the stream or after a connection error.
         with suppress(BlockingIOError):
             with suppress(ConnectionError):
                 while data := self.socket.recv(1 << 16):

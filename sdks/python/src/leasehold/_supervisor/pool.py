@@ -1,4 +1,9 @@
-"""Keeps a number of processes at work, and passes a stop on to all."""
+"""The supervisor's main loop, which keeps `--processes` worker processes running and passes a stop on to them.
+
+It replaces a process that crashes, is killed, or *retires*. A retiring process has stopped claiming, because it reached
+a limit or has an *overdue* handler, one that still runs after its cancellation and grace period. It finishes its
+healthy tasks while its replacement is already working.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +19,7 @@ from .limits import Limits
 from .process import Process, log
 
 LOOK_PAUSE = 0.1
+"""The most seconds between two checks of the processes."""
 
 RESTART_PAUSE = 1
 """The seconds after a crash in which no process starts."""
@@ -33,11 +39,14 @@ class Pool:
         self._processes: list[Process] = []
         self._started = 0
         self._has_loaded = False
+        """True once any process has imported the application."""
         self._now = 0.0
         """A clock that leaves out a pause of the whole machine, after which every process would seem frozen."""
         self._start_from = 0.0
+        """The time before which no process starts."""
         self._stopped_at: float | None = None
         self._is_forced = False
+        """True after a second Ctrl-C, which kills all processes at once."""
         self._status: int | str = 0
 
     def run(self) -> int | str:
@@ -69,6 +78,7 @@ class Pool:
             self._status = status
 
     def _look_at(self, process: Process) -> None:
+        """Reads a process's messages, and removes the process if it has exited."""
         code = process.exit_code  # Comes first, so that the last messages of an ended process are read.
         process.listen(self._now)
         self._has_loaded |= process.is_loaded
@@ -89,6 +99,7 @@ class Pool:
         return sum(process.is_retiring for process in self._processes)
 
     def _grant_retirements(self) -> None:
+        """Lets processes with an overdue handler retire, at most `size` at once, to bound the number of processes."""
         for process in self._processes:
             if process.overdue and not process.is_retiring and self._retiring() < self._size:
                 process.retire()
@@ -105,6 +116,7 @@ class Pool:
                 self._start_from = self._now + RESTART_PAUSE
 
     def _enforce(self, process: Process) -> None:
+        """Passes a stop on to a process, and kills it if it is due."""
         if self._is_forced:
             process.kill()
         elif self._stopped_at is not None:

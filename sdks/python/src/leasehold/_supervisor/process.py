@@ -1,4 +1,11 @@
-"""One supervised process: its state, and the rules for killing it. Times are on the pool's clock."""
+"""Tracks one worker process for the supervisor, and decides when it must be killed.
+
+A worker reports its state several times a second. It is *frozen* if it stays silent, because a handler blocks its event
+loop or holds the GIL. To *retire* is to stop claiming, so that the process can be replaced. The *guard* is a watchdog
+in the process's Unix session, which ends that session if the supervisor dies.
+
+Times are on the pool's clock, which skips pauses of the whole machine.
+"""
 
 from __future__ import annotations
 
@@ -42,19 +49,25 @@ class Process:
         """The execution for which it asks to retire."""
         self.failure: str | None = None
         self._has_worked = False
+        """True once the worker has reported that it runs. Before that, silence may just be a slow import."""
         self._is_spent = False
+        """True if the process is frozen and all its tasks are overdue, so that killing it loses nothing."""
         self._grace = 0.0
         self._blocked_max = math.inf
         self._heard_at = now
+        """The time of the worker's own last message."""
         self._stopped_at = math.inf
         self._exit_by = math.inf
+        """The time by which the process must have exited, once its worker has ended."""
 
     @property
     def exit_code(self) -> int | None:
         return self._process.exitcode
 
     def listen(self, now: float) -> None:
+        """Applies the messages that have arrived."""
         for word, details in self.link.receive():
+            # The worker's lease-renewing helper process sends these two, so they are no sign of life from the worker.
             if word not in (Word.FROZEN, Word.SPENT):
                 self._heard_at = now
             self._is_spent = word is Word.SPENT
@@ -89,6 +102,7 @@ class Process:
             self.link.socket.send(RETIRE)
 
     def stop(self, now: float) -> None:
+        """Sends SIGTERM, once."""
         if now < self._stopped_at:
             self._stopped_at = now
             self._process.terminate()

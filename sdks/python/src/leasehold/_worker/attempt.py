@@ -3,6 +3,10 @@
 `Attempts.run` is the entry point. It waits for a slot (`_run_in_slot`), prepares the task (`_outcome`), runs the
 handler with or without the step runtime, and sends the resulting `Report` (`_report`). Most functions return none
 instead of a report if the lease has already ended, for example because the workflow has parked.
+
+A `Report` is the call that ends a task's lease, such as `complete`, `fail` or `give_back`. A lease *lapses* when it
+expires on this machine's clock without a response. It *lingers* after a cancellation, while the server waits for the
+task's code to stop. *Followers* are an actor's later messages that run under the first message's lease.
 """
 
 from __future__ import annotations
@@ -45,6 +49,7 @@ RETURNS_MAX = 32
 """The most unstarted tasks that are given back at the same time. Each needs a connection."""
 
 UNSTARTED = Report("give_back", {"started": False})
+"""Gives back a task whose handler was never called."""
 
 PATIENT_STEPS = {"retries": 150, "backoff": Backoff(maximum=600)}
 """The step defaults of a message whose failure would pause its mailbox. The retries last about a day."""
@@ -98,6 +103,7 @@ def _after_failure(
 
 
 def _unwind(run: RunState, handler: asyncio.Task[Report]) -> None:
+    """Interrupts a workflow. Its asyncio task counts as the lease's work until it has really ended."""
     run.lease.outlast(handler)  # It may hang between two steps.
     run.close()
 
@@ -109,7 +115,7 @@ async def _confirm(lease: Lease) -> None:
 
 
 async def _forget_cancellation() -> None:
-    """Takes a cancellation of this task that is still pending, and resets their count."""
+    """Absorbs a pending cancellation of the current asyncio task, so that it can go on to report."""
     with suppress(asyncio.CancelledError):
         await asyncio.sleep(0)
     while (task := asyncio.current_task()) and task.uncancel():
@@ -118,7 +124,7 @@ async def _forget_cancellation() -> None:
 
 @dataclass
 class Attempts:
-    """What all tasks of a worker share."""
+    """Runs a worker's tasks, and holds the state that they share."""
 
     handlers: Mapping[str, Handler]
     middleware: Sequence[Middleware]
@@ -131,6 +137,7 @@ class Attempts:
     starts: Starts = field(default_factory=Starts)
     _unknown: UnknownKinds = field(default_factory=UnknownKinds)
     _delayed_on: Once = field(default_factory=Once)
+    """The failed steps after which a handler has already raised `Delay` once."""
     _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
 
     async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> bool:
@@ -149,6 +156,7 @@ class Attempts:
             if report is UNSTARTED and not lease.is_lost:
                 async with self._returns:
                     await self._report(lease, UNSTARTED)
+            # `_report` returns false if the actor's message must run again.
             elif report and not lease.is_lost and not await self._report(lease, report) and not lease.is_lost:
                 lease.is_ending = False
                 return True
@@ -209,6 +217,7 @@ class Attempts:
             if takes_steps:
                 return await self._with_steps(lease, handler, journal)
             self.cache.put(lease, journal)
+            # A handler without steps would repeat the work of the stored ones, so leave the task to another worker.
             if journal.is_begun:
                 return later(
                     lease,
@@ -254,6 +263,7 @@ class Attempts:
         ending = None
         parks_on_bug = (handler.task.on_bug or self.on_bug) == "park"
         defaults = (PATIENT_STEPS if lease.mailbox.get("on_failure") == "pause" else {}) | self.step_defaults
+        # An older server does not send the execution's timeout, so use the one that the handler declares.
         if not lease.terms and (timeout := handler.options.get("timeout")):
             lease.timeout_at = lease.claimed_at + ms(timeout, "timeout")
         if lease.task["attempt_index"] > 0:
@@ -319,7 +329,10 @@ class Attempts:
         return report
 
     def _check_delay(self, run: RunState) -> None:
-        """Warns of a handler that answers a final error with `Delay`, because no later run calls that body again."""
+        """Warns of a handler that repeatedly raises `Delay` after a step's final error.
+
+        The error is stored, so no later run calls that body again, and the handler would delay for ever.
+        """
         for name in run.failures.seen:
             if not self._delayed_on.is_new((run.lease.id, run.journal.place(name))):
                 remedy = "raise Delay in the step's body, or return it from on_error"
@@ -352,7 +365,8 @@ class Attempts:
                 raise
             return await self._report(lease, report)
         except Refused as refusal:
-            # A key may lack the right to a tell or a state. Each further run would be refused again.
+            # The API key may not be allowed to send the method's messages or to write the state. Each further run would
+            # be rejected too, so the task fails.
             is_beyond_key = is_finish and (is_for_content(refusal) or refusal.code == "scope_missing")
             if report.operation == "fail" or is_outage(refusal) or (refusal.status in (401, 403) and not is_beyond_key):
                 raise

@@ -2,6 +2,9 @@
 
 `Batcher.call` queues a call. `_gather` waits until the event loop stops producing further calls, and splits the queue
 into requests. Each uses the compact `exchange` route if it can, and otherwise the `batch` route.
+
+A busy worker would otherwise send one HTTP request for each completion, step and poll. A poll's *prefetch* is the
+number of tasks that it claims ahead of free slots.
 """
 
 from __future__ import annotations
@@ -53,6 +56,7 @@ class _Call:
 
 class Batcher:
     OPERATIONS = ("complete", "finish_messages", "fail", "renew", "write_steps", "poll_tasks")
+    """The operations that the server accepts in a batch."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport, self._exchange = transport, Exchange(transport)
@@ -97,6 +101,7 @@ class Batcher:
                 task.cancel()
 
     async def _gather(self) -> None:
+        """Waits until no more calls are arriving, and then sends the queue in as few requests as possible."""
         # The answer to a write brings the next steps of its runs, which then join the queued calls.
         if len(self._requests) >= REQUESTS_MAX or self._writing in self._requests:
             await asyncio.wait(self._requests, timeout=GATHER_MAX, return_when=asyncio.FIRST_COMPLETED)
@@ -128,6 +133,7 @@ class Batcher:
             self._writing = task
 
     async def _together(self, calls: Calls, before_retry: BeforeRetry = None) -> list[Any]:
+        """Sends calls in one request, and returns a response or an error for each."""
         if answers := await self._exchange.send(calls, before_retry):
             return answers
         body = {"items": items_of(calls)}

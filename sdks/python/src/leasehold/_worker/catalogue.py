@@ -1,4 +1,9 @@
-"""Declares a worker's tasks to the server, and declines the tasks of other kinds."""
+"""Declares a worker's tasks to the server, and declines the tasks of other kinds.
+
+The server's *catalogue* lists which kinds the workers can run, with their lanes, options and payload schemas. With it,
+the server can decide whether a task that this worker does not know should wait for another worker or fail. A task's
+*terms* are the settings that the server sends with it, such as its retries.
+"""
 
 from __future__ import annotations
 
@@ -34,10 +39,12 @@ SIGHTS_MAX = 10_000
 
 
 def _lacks_catalogue(error: LeaseholdError) -> bool:
+    """Returns true if the error shows that the server or its store is too old to have a catalogue."""
     return isinstance(error, Refused) and (error.status in (404, 405) or error.code == "unavailable")
 
 
 def _declarations(handler: Handler, polled: list[str], log: logging.Logger) -> list[Json]:
+    """Returns a handler's declaration for each of its lanes that this worker polls, or else for all polled lanes."""
     try:
         schema = None if handler.types[0] in (Any, bytes) else json_schema(handler.types[0])
     except Exception as error:
@@ -103,11 +110,17 @@ def check_terms(lease: Lease, handler: Handler) -> None:
 
 
 class UnknownKinds:
+    """Handles claimed tasks for which this worker has no handler."""
+
     def __init__(self) -> None:
         self._first_seen: dict[str, int] = {}
+        """The time at which this worker first claimed each such execution. Only an older server needs it."""
 
     async def decline(self, lease: Lease) -> Report | None:
-        """Lets the server decide the fate of a task. Returns a report if it is too old for that."""
+        """Lets the server decide whether the task waits or fails.
+
+        Returns a report only if the server is too old for that.
+        """
         lease.is_ending = True
         try:
             answer = await lease.call("decline_task")

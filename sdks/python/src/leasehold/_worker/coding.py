@@ -1,4 +1,9 @@
-"""Passes a task and the calls under its lease through the worker's codec."""
+"""Passes a task and the calls under its lease through the worker's codec.
+
+The codec encrypts values, and moves large ones to its own *store*, which is object storage and not the engine's store.
+Either can fail: a key may be missing, or the storage may be down. That is not the task's fault, so it must use no
+retry. An upload is retried under the lease, and a task that cannot be decoded is postponed.
+"""
 
 from __future__ import annotations
 
@@ -45,10 +50,12 @@ class _WaitingTask(Waiter):
         return float(max(timing.renew_until - time.monotonic(), self._lease.task["lease_ttl_ms"] / 6000))
 
     def waiting(self) -> AbstractContextManager[None]:
+        """Counts the wait as lost time, which does not count toward the task's timeout."""
         pause = self._lease.renewal_pause
         return pause.losing_time(time.monotonic()) if pause else nullcontext()
 
     def check(self, stalls: int) -> None:
+        """Ends the wait once the lease is lost."""
         # After a cancel, the server still takes the result of a step, whose undo must run.
         is_needed = self._lease.lingers and self._operation == "write_steps" and stalls < 2
         if self._lease.is_lost and not is_needed:
@@ -100,10 +107,12 @@ def _decode(lease: Lease, work: Callable[[Coder], T]) -> Awaitable[T]:
 
 
 async def entries(lease: Lease, items: list[Json]) -> list[Json]:
+    """Decodes the values of journal entries."""
     return await _decode(lease, lambda coder: list(coder.answer(items, ENTRY, for_worker=True)))
 
 
 async def decoded(lease: Lease, operation: str, answer: Any) -> Any:
+    """Decodes the values in the response to a call under the lease."""
     try:
         if operation in ("list_steps", "write_steps"):
             return answer | {"items": await entries(lease, answer["items"])}
@@ -130,6 +139,9 @@ async def open_task(lease: Lease) -> None:
 
 
 def _task(coder: Coder, task: Json, data: bytes) -> Json:
+    """Returns the decoded payload and suspension of a task."""
+    # The engine builds two kinds of payloads around encoded values: that of a flow's member, with the results of its
+    # upstreams, and that of an `after_failure` task, with the failure's reason.
     if data.startswith(MARK):
         data = coder.value(data)
     elif task.get("payload_encoding") == "json+results" and MARK in data:
@@ -165,7 +177,10 @@ def _results(coder: Coder, data: bytes) -> bytes:
 
 
 def _mailbox(coder: Coder, lease: Lease) -> Json:
-    """Adds `is_stale`, which is true if the state must be written again under the current key."""
+    """Returns an actor's decoded state and followers, the later messages that may run under the same lease.
+
+    It adds `is_stale`, which is true if the state must be written again under the current key.
+    """
     part = lease.mailbox
     opened = Json(is_stale=bool(lease.codec._layers))
     if "$leasehold" in part.get("stored", ""):
@@ -175,7 +190,8 @@ def _mailbox(coder: Coder, lease: Lease) -> Json:
             opened["stored"] = dumps(snapshot | {"state": Verbatim(state)}).decode(errors="replace")
     if "$leasehold" in part.get("followers", ""):
         followers = []
-        with suppress(CodecError, Misfit):  # A follower that is large or unreadable runs as the next front.
+        # Stop at a follower that is large or unreadable. It stays in the mailbox, and runs later as a task of its own.
+        with suppress(CodecError, Misfit):
             for one in json.loads(part["followers"]):
                 if (data := dumps(one["payload"])).startswith(STORED):
                     break
@@ -185,7 +201,7 @@ def _mailbox(coder: Coder, lease: Lease) -> Json:
 
 
 async def check_adoption(lease: Lease, spawn: Json) -> None:
-    """Warns of an adopted child from before the encryption, whose payload the server cannot compare."""
+    """Warns if a step reuses an earlier child whose payload predates encryption, so the server cannot compare it."""
     if not lease.codec._layers:
         return
     try:
@@ -219,6 +235,7 @@ async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
         "sequence": lease.writes,
         "seen": steps["length"],
         "entries": [entry | {"sleep_ms": min(1000 << parks, 3_600_000)}],
+        # No length of the journal ends this park, so only the entry's `sleep_ms` does.
         "park": {"until_length": 2**64 - 1, "waits_for": [{"kind": "error", "name": ""}]},
     }
     try:
@@ -229,7 +246,7 @@ async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
 
 
 async def _show(lease: Lease, error: Exception | str | None) -> None:
-    """Reports the cause of a wait, or its end, for `explain` and the findings."""
+    """Reports the cause of a wait, or with `None` its end, so that `leasehold explain` can show it."""
     report = str(error) if error else ""
     try:
         await lease.call("progress", {"cause": "codec_failing", "message": fitted(report, 4096)})

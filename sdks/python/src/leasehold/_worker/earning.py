@@ -1,5 +1,8 @@
 """Sizes the prefetch of a worker that has no `prefetch` setting.
 
+The *prefetch* is the number of tasks that a worker claims ahead of its free slots. It saves very short handlers a round
+trip to the server between tasks. For slow handlers it would only keep tasks from idle workers.
+
 The prefetch is *earned*: it starts at 0, and grows by at most one with each task that finishes quickly.
 """
 
@@ -29,6 +32,7 @@ RECLAIMS_MIN = 10
 """A killed worker costs each prefetched task a reclaim, so only tasks that allow this many are prefetched."""
 
 _LIMITS = frozenset(("quota_policy_id", "budget_ids", "deadline_at", "start_by"))
+"""The settings of an execution under which a wait in the worker would use up its quota, budget or time."""
 
 
 def may_wait(lease: Lease) -> bool:
@@ -43,6 +47,7 @@ def may_wait(lease: Lease) -> bool:
 
 @contextmanager
 def timing_thread(lease: Lease) -> Iterator[None]:
+    """Records how long a blocking handler runs in its thread."""
     start = monotonic()
     try:
         yield
@@ -63,7 +68,10 @@ class Earning:
         self._finished = 0
         self._mean_time = 0.0
         self._mean_handover = 0.0
-        """The part of that time between the event loop and a thread. It grows with the slots, for any handler."""
+        """The part of `_mean_time` that is spent passing a task to its thread and back.
+
+        It grows with the number of slots, whatever the handler does, so it does not count toward `SLOW_FROM`.
+        """
         self._mean_size = 0.0
 
     def begin(self, lease: Lease) -> None:
@@ -82,6 +90,7 @@ class Earning:
 
     @property
     def prefetch(self) -> int:
+        """The number of tasks to claim ahead: about `AHEAD` seconds of work, within the limits on bytes and tasks."""
         if self._mean_time - self._mean_handover > SLOW_FROM or not self.is_offered():
             return 0
         by_time = self._quick_slots() * AHEAD / max(self._mean_time, 1e-6)

@@ -1,4 +1,9 @@
-"""Sends completions and polls in their compact form: a head in JSON, and then raw results or payloads."""
+"""Sends completions and polls over the compact `exchange` route, which is cheaper than the JSON routes.
+
+A body consists of a *head* in JSON, a separator, and then the raw results or payloads, whose sizes are in the head. The
+values thus need no escaping or base64. An older server or a proxy may lack the route, and the caller then falls back to
+the JSON routes.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +20,7 @@ PAUSE = 60
 """The seconds for which the older routes are used, after a server or a proxy has rejected this one."""
 
 _INITIAL = {"attempt_index": 0, "priority": 0, "retry_count": 0, "lease_reclaim_count": 0, "tags": {}}
+"""The members that the first task of a response has unless its row changes them."""
 
 Calls = list[tuple[str, Json]]
 """Operations with the arguments of their own routes."""
@@ -50,11 +56,13 @@ class Exchange:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._open_from = 0.0
+        """The monotonic time from which the route is tried again."""
         self._has_answered = False
 
     async def send(self, calls: Calls, before_retry: BeforeRetry = None) -> list[Any] | None:
         """Returns an answer or a refusal for each call, or none if they must take the older routes."""
         others = [call for call in calls if call[0] != "complete"]
+        # The route gains nothing for a request without a completion or a poll.
         if time.monotonic() < self._open_from or (len(others) == len(calls) and not has_poll(others)):
             return None
 
@@ -83,6 +91,7 @@ class Exchange:
 
 
 def _completion(arguments: Json, results: list[bytes]) -> tuple[str, int | None, str | None]:
+    """Returns a completion's row for the head: its handle, size and encoding. Appends its bytes to `results`."""
     handle, encoding = arguments["handle"], arguments.get("result_encoding")
     if "result" in arguments:
         results.append(arguments["result"].data)
@@ -94,6 +103,7 @@ def _completion(arguments: Json, results: list[bytes]) -> tuple[str, int | None,
 
 
 def _read(body: bytes) -> list[Any]:
+    """Parses a response into one answer or error for each call. A successful completion is just 0."""
     head, _, payloads = body.partition(SEPARATOR)
     return [
         item and ({"tasks": _tasks(item["answer"], payloads)} if item["outcome"] == "polled" else answer_of(item))
@@ -102,7 +112,7 @@ def _read(body: bytes) -> list[Any]:
 
 
 def _tasks(rows: list[list[Any]], payloads: bytes) -> list[Json]:
-    """Each row names only the members in which it differs from the task before it."""
+    """Expands a poll's rows into tasks. Each row names only the members in which it differs from the task before it."""
     members: Json = _INITIAL
     tasks, end = [], 0
     for id, handle, size, created_at, expires_at, changes in rows:

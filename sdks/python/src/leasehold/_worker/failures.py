@@ -1,4 +1,8 @@
-"""Predicts whether the server will retry a failure, and logs it: as a warning if so, and otherwise as an error."""
+"""Predicts whether the server will retry a failure, and logs it: as a warning if so, and otherwise as an error.
+
+The worker needs the prediction before it reports, to choose the log level and to decide whether a workflow parks for a
+bug fix. A task's *terms* are the settings that the server sends with it, such as its retries.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +43,7 @@ def is_retryable(lease: Lease, handler: Handler | None, report: Report) -> bool:
 
 
 def is_retried(lease: Lease, handler: Handler | None, report: Report) -> bool:
+    """Returns true if the error is retryable and the task has retries left."""
     has_retries: bool = lease.task["retry_count"] < _terms(lease, handler).get("max_retries", 0)
     return has_retries and is_retryable(lease, handler, report)
 

@@ -3,6 +3,8 @@
 A frame that a step's body emits is labelled with that step. A stream is append-only, so if the step runs again, the
 worker *withdraws* its earlier output by appending a *mark*: a `step_retry` frame with the same label. *Words* are the
 small pieces of text from a language model, which are merged into larger frames.
+
+A *frame* is one item of an execution's output stream, which clients can read while the task runs.
 """
 
 from __future__ import annotations
@@ -36,6 +38,7 @@ class Output:
     """The frames of one try of a step."""
 
     label: str
+    """Identifies the step. It is sent as each frame's `correlation_id`."""
     owes_mark: bool
     """True if a mark must precede its first frame, because an earlier attempt of this message may have written some."""
     has_frames: bool = False
@@ -46,6 +49,7 @@ class Output:
 
 
 output: ContextVar[Output | None] = ContextVar("output", default=None)
+"""The output of the step whose body is running."""
 
 
 @dataclass(slots=True)
@@ -54,6 +58,7 @@ class _Buffered:
     size: int
     """The bytes of its payload."""
     may_wait: bool = False
+    """True for words that may wait for more words, and share a frame with them."""
     is_json: bool = False
 
 
@@ -72,12 +77,18 @@ class Frames:
     def __init__(self, lease: Lease) -> None:
         self._lease = lease
         self.void_labels: set[str] = set()
-        """The forgotten steps, which may never run again. The run that opens the stream withdraws them."""
+        """The labels of the steps whose outcomes were forgotten.
+
+        They may never run again, so the run that writes the first frames of this attempt's stream withdraws their
+        output.
+        """
         self._has_opened_stream = False
         self._buffer: deque[_Buffered] = deque()
+        # `_appends` numbers the requests, so the server can drop a repeat. `_flushes` counts the waiting `flush` calls.
         self._appends = self._flushes = 0
         self._appending: asyncio.Task[None] | None = None
         self._words_at = 0.0
+        """The event loop's time before which a request with only words is not sent."""
         self._changed = asyncio.Event()
 
     async def append(self, frame: Json, size: int, *, is_text: bool = False) -> None:
@@ -103,6 +114,7 @@ class Frames:
     async def _admit(self, own: Output | None) -> bool:
         """Waits for room. Returns false if the frame must be dropped."""
         lease = self._lease
+        # An appending task that is done but still set has failed. `flush` raises its error.
         while len(self._buffer) >= FRAMES_MAX or (self._appending and self._appending.done()):
             with lease.hold():
                 await self.flush()
@@ -112,6 +124,7 @@ class Frames:
         return not (own and own.is_void)
 
     def _add(self, buffered: _Buffered, own: Output | None) -> None:
+        """Buffers a frame, with its step's label if it has one."""
         if own:
             if buffered.frame.get("mode") != "summary":
                 own.mark_payload = buffered.frame["payload"] if buffered.is_json and own.mark_payload != "" else ""
@@ -181,13 +194,18 @@ class Frames:
             self._buffer.clear()
 
     def _withdraw_forgotten(self, appended: list[_Buffered]) -> None:
-        """These marks have no value to repeat, so they wait for a frame that is not JSON."""
+        """Queues the marks for `void_labels`.
+
+        Outside a mailbox such a mark is empty, which a reader of JSON could not parse. So it waits for a frame that is
+        not JSON.
+        """
         if self._has_opened_stream and (self._lease.mailbox or not all(one.is_json for one in appended)):
             self._buffer.extendleft(map(self._mark_of, self.void_labels))
             self.void_labels.clear()
             self._has_opened_stream = False
 
     async def _gather_words(self) -> None:
+        """Waits for more words while the buffer has only words, and nobody waits for a flush."""
         with suppress(TimeoutError):
             while not self._flushes and all(one.may_wait for one in self._buffer):
                 self._changed.clear()

@@ -1,4 +1,9 @@
-"""Calls a user's handler with the arguments that it declares."""
+"""Calls a user's handler with the arguments that it declares.
+
+A handler may take a payload, `steps` and `ctx`, and may be an `async def` or a plain `def`. `Handler` inspects its
+signature once. For each task it decodes the payload, enters the middleware, and calls the function on the event loop or
+in a thread.
+"""
 
 from __future__ import annotations
 
@@ -38,6 +43,7 @@ async def _finish_in_thread(lease: Lease, call: Callable[[], Any]) -> Any:
     except asyncio.CancelledError:
         if not (results and lease.reason and lease.keeps_result):
             raise
+        # The handler finished its work, so take the interruption back and report the result.
         lease.reason = None
     return results[0]
 
@@ -82,6 +88,7 @@ class Handler:
         return annotated_types(self.function, self._payload, {})
 
     def _arguments(self, payload: Any, steps: Any, ctx: Any) -> tuple[list[Any], dict[str, Any]]:
+        """Returns the positional and the keyword arguments that the handler declares."""
         named = {"steps": steps} if self._gets_steps else {}
         if self._takes_ctx:
             named["ctx"] = ctx
@@ -104,6 +111,7 @@ class Handler:
             _current.steps.set(steps if self._gets_steps else None)
 
     def _bound(self, ctx: Context | SyncContext) -> Callable[..., Any]:
+        """Returns the function to call. An actor's method overrides this to bind the actor."""
         return self.function
 
     async def report(
@@ -151,8 +159,9 @@ class Handler:
         run: RunState | None,
         middleware: Sequence[Middleware],
     ) -> Any:
-        """Calls a plain `def` in a thread. Its plain middleware runs there too, and asynchronous middleware on the
-        loop.
+        """Calls a plain `def` in a thread.
+
+        Plain middleware runs there too, and async middleware runs on the event loop.
         """
         self._publish(run, steps, ctx)
         positional, named = self._arguments(payload, steps, ctx)

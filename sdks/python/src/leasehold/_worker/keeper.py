@@ -8,6 +8,8 @@ logs why and renews on its event loop (`stand_in`), so a blocking handler can th
 
 After 2 s of blocking, the keeper gives unstarted tasks with a time limit back (not on Windows), and the worker then
 claims fewer at a time. After 5 s it logs the running tasks.
+
+A lease *lapses* if no renewal is confirmed before it expires on this machine's clock.
 """
 
 from __future__ import annotations
@@ -54,7 +56,10 @@ if hasattr(os, "register_at_fork"):
 
 
 def script_command(module: ModuleType) -> list[str]:
-    """Returns the command that runs a module on the standard library alone. Raises `OSError` if there is none."""
+    """Returns the command that runs a module as a script, with only the standard library.
+
+    Raises `OSError` in a frozen application, which has no interpreter to run.
+    """
     if getattr(sys, "frozen", False) or not sys.executable:
         raise OSError("this program has no separate Python interpreter")
     path = module.__file__ or ""  # In a zipapp this is no file.
@@ -76,10 +81,13 @@ def _is_due(lease: Lease, *, is_round: bool) -> bool:
 
 
 class Keeper:
+    """The worker's handle on its keeper. `lease` is the length of a lease, in seconds like the other times."""
+
     def __init__(
         self, servers: Servers, lease: float, blocked_max: float, grace: float, link: Link | None, log: logging.Logger
     ) -> None:
         self.held: dict[str, Lease] = {}
+        """The leases that the worker holds, by `Lease.key`."""
         self._log, self._loop = log, asyncio.get_running_loop()
         proxy = servers.proxy and [servers.proxy.host, servers.proxy.headers]
         self._settings = json.dumps(
@@ -98,6 +106,7 @@ class Keeper:
         self._arguments = [str(value) for value in (lease, blocked_max, can_signal, grace, descriptor)]
 
         self._unsent: list[str] = []
+        """The lines for the next write to the keeper."""
         self._lock = threading.RLock()
         """Guards the pipe and `_unsent`, because a blocking handler announces its start from its own thread."""
         self._process: subprocess.Popen[bytes] | None = None
@@ -123,6 +132,7 @@ class Keeper:
         self.hold(list(self.held.values()))
 
     def _read(self, process: subprocess.Popen[bytes]) -> None:
+        """Passes each line of the keeper's output to the event loop. It runs in a thread."""
         assert process.stdout
         with process.stdout, suppress(RuntimeError):  # The loop may have closed.
             for line in process.stdout:
@@ -143,7 +153,7 @@ class Keeper:
                 lease.lapse()
 
     async def stand_in(self, batcher: Batcher) -> None:
-        """Renews over the worker's connection while the process fails."""
+        """Renews the leases from the event loop whenever the keeper cannot."""
         renewals: dict[Lease, asyncio.Task[None]] = {}
         period = min(3, self._lease / 6)
         next_round = 0.0
@@ -163,7 +173,9 @@ class Keeper:
                         renewals[lease] = group.create_task(self._renew(lease, batcher))
 
     async def _renew(self, lease: Lease, batcher: Batcher) -> None:
-        if not self._process:  # A process notices the lapse by itself.
+        # A running keeper notices a lapse by itself. Without one, the worker does. This round may come a sixth of the
+        # lease after the last renewal, so only five sixths are left.
+        if not self._process:
             self._lapses.setdefault(lease, time.monotonic() + self._lease * 5 / 6)
         if lease.is_renewal_paused:
             return
@@ -190,16 +202,19 @@ class Keeper:
             self._announce(lease)  # Keeps the process from reporting a lapse.
 
     def _announce(self, lease: Lease) -> None:
+        """Queues the line that tells the keeper to renew a lease, and that the lease is fresh now."""
         with self._lock:
             self._unsent.append(f"+ {lease.key} {lease.id} {lease.handle}")
 
     def _announce_timing(self, lease: Lease) -> None:
+        """Queues the line that says whether a task with a time limit has started or is waiting."""
         if (timing := lease.timing) and timing.has_started:
             self._unsent.append(f"s {lease.key} {timing.timeout_at}")
         elif timing:
             self._unsent.append(f"w {lease.key} {timing.held_until} {timing.renew_until}")
 
     def _announce_pause(self, lease: Lease) -> None:
+        """Queues the line with the period in which a renewal would wrongly time the task out."""
         if pause := lease.renewal_pause:
             self._unsent.append(f"p {lease.key} {pause.begins_at} {pause.ends_at}")
 
@@ -209,7 +224,7 @@ class Keeper:
             self._write()
 
     def hold(self, leases: list[Lease]) -> None:
-        """Returns once the pipe has the leases, so that a handler may block at once."""
+        """Hands new leases to the keeper. Returns once they are in the pipe, so that a handler may block at once."""
         with self._lock:
             for lease in leases:
                 self.held[lease.key] = lease
@@ -252,7 +267,7 @@ class Keeper:
             self._write()
 
     def withdraw_report(self, lease: Lease) -> None:
-        """Takes effect with the next write."""
+        """Cancels `back_up_report` with the next write. The keeper drops a report when it reads the task's `s` line."""
         with self._lock:
             self._announce_timing(lease)
 
@@ -291,7 +306,10 @@ class Keeper:
                 self._start()
 
     def _write(self, *, is_alive: bool = True) -> None:
-        """`is_alive` says that the event loop runs, which a write from a thread does not show."""
+        """Writes the queued lines.
+
+        `is_alive` adds that the event loop runs, which a write from a thread does not show.
+        """
         with self._lock, suppress(BrokenPipeError):  # The next tick starts another.
             data = memoryview("\n".join([*self._unsent, "t\n" if is_alive else ""]).encode())
             self._unsent = []

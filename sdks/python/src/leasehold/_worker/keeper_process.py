@@ -20,6 +20,11 @@ A task is never both started and given back. The parent starts it only if it has
 The keeper gives it back only if it has read all that was written until then, and has found no `s`.
 
 It imports little before its first renewal, so it starts quickly.
+
+This is the *keeper*. It is a separate process so that leases are renewed even while the parent, a worker, is *frozen*
+by a handler that blocks its event loop or holds the GIL. A lease has *lapsed* if it expired without a response from the
+server. A cancelled lease *lingers* while the server holds back retries and undos for it. A handler is *overdue* if it
+still runs a grace period after its cancellation.
 """
 
 from __future__ import annotations
@@ -53,6 +58,7 @@ LINGER_MS_MAX = 3_600_000
 LAST_SEQUENCE = 2**32 - 1
 """A sequence number above all of the parent's writes. The server does not store it for an empty write that lingers."""
 LEASE_LOST = ("stale_lease", "lease_expired", "lease_revoked", "execution_not_active", "execution_not_found")
+"""The error codes with which the server rejects a lease for good."""
 
 
 def capped_advice(seconds: float, lease: float) -> float:
@@ -87,7 +93,9 @@ class Keeper:
         self.waiting: dict[str, tuple[float, float]] = {}
         """HELD_UNTIL and RENEW_UNTIL of each unstarted task with a time limit."""
         self.timeouts: dict[str, float] = {}
+        """TIMEOUT_AT of each started task with a time limit."""
         self.pauses: dict[str, tuple[float, float]] = {}
+        """FROM and UNTIL of each lease's pause in renewals."""
         self.lapsed: set[str] = set()
         """The leases that expired without a response. They are still renewed, so that no second copy of a handler
         starts.
@@ -98,6 +106,7 @@ class Keeper:
         """The leases whose handlers have returned."""
 
         self.has_limits = threading.Event()
+        """Set once any task has had a time limit. The threads that check those limits sleep until then."""
         self.read_until = 0.0
         """All that the parent has written before this time has been read."""
         self.retry_at = 0.0
@@ -116,6 +125,7 @@ class Keeper:
         self.failure: str | None = None
 
     def listen(self) -> None:
+        """Reads the input until the parent closes it or dies, and then ends this process."""
         unread = bytearray()
         try:
             while data := self.read():
@@ -130,7 +140,10 @@ class Keeper:
             os._exit(0)
 
     def read(self) -> bytes:
-        """Waits for input. Windows cannot show that a pipe is empty, so there the leases of waiting tasks expire."""
+        """Waits for input. While tasks wait for their start, it advances `read_until` whenever the pipe is empty.
+
+        Windows cannot show that a pipe is empty, so there the leases of waiting tasks expire instead.
+        """
         while self.waiting and sys.platform != "win32":
             now = time.monotonic()
             if select.select([0], [], [], CHECK_PAUSE)[0]:
@@ -224,6 +237,7 @@ class Keeper:
             time.sleep(CHECK_PAUSE if check() else self.retry_pause())
 
     def renew_timed_out(self) -> bool:
+        """Renews the tasks that are past their timeout, which makes the server time them out."""
         now = time.monotonic()
         due = []
         for lease, timeout_at in self.timeouts.copy().items():
@@ -234,6 +248,7 @@ class Keeper:
         return self.renew_all(due)
 
     def give_back_waiting(self) -> bool:
+        """Gives back the unstarted tasks whose HELD_UNTIL the parent has failed to extend."""
         read_until = self.read_until  # Comes first, so that `waiting` is at least as recent.
         for lease, (held_until, _) in self.waiting.copy().items():
             if held_until < read_until and (held := self.held.get(lease)):
@@ -246,6 +261,7 @@ class Keeper:
         return True
 
     def send_reports(self) -> bool:
+        """Sends the reports of finished tasks that are due, or all of them if the parent is frozen."""
         is_done = True
         for lease, (due, item) in self.reports.copy().items():
             if (due <= time.monotonic() or self.is_frozen()) and lease in self.reports:
@@ -294,6 +310,7 @@ class Keeper:
         return self.is_supervised or (is_silent and now - self.refused.get(lease, now) < self.grace)
 
     def note_refusal(self, lease: str, details: dict[str, Any]) -> None:
+        """Records a rejected renewal. The lease lingers, unless its handler is known to have finished."""
         # If no other worker has had it, the parent has completed it and has not read the response yet.
         is_completed = details.get("terminal_outcome") == "success" and details.get("lease_epoch") == 1
         if is_completed or lease in self.finished:
@@ -303,6 +320,7 @@ class Keeper:
             self.lingering[lease] = held
 
     def report_stall(self, executions: list[str], silence: float) -> None:
+        """Logs that the parent is blocked, and makes it print its stack traces."""
         tasks = ", ".join(executions[:20]) or "code outside its tasks"
         text = (
             f"leasehold: the worker has been blocked for {silence:.0f} s while running {tasks}. "
@@ -322,16 +340,20 @@ class Keeper:
                 print(lease, answer, flush=True)
 
     def report(self, failure: str) -> None:
+        """Tells the parent why requests fail, or with "" that they succeed, if that has changed."""
         with self.output:
             if failure != self.failure:
                 self.failure = failure
                 print("!", failure, flush=True)
 
     def renew_all(self, leases: list[str]) -> bool:
+        """Renews leases in batches. Returns false if any needs another try."""
         now = time.monotonic()
+        # The parent has been frozen for too long. Let its leases expire, so that the tasks run elsewhere.
         if now - self.heard > self.blocked_max:
             return True
 
+        # The list makes sure that a failed batch does not skip the later ones.
         return all([self.renew(leases[at : at + BATCH_MAX]) for at in range(0, len(leases), BATCH_MAX)])  # noqa: C419
 
     def may_renew(self, lease: str) -> bool:

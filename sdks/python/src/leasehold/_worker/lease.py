@@ -1,16 +1,30 @@
-"""One claimed task: the calls under its lease, its frames, and the reason why its handler must stop.
+"""Holds the state of one claimed task, sends its calls to the server, and decides when its handler must stop.
+
+The worker and the server can disagree about a lease during an outage. This module retries calls through it, so that
+finished work is not lost, and stops the handler once another worker may have the task.
 
 A lease can end early in two ways. It is *lost* once the server has rejected it. It has *lapsed* if it expired on this
 machine's clock without a response. A lapse is only a suspicion, which a later renewal can undo. After a cancellation or
-a timeout, a lost lease may also *linger*; see `linger.py`.
+a timeout, a lost lease may also *linger*: the server holds back undos and retries until the worker confirms that the
+task's code has stopped (see `linger.py`).
 
-A lapse cancels an `async def`. A plain `def` keeps running, and its result or current step is stored afterwards, unless
-it raises, reads `ctx.cancelled` or calls `ctx` or `steps` before the renewal.
+A lapse cancels an `async def` handler. A *blocking* handler, a plain `def`, runs in a thread that cannot be stopped. So
+it keeps running, and its result or current step is stored afterwards, unless it raises, reads `ctx.cancelled` or calls
+`ctx` or `steps` before the renewal.
 
-At a shutdown, the result of a cancelled plain `def` without steps is stored if it arrives within 3 s, and the handler
-has not learned of the shutdown through `ctx`. Under `worker.run()`, a handler that fails within 5 s of the signal
-returns to its queue, unless the error is in a step, is permanent or is excluded by `retry_on`, or `max_reclaim_count`
-is 0.
+Two rules avoid wasting work and retries at a shutdown:
+
+* The result of a cancelled blocking handler without steps is stored if it arrives within 3 s, and the handler has not
+  learned of the shutdown through `ctx`. A handler that has learned of it may have returned early.
+* Under `worker.run()`, a handler that fails within 5 s of the signal returns to its queue, because the signal may have
+  killed its subprocess. This does not apply if the error is in a step, is permanent or is excluded by `retry_on`, or if
+  `max_reclaim_count` is 0.
+
+The *keeper* is a helper process that renews leases even while a handler blocks this process. *Frames* are the pieces of
+output that a handler writes to its execution's stream.
+
+Calls pass through four layers: `call` adds the lease's ids, `repeat` applies the codec, `repeat_uncoded` accounts for
+the time, and `_repeat` retries.
 """
 
 from __future__ import annotations
@@ -46,6 +60,7 @@ if TYPE_CHECKING:
     from .keeper import Keeper
 
 Reason = Literal["cancelled", "timeout", "lease_lost", "parked", "shutdown"]
+"""The reason why a handler must stop."""
 
 OVERDUE_PAUSE = 0.5
 """The seconds between two renewals of a task that is past its time limit."""
@@ -57,8 +72,10 @@ _OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget", "c
 """The calls that stop retrying at a lapse, because a running handler waits for them. All others are *patient*."""
 
 _OUTCOMES = ("complete", "finish_messages", "fail")
+"""The calls that report how a handler ended."""
 
 _REPORTS = (*_OUTCOMES, "delay", "give_back")
+"""The calls that end the lease."""
 
 _keys = itertools.count()
 
@@ -69,7 +86,7 @@ class LeaseLost(asyncio.CancelledError):
 
 @dataclass(slots=True)
 class Shield:
-    """While it is on, a body does not see the end of its run."""
+    """Lets a step's body finish after its run has ended. While it is on, the body does not see the cancellation."""
 
     is_on: bool
 
@@ -89,15 +106,20 @@ def is_for_content(error: BaseException) -> bool:
 
 
 class Lease:
+    """One claimed task. `task` is the server's response to the claim."""
+
     def __init__(self, task: Json, batcher: Batcher, log: logging.Logger, warned: Once, codec: Codec) -> None:
+        # `is_decoded` becomes true once the values in `task` have passed through the codec.
         self.codec, self.is_decoded = codec, False
         self.task, self._batcher, self._log, self._warned = task, batcher, log, warned
         self.terms: Json = task.get("terms") or {}
-        """The limits of the execution. An older server sends none."""
+        """The execution's timeout, deadline, retries and similar settings. An older server sends none."""
         self.mailbox: Json = task.get("actor") or {}
-        """Set for the message of an actor, and for an ordered task."""
+        """Set for an actor's message, and for a task that runs in order with others of the same key."""
         self.timeout_at: float = self.terms.get("attempt_timeout_at", math.inf)
 
+        # The version of the steps protocol that the server supports. Version 2 adds `steps.close` and `gave_up`
+        # entries, version 3 adds `undoes` and more options for children, and version 4 marks a suspension as a step.
         steps_version = (task.get("steps") or {}).get("version") or 1
         self.has_steps_2 = steps_version >= 2
         self.has_steps_3 = steps_version >= 3
@@ -105,14 +127,20 @@ class Lease:
 
         self.id: str = task["id"]
         self.key = str(next(_keys))
-        """Names it to the keeper."""
+        """Identifies this lease in messages to the keeper."""
         self.handle: str = task["handle"]
+        """The server's token for this lease, which each call under it presents."""
         self.claimed_at: int = task["lease_expires_at"] - task["lease_ttl_ms"]
+        """The time of the claim on the server's clock, in milliseconds."""
 
         self.timing: Timing | None = None
         """Set if it has a time limit."""
         self.renewal_pause: RenewalPause | None = None
-        """Set while a renewal could time it out."""
+        """Set if the task has a timeout.
+
+        The server times a task out when a renewal arrives after the limit, so this holds renewals back while the task
+        makes up for time that it lost through no fault of its own.
+        """
         self.keeper: Keeper | None = None
 
         self.reason: Reason | None = None
@@ -122,46 +150,64 @@ class Lease:
         self.is_reason_seen = False
         """True once a blocking handler has learnt that it must end, so that it may have skipped work."""
         self.on_interrupt: Callable[[], object] = lambda: None
+        """Called once, when `reason` is set."""
         self.hold: Callable[[], AbstractContextManager[None]] = nullcontext
-        """Keeps the run from parking during a call of `ctx`."""
+        """Returns a context manager that keeps a workflow from parking during a call of `ctx`."""
 
         self.is_lost = False
         """True once the server has shown that the lease is gone."""
         self.has_lapsed = False
         """True from its expiry on this clock until a renewal restores it. The server may still accept its work."""
         self.on_lapse: set[Callable[[], object]] = set()
+        """The callbacks to run when a lapse cancels the handler."""
         self.is_in_thread = False
         """True once a blocking handler has been passed to its thread, where no cancellation stops it."""
         self._loop = asyncio.get_running_loop()
 
         self.open_calls = 0
-        """The number of patient calls in flight."""
+        """The number of calls in flight that keep retrying after a lapse (see `_OF_HANDLER`)."""
         self._has_returned = False
+        """True once the handler has returned and none of its steps' bodies is still running."""
         self._missed_limit: float | None = None
         """The time limit, if the handler has returned after it."""
         self._calls = 0
+        """The number of calls in flight, for a task with a time limit. `_calling_since` is when the first began."""
         self._calling_since = 0
         self._calling_ms = 0
-        """The time during which at least one of its calls was waiting for the server, or it waited in a prefetch."""
+        """The time that does not count toward the timeout.
+
+        That is the time in which at least one call was waiting for the server, and the time that the task waited in
+        this worker after being claimed ahead of a free slot.
+        """
 
         self.lingers = False
-        """True from a cancellation or a timeout until the worker lets go. Undos, retries and successors wait."""
+        """True from a cancellation or a timeout until the worker gives the lease back.
+
+        Undos, retries and the next message of a mailbox wait for that.
+        """
         self.work: set[asyncio.Future[Any]] = set()
-        """The tasks and threads that may still cause effects after the handler's end."""
+        """The asyncio tasks and threads that may still cause effects after the handler's end."""
         self.on_work: Callable[[Lease, asyncio.Task[Any], asyncio.Future[Any]], None] | None = None
+        """Told about each addition to `work`, so that a supervised worker can notice work that never stops."""
         self.kill_wait = 0.0
         """The seconds beyond the grace for which it lingers, because a supervisor is going to kill its work."""
         self.is_ending = False
-        """True while a call of our own may end the lease. A refused renewal then interrupts nothing."""
+        """True while one of this worker's own calls may end the lease.
+
+        A rejected renewal is then expected, and does not interrupt the handler.
+        """
 
         self.thread_time: float | None = None
         """The seconds that a blocking handler has taken in its thread."""
         self.writes = 0
         """The sequence number of the last write to the journal."""
         self.doubts = 0
-        """The times that its runs have given up on a step whose outcome an earlier run had."""
+        """The number of times that a run under this lease abandoned a step whose outcome an earlier run had received.
+
+        That may be an accident of timing, so `steps/abandoned.py` reruns the handler the first few times.
+        """
         self.awaits_room: Callable[[], bool] = lambda: False
-        """Returns true while calls wait for a full store, which must fail no step."""
+        """Returns true if a call should keep waiting while the store is full, so that a full store fails no step."""
         self._claimed = time.monotonic()
         self.frames = Frames(self)
 
@@ -193,7 +239,10 @@ class Lease:
             self.log.warning(text, self.id, *arguments)
 
     def outlast(self, task: asyncio.Task[Any], until: asyncio.Future[None] | None = None) -> None:
-        """Counts a task as `work` until it ends, and so the thread that it awaits, which no cancellation stops."""
+        """Adds an asyncio task to `work` until it ends, or until `until` does.
+
+        If the task awaits a thread, the thread is added too, because cancelling the task does not stop it.
+        """
         ends: list[asyncio.Future[Any]] = [until or task]
         if thread := thread_of(task):
             ends.append(asyncio.gather(asyncio.wrap_future(thread), return_exceptions=True))
@@ -205,7 +254,7 @@ class Lease:
 
     @property
     def is_shielded(self) -> bool:
-        """True in a body that goes on after the end of its run."""
+        """True if the caller is in a step's body that may finish after its run has ended. A shutdown overrides that."""
         return (own := shield.get()) is not None and own.is_on and self.reason != "shutdown"
 
     def now(self) -> int:
@@ -213,6 +262,7 @@ class Lease:
         return self.claimed_at + int((time.monotonic() - self._claimed) * 1000)
 
     def interrupt(self, reason: Reason) -> None:
+        """Tells the handler to stop. Only the first reason counts."""
         if self.reason is None:
             self.reason = reason
             self.on_interrupt()
@@ -224,7 +274,10 @@ class Lease:
 
     @property
     def excuses_failure(self) -> bool:
-        """True just after a signal to stop, unless the task may run only once."""
+        """True if a failure now should give the task back, because SIGTERM or SIGINT may have caused it.
+
+        That does not apply to a task that may run only once.
+        """
         return time.monotonic() < self.signalled_at + SIGNAL_WINDOW and bool(self.terms.get("max_reclaim_count"))
 
     @property
@@ -284,6 +337,7 @@ class Lease:
 
     @property
     def _has_unseen_lapse(self) -> bool:
+        """True if the lease has lapsed, and the handler is still running and has not been told."""
         return self.has_lapsed and not (self.reason or self.is_ending or self._has_returned)
 
     def reveal_lapse(self) -> bool:
@@ -298,7 +352,7 @@ class Lease:
         return is_revealed
 
     def go_on(self) -> None:
-        """Notes that a call which could have ended the lease has not."""
+        """Clears `is_ending` after a call that left the lease in place, and acts on a lapse that happened meanwhile."""
         self.is_ending = False
         self._interrupt_if_lapsed()
 
@@ -318,6 +372,7 @@ class Lease:
             self.renewal_pause = RenewalPause(timing, self.task["lease_ttl_ms"] / 1000, self._announce_pause)
 
     def _announce_pause(self) -> None:
+        """Tells the keeper that the renewal pause has changed, because the keeper sends the renewals."""
         if self.keeper:
             self.keeper.update_pause(self)
 
@@ -341,13 +396,17 @@ class Lease:
             self.timing.check()
 
     def start(self) -> None:
-        """Comes directly before the call of the handler, in the same thread. Raises `NotStarted`."""
+        """Marks the task as started. Raises `NotStarted` if it has waited too long.
+
+        Call it directly before the handler, in the same thread.
+        """
         if self.keeper and self.awaits_start:
             self.keeper.start(self)
             if self.timing and self.timing.makes_up_wait:
                 self._calling_ms = self.now() - self.claimed_at
 
     def begin_handler(self) -> None:
+        """Resets the state for a run of the handler. One lease can have several runs."""
         self._has_returned = False
         self.is_in_thread = False
         if self.renewal_pause:
@@ -355,7 +414,10 @@ class Lease:
         self._interrupt_if_lapsed()
 
     def end_handler(self, *, has_bodies: bool) -> None:
-        """Notes whether the handler returned within its time limit, so that a slow report cannot make it late."""
+        """Notes whether the handler returned within its time limit, so that a slow report cannot make it late.
+
+        `has_bodies` is true if bodies of its steps are still running. The handler then does not count as finished.
+        """
         self._has_returned = not has_bodies
         if not self.timing:
             return
@@ -372,19 +434,22 @@ class Lease:
             pause.set_returned_in_time(self._has_returned and not is_late)
 
     async def check_in_time(self) -> None:
-        """Raises `LeaseLost` if the handler has returned after its time limit. The server would accept its report.
+        """Raises `LeaseLost` if the handler returned after its time limit.
 
-        The server's clock decides. The lease is renewed until the server ends the attempt, or shows that time is left.
+        The server would accept a late report, because it enforces the timeout only at a renewal. And the worker has
+        only an estimate of the server's clock. So this renews the lease until the server either ends the attempt, or
+        shows that time is left.
         """
         while self._missed_limit is not None:
             if answer := await self.call("renew"):
                 renewed = answer.get("Renewed", answer)  # In a batch the answer has no tag.
+                # The expiry minus the lease's length is the server's time of the renewal.
                 if renewed["expires_at"] - self.task["lease_ttl_ms"] < self._missed_limit:
                     return
             await asyncio.sleep(OVERDUE_PAUSE)
 
     def check(self) -> None:
-        """Ends a handler that goes on after its run."""
+        """Raises `LeaseLost` if the handler has been told to stop."""
         if self.reason:
             raise LeaseLost
 
@@ -393,9 +458,10 @@ class Lease:
         return await self.repeat(operation, {"execution_id": self.id, "handle": self.handle, **(arguments or {})}, size)
 
     async def repeat(self, operation: str, arguments: Json, size: int = 0) -> Any:
-        """Makes a call through the codec."""
+        """Encodes the arguments with the codec, makes the call with retries, and decodes the response."""
         answer = await self.repeat_uncoded(operation, await coding.encoded(self, operation, arguments), size)
-        # The next step would reveal the lapse, although the server is back.
+        # The write has succeeded, so the server is back. Renew now to undo the lapse, which would otherwise cancel a
+        # blocking handler at its next step.
         if operation == "write_steps" and self._has_unseen_lapse and self.keeper and await self.call("renew"):
             self.keeper.note_renewal(self)
         return await coding.decoded(self, operation, answer)
@@ -414,7 +480,10 @@ class Lease:
 
     @contextmanager
     def _timed_call(self, operation: str, arguments: Json) -> Iterator[None]:
-        """Measures a call, and leaves a copy of an outcome with the keeper in case a neighbour blocks the process."""
+        """Adds a call's duration to `_calling_ms`.
+
+        It also leaves a copy of an outcome with the keeper, which reports it if another handler blocks this process.
+        """
         keeper = self.keeper if operation in _OUTCOMES and not self.awaits_start else None
         if keeper:
             keeper.back_up_report(self, operation, arguments)
@@ -432,7 +501,11 @@ class Lease:
 
     @contextmanager
     def _watch_retries(self, operation: str) -> Iterator[BeforeRetry]:
-        """Counts a call of a started task as lost time once it needs a retry. A renewal loses no time."""
+        """Yields the function to call before each retry of a call.
+
+        For a renewal, that function fails during the renewal pause. For any other call of a started task, it counts the
+        whole call as lost time, which the task gets back.
+        """
         began = time.monotonic()
         is_counted = False
 
@@ -454,8 +527,9 @@ class Lease:
             if operation == "renew" and self.is_renewal_paused:
                 return None
 
-            # Try once more after the lease is lost. If an earlier try of this call ended the lease, the server
-            # recognises the repeat.
+            # A call is not retried once the lease is gone, but it is still sent once. If an earlier try of this same
+            # call ended the lease, the server recognises the repeat and confirms it. Patient calls go on through a
+            # lapse, and while the lease lingers.
             is_last = (self.is_lost and not self.lingers) if is_patient else (self.is_lost or self.has_lapsed)
             began = time.monotonic()
             try:
@@ -470,7 +544,8 @@ class Lease:
                 ):
                     self.renewal_pause = None
                     if error.code not in LEASE_LOST and not self.is_lost:
-                        with suppress(LeaseholdError):  # Only the refusal of a renewal names the execution's end.
+                        # A stream's error does not say why the lease ended. A rejected renewal does, so send one.
+                        with suppress(LeaseholdError):
                             await self.call("renew")
                     self.lose(error.details)
                     raise LeaseLost from None
@@ -478,6 +553,8 @@ class Lease:
                 if is_last and self._has_unseen_lapse:
                     self._cancel_for_lapse()
                     raise LeaseLost from None
+                # A full store normally fails the call at once. It is retried like an outage only for a report, while
+                # the lease lingers, or while a workflow's run waits for room.
                 lacks_room = _is_full_store(error) and not (operation in _REPORTS or self.lingers or self.awaits_room())
                 if is_last or lacks_room or not is_outage(error):
                     error._lease_call = operation

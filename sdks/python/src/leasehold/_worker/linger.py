@@ -20,7 +20,7 @@ from .keeper_process import LINGER_MS_MAX
 from .lease import Lease, LeaseLost
 
 UNWIND_TIME = 0.02
-"""The seconds in which most handlers unwind, so that they need no write."""
+"""The seconds in which most handlers react to a cancellation. For those, the lease need not be extended."""
 
 
 async def let_go(lease: Lease, grace: float, run: RunState | None = None) -> None:
@@ -30,6 +30,7 @@ async def let_go(lease: Lease, grace: float, run: RunState | None = None) -> Non
     """
     end = grace_end = time.monotonic() + grace
     pause = UNWIND_TIME
+    # A server before version 2 of the steps protocol cannot extend a workflow's lingering lease.
     is_kept = lease.lingers and (lease.has_steps_2 or not run)
 
     while True:
@@ -38,6 +39,7 @@ async def let_go(lease: Lease, grace: float, run: RunState | None = None) -> Non
         if is_kept and (lease.work or (run and run.writes)):
             is_kept = await _keep(lease, run)
             end = grace_end + (lease.kill_wait if is_kept else 0)
+        # A late body is one that may finish after its run has ended. The loop waits for its result.
         if not (run and run.bodies.has_late) and (not lease.work or time.monotonic() >= end):
             break
         # Extend the lease three times per period.
@@ -73,7 +75,11 @@ async def _keep(lease: Lease, run: RunState | None) -> bool:
 
 
 def _is_owed(entry: Entry, journal: Journal) -> bool:
-    """Returns true for a body's result that is not stored yet, and for the entries that hide it."""
+    """Returns true for a queued entry that must still be stored after the cancellation.
+
+    That is a body's result, which only has `took_ms` if a body ran, and the entries that hide such a result from later
+    runs: the step's timeout, or `gave_up` if the handler abandoned the step.
+    """
     kind, name = entry.members["kind"], entry.members.get("name", "")
     stored = journal.records[name].kind if name in journal.records else "backoff"
     if entry.is_final_error:
@@ -84,6 +90,7 @@ def _is_owed(entry: Entry, journal: Journal) -> bool:
 
 
 async def _write(lease: Lease, entries: list[Entry]) -> None:
+    """Stores entries under the lingering lease, and extends it. Without entries, it only extends the lease."""
     lease.writes += 1
     linger_ms = min(lease.task["lease_ttl_ms"], LINGER_MS_MAX)
     write = {

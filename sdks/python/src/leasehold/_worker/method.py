@@ -2,6 +2,10 @@
 
 The task is the *front*, the first message in the mailbox. If its method is pure, the task also carries *followers*,
 later messages that run under the same lease. A follower that cannot run is left out, and becomes the next front.
+
+A *pure* method only computes on the state, so a batch of such messages can be stored with one commit. A *tell* is a
+message that a method sends without waiting for its result. A *rejection* is the application's own `Permanent` error,
+which fails one message without pausing the mailbox.
 """
 
 from __future__ import annotations
@@ -89,6 +93,7 @@ class MethodHandler(Handler):
     async def _end(self, run: RunState, message: Json, stored: Stored, call: Callable[[], Any]) -> Ended:
         """Runs one message. The rejection of a pure one is an outcome too, so that its batch goes on."""
         try:
+            # The test kit's `rerun` option runs a pure method an extra time, to expose side effects.
             if self.method.is_pure and run.settings.reruns:
                 await self._activate(run, message, stored, call)
             return await self._activate(run, message, stored, call)
@@ -100,6 +105,10 @@ class MethodHandler(Handler):
             return Ended(Composed({"execution_id": message["execution_id"], "rejected": rejected}), stored)
 
     async def _activate(self, run: RunState, message: Json, stored: Stored, call: Callable[[], Any]) -> Ended:
+        """Calls the method on a fresh copy of the stored state, and returns its outcome with the new state.
+
+        A misuse that the activation has recorded as its `fault` fails the message even if the method caught the error.
+        """
         activation = run.actor.activation = Activation(self.method, stored, run, message.get("sent_at"))
         token = current.set(activation)
         try:
@@ -137,10 +146,12 @@ def _needs_new_key(lease: Lease, ends: list[Ended]) -> bool:
 
 
 def _size(run: RunState, end: Ended) -> int:
+    """Returns the bytes that a message's outcome counts toward `BYTES_MAX`."""
     return run.lease.codec._inline_size(len(end.message.data)) + end.tells * TELL_BYTES_MIN
 
 
 def _items(run: RunState, end: Ended) -> int:
+    """Returns what a message's outcome counts toward `ITEMS_MAX`."""
     return end.reminders if _older.is_newer_message(run.lease.mailbox) else end.reminders + end.tells
 
 
@@ -149,6 +160,7 @@ async def _follow(run: RunState, ends: list[Ended], followers: list[Json], handl
     until, items, size = time.monotonic() + BATCH_TIME, _items(run, ends[0]), _size(run, ends[0])
     for follower in followers:
         handler, id = handlers.get(follower["execution_kind"]), follower["execution_id"]
+        # A message that the actor has sent to itself ends the batch.
         if ends[-1].tells_itself or time.monotonic() >= until:
             return
         if not (isinstance(handler, MethodHandler) and handler.method.is_pure):

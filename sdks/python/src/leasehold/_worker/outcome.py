@@ -1,4 +1,8 @@
-"""Turns the end of a handler or a body into what the engine stores."""
+"""Converts a handler's or a step's result or exception into what the engine stores.
+
+A result is checked against its type and the size limit. An exception becomes a reason with its traceback, a category,
+and a class that says whether it is retried.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +19,7 @@ from .lease import Lease
 RESULT_BYTES_MAX = 1 << 20
 REASON_BYTES_MAX = 4096
 GIVE_BACK_MS = 5000
+"""The delay of a task that this worker cannot run now. `ever_later` doubles it up to `GIVE_BACK_MS_MAX`."""
 GIVE_BACK_MS_MAX = 300_000
 
 NOTE = "_leasehold_note"
@@ -58,12 +63,14 @@ def later(lease: Lease, reason: str, pause_ms: int = GIVE_BACK_MS) -> Report:
 
 
 def ever_later(lease: Lease, reason: str) -> Report:
-    """Doubles the pause with each return, because each claim counts against a rate limit."""
+    """Like `later`, but doubles the delay each time, because each claim counts against the task's rate limit."""
+    # The lease epoch counts the claims, so this is the number of earlier claims that did not end in a retry.
     returns = max(lease.task["lease_epoch"] - 1 - lease.task["retry_count"], 0)
     return later(lease, reason, min(GIVE_BACK_MS << min(returns, 16), GIVE_BACK_MS_MAX))
 
 
 def completed(value: Any, declared: Any, codec: Codec) -> Report:
+    """Returns the `complete` for a result, or a permanent `fail` if it does not fit its type or is too large."""
     if value is None and declared in (Any, None, type(None)):
         return Report("complete", {})
     try:
@@ -108,24 +115,26 @@ def failed_under(lease: Lease, error: BaseException) -> Report:
 
 
 def is_rejection(error: BaseException) -> bool:
-    """Returns true for the user's own `Permanent`, also out of a step or an ask."""
+    """Returns true for the application's own `Permanent`, also if it comes out of a step or another actor's reply."""
     if isinstance(error := decisive(error), StepFailed):
         return error._is_rejection
     return isinstance(error, Permanent) and getattr(error, "category", None) not in _OWN_CATEGORIES
 
 
 def decisive(error: BaseException) -> BaseException:
-    """Returns the error that counts among those that a TaskGroup has wrapped."""
+    """Returns the error that decides the outcome of an exception group: the first `Permanent`, or else the first."""
     return min(leaves(error), key=lambda leaf: not isinstance(leaf, Permanent))
 
 
 def leaves(error: BaseException) -> list[BaseException]:
+    """Returns the errors inside nested exception groups, or a list with just this error."""
     if isinstance(error, BaseExceptionGroup):
         return [leaf for inner in error.exceptions for leaf in leaves(inner)]
     return [error]
 
 
 def raised_steps(error: BaseException) -> list[str]:
+    """Returns the names of the steps whose failures this error contains."""
     return [name for leaf in leaves(error) if isinstance(leaf, StepFailed) for name in leaf._names()]
 
 

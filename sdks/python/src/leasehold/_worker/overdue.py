@@ -1,4 +1,9 @@
-"""Finds the cancelled handlers, bodies and threads that have outlasted their grace."""
+"""Finds the cancelled handlers, bodies and threads that have outlasted their grace.
+
+Python cannot stop a thread, and a coroutine can ignore its cancellation. A supervised worker uses this module to notice
+such *overdue* work, so that its process can be replaced. A lease has *lapsed* if it expired on this machine's clock
+without a response from the server.
+"""
 
 from __future__ import annotations
 
@@ -13,15 +18,23 @@ from ..errors import LeaseholdError
 from .lease import OVERDUE_PAUSE, Lease, LeaseLost
 
 UNWIND_TIME = 0.25
-"""The seconds that are added to the grace period, because a shielded body is cancelled only when that period ends."""
+"""The seconds that are added to the grace period.
+
+A step's body that is allowed to finish after a cancellation is itself cancelled only when that period ends, and needs
+time to react.
+"""
 
 
 @dataclass
 class _Work:
+    """An asyncio task, or the thread that it awaits, that may outlive its handler."""
+
     lease: Lease
     task: asyncio.Task[Any]
     due_at: float = math.inf
+    """The monotonic time at which it becomes overdue. It is infinite until its grace period has begun."""
     probe: asyncio.Task[None] | None = None
+    """The asyncio task that waits for the server to respond after a lapse."""
 
     def has_grace_begun(self) -> bool:
         """Returns true once the work was told to stop.

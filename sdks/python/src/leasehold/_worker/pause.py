@@ -18,6 +18,11 @@ MARGIN = 1
 
 
 class RenewalPause:
+    """The period around a task's timeout in which its lease is not renewed. It is empty unless time was lost.
+
+    `on_change` tells the keeper, the helper process that sends the renewals.
+    """
+
     def __init__(self, timing: Timing, lease_seconds: float, on_change: Callable[[], None]) -> None:
         # The margin alone must not let a short lease expire.
         self.begins_at = timing.earliest_timeout - min(MARGIN, lease_seconds / 3)
@@ -35,6 +40,7 @@ class RenewalPause:
         """The finished periods of lost time, in order and without overlaps."""
         self._periods_total = 0.0
         self._open_waits = 0
+        """The number of waits in progress. `_open_since` is when the earliest of them began."""
         self._open_since = math.inf
 
     def _fit_into(self, seconds: float, timing: Timing) -> None:
@@ -79,6 +85,7 @@ class RenewalPause:
         self._periods = [(self._arrived_at, self._arrived_at + self._periods_total)]
 
     def set_returned_in_time(self, has_returned_in_time: bool) -> None:
+        """While this is true the pause lasts, so that no renewal times out a task whose result is being reported."""
         if has_returned_in_time != self._has_returned_in_time:
             self._has_returned_in_time = has_returned_in_time
             self._on_change()

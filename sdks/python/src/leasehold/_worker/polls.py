@@ -14,6 +14,7 @@ from .._transport import Transport
 from ..errors import LeaseholdError, OutcomeUnknown, Refused
 
 VERSION_PAUSE = 60
+"""The seconds between two checks of the server's version."""
 
 
 def refuses_prefetch(error: Exception) -> bool:
@@ -35,13 +36,17 @@ class PollIds:
     def __init__(self) -> None:
         self._is_older = False
         self.takes_prefetch = False
-        """True once the server's version allows that member, until a node refuses it."""
+        """True if polls may have `prefetch`, the number of tasks to claim ahead of free slots.
+
+        An older node rejects it.
+        """
 
     def first(self) -> str | None:
-        """Returns none for a server before 0.4.0, which would look each id up."""
+        """Returns the id for a new poll. A server before 0.4.0 gets none, because it would search for every id."""
         return None if self._is_older else str(UUID(bytes=b"poll" + secrets.token_bytes(8) + b"\0\0\0\1"))
 
     def repeat(self, id: str | None) -> str | None:
+        """Returns the id for the retry of a poll."""
         return None if self._is_older or not id else f"{id[:-1]}0"
 
     async def watch_version(self, transport: Transport) -> None:

@@ -2,6 +2,9 @@
 
 A handler is *overdue* if it still runs a grace period after its cancellation. Its lease is *spent* if it also has no
 call in flight, so that killing the process loses nothing.
+
+The supervisor, the parent process, then starts a replacement. A worker retires when it reaches `--max-tasks` or
+`--max-memory`, or has an overdue handler, which only the end of the process can stop.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from .overdue import Overdue
 from .slots import CREDITS_MAX, Slots, Turn
 
 LOOK_PAUSE = 0.2
+"""The seconds between two reports to the supervisor."""
 
 RETURN_TIME = 10
 """The seconds after the grace period in which a stopping worker gives its tasks back and ends."""
@@ -26,6 +30,8 @@ RETURN_TIME = 10
 
 @dataclass(frozen=True)
 class Supervision:
+    """What a worker knows of its supervisor. `is_replacement` is false for the processes of the first start."""
+
     link: Link
     limits: Limits
     is_replacement: bool
@@ -139,10 +145,14 @@ class Retirement:
 
     @property
     def leaves_work(self) -> bool:
+        """True if cancelled handlers or their threads are still running."""
         return self._overdue.has_work
 
     def end(self, *, leaves_work: bool) -> None:
-        """Lets the supervisor kill a process that does not exit."""
+        """Tells the supervisor that the worker has ended, so that it can kill a process that does not exit.
+
+        The output is flushed, because a kill would lose it.
+        """
         self.link.send(Word.ENDED, leaves_work)
         if sys.stdout:
             with suppress(OSError, ValueError):  # It is closed.

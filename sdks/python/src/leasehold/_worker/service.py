@@ -6,6 +6,10 @@ an asyncio task (`_attempt`).
 
 Tasks and actors have separate `Slots`, and each has two poll loops. The first long-polls. The second runs only while a
 large worker has a backlog, so that one response is in transit while the other is processed.
+
+The *keeper* is a helper process that renews the leases. A poll asks for one *credit* per task, and the *prefetch* is
+the number of tasks that are claimed ahead of free slots. A *suspect* is a task that may have crashed earlier workers. A
+supervised worker *retires* by claiming no more, so that its process can be replaced.
 """
 
 from __future__ import annotations
@@ -54,6 +58,7 @@ HELD_FACTOR = 4
 """The most tasks that a worker holds for each slot or prefetch place. This bounds the unsent reports in an outage."""
 
 HELD_PAUSE = 0.02
+"""The seconds between two checks while the worker holds as many tasks as it may."""
 
 FINISH_WAIT = 0.01
 """The most seconds for which a poll waits to share a request with the report of an actor's message."""
@@ -69,6 +74,7 @@ class Service:
         if not worker._handlers:
             raise ValueError(f"the worker {worker.name!r} has no handler; add one with @worker.on(task)")
         self._worker, self._transport, self._log = worker, transport, worker._log
+        # `_hangs_up` is true for a stop that does not wait for open polls.
         self.is_stopping = self._hangs_up = False
         cache, settings = Cache(worker._journal_cache), Settings(self._stops, worker._grace)
         self.attempts = Attempts(worker._handlers, worker._middleware, cache, settings, *worker._handling)
@@ -85,6 +91,7 @@ class Service:
             for has_actors, prefetch in ((False, self._prefetch()), (True, 0))
             if (lanes := worker._lanes_of(actors=has_actors)) is not None
         }
+        """The slots for tasks and those for actors, each with the fixed arguments of its polls."""
         self._starts = self.attempts.starts
         self._throttles = {slots: Throttle(self._starts, slots.count) for slots in self._slots}
 
@@ -115,6 +122,7 @@ class Service:
 
     @property
     def _claims(self) -> bool:
+        """True while the worker may claim tasks."""
         return not (self.is_stopping or (self._retirement and self._retirement.reason))
 
     def stop(self, *, at_once: bool = False) -> None:
@@ -190,11 +198,14 @@ class Service:
             raise self._error
 
     def _end_retired(self) -> None:
+        """Stops a retiring worker that has no healthy work left, once its polls have ended."""
         if all(poll.done() for poll in self._polling):  # An open poll may still bring tasks, which must go back.
             self._is_retired = True
             self.stop()
 
     def _chore(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Starts a background task whose error stops the worker at once."""
+
         def stop_at_error(task: asyncio.Task[None]) -> None:
             if not task.cancelled() and task.exception():
                 self._error = self._error or task.exception()
@@ -236,6 +247,7 @@ class Service:
             lease.log.warning("the handler of %s did not stop in time for the shutdown; %s", lease.id, effect)
 
     def _offer(self, lanes: list[str], *, has_actors: bool) -> Json:
+        """Returns the worker's identity, lanes and capabilities, as polls and its registration send them."""
         worker = self._worker
         offer = {"worker_id": worker.name, "worker_instance_id": self._instance, "lanes": lanes}
         return present(**offer, capabilities=worker._offered(actors=has_actors) or None)
@@ -377,6 +389,7 @@ class Service:
         return leases
 
     def _no_slot(self) -> Turn:
+        """Returns the turn of a task that gets no slot, and so is given back."""
         turn: Turn = self._loop.create_future()
         turn.set_result(False)
         return turn
@@ -385,6 +398,7 @@ class Service:
         return self._suspects.admits(lease) and (not self._retirement or self._retirement.admits(lease))
 
     def _free_slot(self, slots: Slots, lease: Lease) -> None:
+        """Frees a task's slot. If the task waited too long to start, later polls claim fewer tasks."""
         if self._retirement and lease in slots.running:
             self._retirement.check_memory()
         if lease.timing and lease.timing.is_late and lease in slots.running:
@@ -403,6 +417,7 @@ class Service:
         return handler is not None and any(map(handler.options.get, ("quota", "timeout", "deadline")))
 
     async def _attempt(self, slots: Slots, lease: Lease, turn: Turn, is_late: bool) -> None:
+        """Runs one claimed task to its end. An actor's message may need several turns under the same lease."""
         self.has_met_mailboxes |= bool(lease.mailbox)
         try:
             if not await self._suspects.wait_until_alone(lease):
@@ -414,6 +429,7 @@ class Service:
         finally:
             self._keeper.drop(lease)
             self._starts.leave(lease)
+            # Wake the polls that are pausing for a suspect, because this task may have been that suspect.
             for paused in self._slots if self._suspects.pause else ():
                 paused.freed.set()
             self._suspects.leave(lease)
@@ -437,6 +453,7 @@ class Service:
             last = now
 
     async def _stay_listed(self) -> None:
+        """Registers this worker in the server's list of workers every 10 s. The entry expires otherwise."""
         worker = self._worker
         kinds = sorted(worker._handlers) if len(worker._handlers) <= 256 else None
         offer = self._offer(worker.lanes, has_actors=True)

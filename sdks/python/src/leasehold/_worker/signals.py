@@ -10,7 +10,9 @@ from contextlib import contextmanager
 from typing import Any
 
 _earlier: dict[signal.Signals, Any] = {}
+"""The signal handlers from before the worker started."""
 _forking = threading.local()
+"""Holds the signal mask of a thread while it forks."""
 
 
 @contextmanager

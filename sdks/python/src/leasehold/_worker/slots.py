@@ -2,6 +2,9 @@
 
 A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may wait here without a slot. It is
 either the user's setting, or earned (see `earning.py`).
+
+A *slot* is the right to run one handler. A poll can bring more tasks than there are free slots, so the rest wait here,
+or are given back if waiting would harm them.
 """
 
 from __future__ import annotations
@@ -47,22 +50,27 @@ class Credits:
 
 
 class Slots:
-    """`prefetch` is either the user's number, or earned."""
+    """One pool of slots with its queue. `prefetch` is the user's number, or an `Earning` that computes it."""
 
     def __init__(self, count: int, prefetch: int | Earning, is_stopping: Callable[[], bool]) -> None:
         self.count, self._is_stopping = count, is_stopping
         self.earning = prefetch if isinstance(prefetch, Earning) else None
         self.running: set[Lease] = set()
         self._prefetch = prefetch if isinstance(prefetch, int) else 0
+        # `_prefetch_from` is the time from which the user's prefetch applies again. `_claimed` counts the running and
+        # the queued tasks.
         self._prefetch_from, self._claimed = 0.0, 0
         self._has_had_task = False
         self._is_closed = False
         self.freed = asyncio.Event()
+        """Set whenever there may be room for another poll."""
         self.backlog = asyncio.Event()
         """Wakes the second loop of polls."""
         self._polls: set[Credits] = set()
+        """The credits of the open polls."""
         self._watch: asyncio.TimerHandle | None = None
         self._waiting: dict[int, OrderedDict[Lease, Turn]] = {}
+        """The queued tasks by priority, each in order of arrival."""
         self._priorities: list[int] = []
         """The keys of `_waiting`, in ascending order. None has an empty queue."""
 
@@ -70,7 +78,8 @@ class Slots:
     def prefetch(self) -> int:
         if self.earning:
             return self.earning.prefetch
-        if not self._has_had_task:  # Only a task shows that its lane is fair.
+        # A lane with fair scheduling allows only a small prefetch, and only a claimed task shows whether it is one.
+        if not self._has_had_task:
             return min(self._prefetch, self.count)
         return self._prefetch if time.monotonic() >= self._prefetch_from else 0
 
@@ -117,8 +126,9 @@ class Slots:
         self.freed.set()
 
     def enter(self, leases: list[Lease], is_limited: Callable[[Lease], bool]) -> list[Turn]:
-        """Queues the tasks of one poll. A task that `is_limited` gets a slot now or never. `leave` must follow for
-        each.
+        """Queues the tasks of one poll, and returns their turns. The caller must call `leave` for each.
+
+        A task for which `is_limited` is true has a quota or a time limit, and gets a slot now or never.
         """
         turns = [asyncio.get_running_loop().create_future() for _ in leases]
         arrivals = list(zip(leases, turns, strict=True))

@@ -1,4 +1,8 @@
-"""Measures how long the event loop has been blocked."""
+"""Measures how long the event loop has been blocked.
+
+A handler that blocks the loop delays all other tasks, while their timeouts keep running on the server. The worker uses
+this total to tell how much time an unstarted task has lost, and gives the task back if that is too much.
+"""
 
 from __future__ import annotations
 

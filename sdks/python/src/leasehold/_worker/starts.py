@@ -2,6 +2,9 @@
 
 After the event loop has been blocked, the next handler may block it again. So `Starts` first lets pending reports reach
 the server, and `Throttle` makes polls claim fewer tasks. Without time limits, neither slows a worker down.
+
+A *report* is the call that stores a finished task's outcome. The *keeper* is a helper process that can send a report
+for a blocked worker. A task *goes back late* if it waited so long for its start that it is given back.
 """
 
 from __future__ import annotations
@@ -15,20 +18,25 @@ from .stalls import RESOLUTION, Stalls
 from .timing import WAIT_MAX, Delivery, Timing, has_time_limit
 
 FLUSH_PAUSE = 0.005
+"""The seconds between two checks for calls in flight."""
 
 RETURNED_MAX = 1024
 
 
 class Starts:
+    """Delays the start of a handler until other tasks' reports are safe."""
+
     def __init__(self) -> None:
         self.stalls = Stalls()
         self._limited: set[Lease] = set()
+        """The held tasks that have a time limit."""
         self._returned: dict[str, None] = {}
         """The executions that went back late although they came first in their poll, oldest first."""
         self._flushing: asyncio.Task[None] | None = None
         self._flushed = 0.0
         """The total of `stalls` after the last flush."""
         self._unreported = 0
+        """The number of finished runs whose reports have not reached the keeper yet."""
         self._line = asyncio.Lock()
         self._line_length = 0
 
@@ -51,6 +59,7 @@ class Starts:
             self._returned.pop(lease.id, None)
 
     def note_return(self, lease: Lease) -> None:
+        """Remembers a poll's first task that went back late, so that it may wait longer after its next claim."""
         if lease.timing and lease.timing.is_first:
             self._returned[lease.id] = None
             if len(self._returned) > RETURNED_MAX:
@@ -123,6 +132,7 @@ class Throttle:
         return self.credits < CREDITS_MAX
 
     def note_return(self, timing: Timing) -> None:
+        """Turns the throttle on, after a task went back late."""
         self.credits = min(self.credits, max(timing.delivery.started, 1))
         self._stall_max = timing.wait_max / 2
         self._stalled_before = timing.delivery.stalled_before

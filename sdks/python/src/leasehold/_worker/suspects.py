@@ -2,6 +2,9 @@
 
 A crash costs every task in the worker a reclaim. So suspects start one at a time, and only the guilty one uses up its
 reclaims. `docs/design/workers.md#poison-tasks` explains the times.
+
+A *reclaim* is what the server counts when a lease expires and the task runs again. A task fails once it has used up its
+`max_reclaim_count`.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ def _reclaims(lease: Lease) -> tuple[int, int]:
 
 
 def _crashes_as_suspect(lease: Lease) -> int:
-    """Returns a negative number for a task that is no suspect."""
+    """Returns the task's reclaims since it became a suspect, or a negative number if it is not one."""
     used, limit = _reclaims(lease)
     return used - (SUSPECT_FROM if limit > SUSPECT_FROM else 1)
 
@@ -63,6 +66,7 @@ def _random_pause() -> float:
 
 
 def _pause_at_start(lease: Lease) -> float:
+    """Returns the seconds for which the worker does not poll after it starts this suspect."""
     if not _is_near_limit(lease):
         return _random_pause()
     timeout = lease.timing.timeout_at - lease.timing.delivery.arrived_at if lease.timing else math.inf
@@ -74,9 +78,11 @@ class Suspects:
 
     def __init__(self) -> None:
         self._admitted: Lease | None = None
+        """The suspect that is running, or is about to. `_started_at` is infinite until it starts."""
         self._started_at = math.inf
         self._paused_until = 0.0
         self._returning: set[Lease] = set()
+        """The other suspects, while they are being given back."""
         self._open_polls = 0
         self._changed = asyncio.Event()
 
@@ -132,6 +138,7 @@ class Suspects:
 
     @property
     def _is_alone(self) -> bool:
+        """True if a crash now could cost no other suspect a reclaim."""
         return not (self._open_polls or self._returning)
 
     async def wait_until_alone(self, lease: Lease) -> bool:

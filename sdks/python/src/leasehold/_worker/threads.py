@@ -1,7 +1,8 @@
-"""Runs blocking code in threads, and carries its calls to the event loop.
+"""Runs blocking handlers in threads, and carries their calls of `ctx` and `steps` to the event loop.
 
-All rules run on the loop. While a thread waits for one of its calls, it serves `invoke`.
-So the body of a step runs in its handler's thread, with that thread's database connections.
+The SDK's logic exists only as coroutines on the worker's event loop. A blocking handler's call is passed there
+(`on_loop`), and its thread waits. While it waits, the thread accepts jobs from the loop (`invoke`). So the body of a
+step runs in its handler's thread, with that thread's database connections.
 """
 
 from __future__ import annotations
@@ -45,6 +46,7 @@ checkpoint: ContextVar[Callable[[], object]] = ContextVar("checkpoint", default=
 """Runs in a handler's thread before each of its calls, and before its error reaches the event loop."""
 
 _idle: dict[SimpleQueue[Job], None] = {}
+"""The job queues of the idle threads. The most recently used thread is reused first."""
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_idle.clear)
@@ -73,6 +75,7 @@ def _start(job: Job) -> None:
 
 
 def _hand_over(job: Job) -> None:
+    """Gives a job to an idle thread, or starts a new reusable one."""
     try:
         _idle.popitem()[0].put(job)
     except KeyError:
@@ -103,7 +106,10 @@ def _job(function: Callable[[], T]) -> tuple[Job, asyncio.Future[Callable[[], T]
 
 
 async def in_thread(function: Callable[[], T], *, is_fresh: bool = False) -> T:
-    """Runs a function in a thread. A cancellation makes its calls raise `Interrupted`, and waits for its end."""
+    """Runs a function in a thread. A cancellation makes its calls raise `Interrupted`, and waits for its end.
+
+    With `is_fresh`, it gets a new thread that is not reused.
+    """
 
     def released() -> T:
         try:
@@ -163,7 +169,10 @@ def is_called_from_thread() -> bool:
 
 
 def detach(*, has_own_thread: bool) -> None:
-    """Spares the functions that this context invokes the interruption of the calling thread."""
+    """Keeps the functions that this context invokes from being interrupted together with the calling thread.
+
+    With `has_own_thread`, they also run in another thread, and not in the caller's.
+    """
     if caller := _caller.get():
         guest.set(Guest())
         if has_own_thread:
@@ -184,7 +193,7 @@ async def invoke(function: Callable[..., Any], *arguments: Any) -> Any:
 
 
 def users_line() -> str:
-    """Returns the place of the user's code that makes the present call."""
+    """Returns " at FILE:LINE" for the application's code that makes the current call, or "" if that is unknown."""
     caller, package = _caller.get(), os.path.dirname(os.path.dirname(__file__)) + os.sep
     frame: FrameType | None = sys._current_frames().get(caller[0]) if caller else sys._getframe()
     # The calling thread may still be waking the event loop.

@@ -2,6 +2,9 @@
 
 The server counts a limit from the claim, so a task that has waited in this worker goes back to get its full time.
 All times here are on the monotonic clock, which the lease keeper shares. The wall clock may be wrong.
+
+The *keeper* is a helper process that renews leases. A *stall* or *freeze* is a period in which a handler blocks the
+event loop. A task's *terms* are the settings that the server sends with it, such as its timeout.
 """
 
 from __future__ import annotations
@@ -74,15 +77,18 @@ class Timing:
         self.waited = 0 if is_exempt else delivery.delay
         """The seconds that it has lost apart from stalls, such as those in which its calls were retried."""
         self.wait_max = limit / 2 if is_exempt else min(WAIT_MAX, limit / 10)
+        """The most seconds that the task may lose before its start."""
 
         # The server's claim happened between this time and the arrival of the response.
         earliest_claim = delivery.arrived_at - delivery.stalled - self.waited
         self.timeout_at = delivery.arrived_at + timeout
         """The time by which its timeout has certainly passed on the server."""
         self.earliest_timeout = earliest_claim + timeout
+        """The earliest time at which its timeout may pass on the server."""
         self.makes_up_wait = bool(terms.get("timeout_allows_prefetch"))
         """True if its renewals pause at the timeout for as long as it has waited for its start."""
         self.report_by = earliest_claim + limit
+        """The time by which a report should reach the server, to be certain of meeting the time limit."""
         self.renew_until = earliest_claim + timeout / 2
         """Until the start, no renewal is sent after this time. One that arrived too late would time the task out."""
         self._start_by = math.inf if is_first else earliest_claim + limit / 2
@@ -98,7 +104,10 @@ class Timing:
         """The time after which the keeper gives it back, unless it has started."""
 
     def require_start_by(self, time: float) -> None:
-        """Does not apply to a first task that has gone back before, or a slow store would never let one start."""
+        """Sets an earlier limit for the start.
+
+        It does not apply to a poll's first task that has gone back before, or a slow store would never let one start.
+        """
         if not self._is_exempt:
             self._start_by = min(self._start_by, time)
 

@@ -1,4 +1,9 @@
-"""Collects the changes of one run of a method, and notices its misuse."""
+"""Collects the changes that one call of a durable actor's method makes, and detects its misuse.
+
+The state, the *tells* (messages that the method sends) and the changes to its reminders are stored together when the
+method returns, and dropped if it raises. A method with steps may run several times, and later runs skip the bodies of
+finished steps. A change inside a body would thus be lost, so it is a *misuse*, which fails the message.
+"""
 
 from __future__ import annotations
 
@@ -23,10 +28,11 @@ if TYPE_CHECKING:
 _OUTSIDE = "which is skipped when the method resumes; return a value from the step, and make the change outside it"
 
 current: ContextVar[Activation | None] = ContextVar("activation", default=None)
+"""The activation of the method in which the caller runs."""
 
 
 class Ended(NamedTuple):
-    """The outcome of one message, with the state that it leaves."""
+    """The outcome of one message, with the state that it leaves. The counts let a batch stay within its limits."""
 
     message: Composed
     stored: Stored
@@ -46,12 +52,14 @@ class Activation:
         self.sent_at: int = lease.mailbox["now"] if sent_at is None else sent_at
         self._journal = run.journal
 
+        # The defaults, such as a `uuid4`, that an earlier run of this message generated for the state.
         drawn = run.journal.records.get(DEFAULTS)
         self.state = State(method.actor, stored, drawn.value if drawn else None)
         self._has_checked_defaults = drawn is not None
         self._has_queued_defaults = False
 
         self._told: set[Address[Any]] = set()
+        """The actors that the method has sent a tell to."""
         self.ctx: Context | SyncContext | None = None
         self.fault: Permanent | None = None
         """The first misuse. It fails the message, also if the method catches it."""
@@ -63,6 +71,7 @@ class Activation:
         self._mark: bytes | None = None
         """A snapshot of the state, kept while only bodies run. Later runs skip a body, so a change is misuse."""
         self._describe: Callable[[Any], bytes] = dump
+        """The function that takes the snapshot."""
 
         object.__setattr__(self.state.actor, "__activation__", self)
         if unknown := ", ".join(self.state.unknown):
@@ -79,6 +88,7 @@ class Activation:
         return self.ctx
 
     def misuse(self, reason: str, line: str | None = None) -> Permanent:
+        """Records a misuse, and returns the error for the first one."""
         text = f"{self.method.kind}{users_line() if line is None else line}: {reason}"
         self.fault = self.fault or Permanent(text, category="actor_misused")
         return self.fault
@@ -91,6 +101,7 @@ class Activation:
             self._told.add(to)
 
     def check_ask(self, to: Address[Any]) -> None:
+        """Warns if an ask would overtake an earlier tell to the same actor."""
         if to in self._told:
             remedy = "tells are only sent when the method returns, so use two asks or two tells if the order matters"
             self.lease.warn_once(to.name, f"%s asks %s after a tell, but the ask arrives first; {remedy}", to)
@@ -104,9 +115,11 @@ class Activation:
                 run.write(Entry({"kind": "result", "name": DEFAULTS}, Encoded(drawn)))
 
     def unstored_defaults(self) -> Need | None:
+        """Returns a need to wait until the defaults that `keep_defaults` queued are stored."""
         return Need("write") if self._has_queued_defaults and DEFAULTS not in self._journal.records else None
 
     def remind(self, change: Json, request: Request | None) -> None:
+        """Sets a reminder, or removes it if `request` is `None`. An exact repeat of the last change is dropped."""
         self._check_caller("changes a reminder")
         new = Composed(change | present(message=request and request.body()))
         if not self._reminders or self._reminders[-1].data != new.data:
@@ -119,6 +132,7 @@ class Activation:
         self._forgets_all = True
 
     def _check_caller(self, deed: str) -> None:
+        """Rejects a change after the method has returned, or inside a step's body. `deed` describes the change."""
         if self.is_over:
             raise RuntimeError(
                 f"{self.method.kind} {deed} after the method has returned; await that work in the method"
@@ -151,6 +165,7 @@ class Activation:
         self._mark = None
 
     def end_body(self, run: RunState, name: str, line: str) -> None:
+        """Ends the run if the body of the step `name` has changed the state, or has caused another misuse."""
         if self._mark is not None and self._mark != self._snapshot():
             self.misuse(f'the state changes in the body of step "{name}", {_OUTSIDE}', line)
         if self.fault:
@@ -159,11 +174,12 @@ class Activation:
     def _snapshot(self) -> bytes:
         try:
             return self._describe(self.state.actor)
-        except Misfit as error:  # Only the method's end must find a state that fits.
+        # The state need only be serialisable when the method returns, so the error's text serves as the snapshot.
+        except Misfit as error:
             return str(error).encode()
 
     def end(self, id: str, value: Any) -> Ended:
-        """Raises `Permanent` if the result or the state cannot be stored."""
+        """Returns the message's outcome. Raises `Permanent` if the result or the state cannot be stored."""
         subject = "result"
         codec = self.lease.codec
         try:

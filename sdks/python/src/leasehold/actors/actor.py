@@ -30,6 +30,7 @@ class ReminderOptions(Options, total=False):
 
 
 _TIMES = {"after": wait_ms, "within": wait_ms, "every": ms}
+"""The options of `remind` that are durations, each with its converter."""
 
 
 class Actor(BaseModel):
@@ -49,6 +50,7 @@ class Actor(BaseModel):
     __leasehold_actor__: ClassVar[Definition]
 
     def __init_subclass__(cls, name: str | None = None, schema: int = 1, **options: Unpack[MethodOptions]) -> None:
+        # This only accepts the class keywords. `__pydantic_init_subclass__` uses them, once the fields are known.
         super().__init_subclass__()
 
     @classmethod
@@ -161,6 +163,7 @@ class Actor(BaseModel):
 
 
 def _running(actor: Actor) -> Activation:
+    """Returns the method call in progress on this instance. Raises for a mere copy of the state."""
     activation: Activation | None = getattr(actor, "__activation__", None)
     if not activation:
         raise RuntimeError(

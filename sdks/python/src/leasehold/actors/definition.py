@@ -1,4 +1,8 @@
-"""Reads the methods of an actor's class, and builds their messages."""
+"""Reads the methods of an actor's class, and builds their messages.
+
+Clients and workers share this description of a class. Each public method becomes a task of the kind `ACTOR.METHOD`, and
+a message is a create request for that task in the mailbox of one key.
+"""
 
 from __future__ import annotations
 
@@ -29,18 +33,21 @@ Args = TypeVarTuple("Args")
 Function = TypeVar("Function", bound=Callable[..., Any])
 
 MethodOf: TypeAlias = "Callable[[A, *Args], R] | Callable[[A, *Args, _EitherSteps], R]"
+"""A method of the actor `A` that takes `Args`, and perhaps `steps`, and returns `R`."""
 
 Key = str | int | UUID
 
 MESSAGE_BYTES_MAX = 192 << 10
+"""The largest argument or result of a message."""
 
 MEMBERS = {"at", "ctx", "delete", "forget", "key", "now", "remind", "sync_ctx", "tell"}
 """The names that `Actor` has taken."""
 
 _RESERVED = MEMBERS | {"ask", "submit", "state", "watch", "then"}
-"""A handle in TypeScript has the methods as its own members, beside these."""
+"""The names that no method may have. In TypeScript, a handle has the actor's methods beside these members."""
 
 _MARK = "__leasehold_method__"
+"""The attribute in which `@method` leaves its options on a function."""
 
 
 class MethodOptions(TaskOptions, total=False):
@@ -74,6 +81,8 @@ def method(**options: Unpack[MethodOptions]) -> Callable[[Function], Function]:
 
 
 class Method:
+    """One public method of an actor, with its options."""
+
     def __init__(self, actor: Definition, name: str, function: Callable[..., Any]) -> None:
         self.actor, self.function, self.kind = actor, function, f"{actor.name}.{name}"
         own = getattr(function, _MARK, {})
@@ -97,6 +106,7 @@ class Method:
                 f"{self.kind}: a pure method cannot use steps; remove the steps parameter or the pure option"
             )
         self.untyped: Task[Any, Any] = Task(self.kind, **self.options)
+        """The method's task without types, for use before its annotations can be resolved."""
 
     @cached_property
     def task(self) -> Task[Any, Any]:
@@ -113,6 +123,7 @@ class Method:
         return self.argument is not None and self.argument.default is not inspect.Parameter.empty
 
     def payload(self, arguments: Sequence[Any]) -> Any:
+        """Returns the payload for a call's arguments: the one argument, its default, or `None`."""
         if self.argument and self.has_default and not arguments:
             return self.argument.default
         if len(arguments) != bool(self.argument):
@@ -121,6 +132,8 @@ class Method:
 
 
 class Definition:
+    """An actor's class as the SDK sees it. `schema` is the version number of its state."""
+
     def __init__(self, model: type[Actor], name: str, schema: int, options: Mapping[str, Any]) -> None:
         check_mailbox(name, "key", is_actor=True)
         if type(schema) is not int or not 1 <= schema < 2**32:
@@ -148,6 +161,7 @@ class Definition:
         return actors_lane(self.name)
 
     def find(self, given: object) -> Method:
+        """Returns the method for a name or a function. A base class's function finds the method that overrides it."""
         function = getattr(given, "__func__", given)
         for name, found in self.methods.items():
             if given == name or any(vars(base).get(name, self) is function for base in self.model.__mro__):
@@ -163,6 +177,7 @@ def actors_lane(name: str) -> str:
 
 
 def _public_functions(model: type[Actor]) -> dict[str, Callable[..., Any]]:
+    """Returns the methods that are messages: the public ones, except Pydantic's own, validators and serializers."""
     marks = model.__pydantic_decorators__
     hooks = {*marks.field_validators, *marks.model_validators, *marks.field_serializers, *marks.model_serializers}
     own = [base for base in model.__mro__ if not base.__module__.startswith(("pydantic.", "leasehold."))]
@@ -209,6 +224,7 @@ class Address(Generic[A]):
     def _message(
         self, codec: Codec, method: object, arguments: Sequence[Any], options: Mapping[str, Any], known: Any = Options
     ) -> Request:
+        """Builds the create request of a message. `known` is the `TypedDict` of the options that are allowed."""
         request = posted(codec, Request.of(*self._call(method, arguments), child_options(options), known))
         if not (arguments or self._definition):  # The method's own default applies.
             request = replace(request, payload=Encoded(b""))
@@ -235,7 +251,7 @@ class Address(Generic[A]):
 
 
 def posted(codec: Codec, request: Request) -> Request:
-    """Refuses a payload that is too large to travel between partitions."""
+    """Returns the request, unless its payload is too large for a message that travels between partitions."""
     if (size := codec._size(len(request.payload.data))) > MESSAGE_BYTES_MAX:
         fault = f"the argument of {request.task.kind} is {size} bytes, but the limit is {MESSAGE_BYTES_MAX}"
         raise ValueError(f"payload_too_large: {fault}; store it elsewhere and pass a reference")

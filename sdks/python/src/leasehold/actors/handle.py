@@ -50,7 +50,10 @@ class SendOptions(MessageOptions, total=False):
 
 
 def _conflict(execution: AsyncExecution[Any]) -> Refused:
-    """Returns the refusal that a submit gets from the server. A duplicate has stored nothing."""
+    """Builds the error for `refuse_different`, in the form that the server uses for a submit.
+
+    The client can check this afterwards, because a duplicate has stored nothing.
+    """
     message = (
         f"the idempotency key belongs to {execution.id}, which differs in {', '.join(execution.differs)}; "
         "use a new key for a different message"
@@ -60,6 +63,7 @@ def _conflict(execution: AsyncExecution[Any]) -> Refused:
 
 
 async def _outcome(execution: AsyncExecution[Any], sent: Json, timeout: Duration | None) -> Any:
+    """Returns an ask's result: from the response to the send if it has already ended, and otherwise by waiting."""
     if (state := sent["public_state"]) == "completed":
         return execution._decode(to_json(sent.get("result")))
     if state in ENDS:
@@ -147,6 +151,10 @@ class AsyncActorHandle(Generic[A]):
     async def _send(
         self, verb: str, method: object, arguments: Sequence[Any], options: Json, patience_ms: int = 0
     ) -> tuple[AsyncExecution[Any], Json]:
+        """Sends one message. Returns its execution and the server's response, which may contain its result.
+
+        `patience_ms` is how long the caller is willing to wait for that result.
+        """
         if (activation := current.get()) and not activation.is_over:
             activation.check_send(self.address, self._place.get("namespace"), waits=verb == "ask")
         request = self.address._message(self._client._transport.codec, method, arguments, options, SendOptions)
@@ -185,7 +193,10 @@ class AsyncActorHandle(Generic[A]):
         return execution, sent
 
     async def _send_within(self, request: Request, *, is_ask: bool) -> AsyncExecution[Any]:
-        """Adds the defaults that the server gives a send, because a row of the inbox is a plain create."""
+        """Inserts the message into the engine's inbox, in the caller's transaction.
+
+        A row of the inbox is a plain create request, so this adds the defaults that the server would give a message.
+        """
         body = {"lane_id": actors_lane(self.address.name), **self._client._namespace, **request.body()}
         body["policy"]["mailbox"].setdefault("on_failure", "skip" if is_ask else "pause")
         if trace := _tracing.current():

@@ -2,6 +2,10 @@
 
 Each key has at most one request under way, and its next messages gather behind it. Keys share requests, but a key waits
 only briefly for the requests of others.
+
+Messages to one key must arrive in the order of the calls, and a busy client should not need a request for each. `Sends`
+extends `Outbox`, the queue that merges submits, in which the callers take turns to send a batch for all. A `Create` is
+one message here. An *ask* waits for its result, and a *tell* does not.
 """
 
 from __future__ import annotations
@@ -27,6 +31,7 @@ REQUESTS_MAX = 32
 """The requests that are open at once. It is more than for submits, because each may wait for results."""
 
 _SEVERAL_KEYS = "send_to_actor with several keys"
+"""The name under which the transport remembers that an older server takes only one key in a request."""
 
 
 class Sends(Outbox):
@@ -43,6 +48,7 @@ class Sends(Outbox):
         """The start of each such request, by its first message."""
 
     def _take(self, own: Create) -> list[Create] | Event:
+        """Returns the next batch, with the messages of `own`'s key and perhaps of others, or the event to wait for."""
         with self._lock:
             self._waiting.pop(own, None)
             if own.answer is not None:
@@ -65,6 +71,7 @@ class Sends(Outbox):
         return batch
 
     def _gather_time(self) -> float:
+        """Returns the seconds to wait for more messages, while another request has only just been sent."""
         if not self._sent_at or len(self._queue) >= self.creates_max:
             return 0
         return max(max(self._sent_at.values()) + GATHER_MAX - time.monotonic(), 0)
@@ -75,12 +82,14 @@ class Sends(Outbox):
         barred, companions = self._busy | {creates[0].mailbox}, []
         for create in self._queue:
             if create.is_apart or bool(create.wait_ms) != waits:
+                # The key's later messages must not overtake this one.
                 barred.add(create.mailbox)
             elif create.mailbox not in barred:
                 companions.append(create)
         return companions
 
     def _release(self, batch: list[Create]) -> list[Create]:
+        """Frees the batch's keys, and puts the messages that must be sent again at the front of the queue."""
         del self._sent_at[batch[0]]
         keys = {create.mailbox for create in batch}
         self._busy -= keys
@@ -109,7 +118,11 @@ class Sends(Outbox):
         await (self._answer_keys if is_shared else self._answer_key)(batch)
 
     async def _answer_keys(self, batch: list[Create]) -> None:
-        """Sets messages apart that may fare better with their key alone, where an outage also gets its retries."""
+        """Sends a batch with several keys.
+
+        A message that may do better in a request with only its own key is marked `is_apart`, and is sent again that
+        way. There it also gets its retries during an outage.
+        """
         try:
             answers = await self._send_batch(batch, self._call)
         except Exception as error:
@@ -130,6 +143,7 @@ class Sends(Outbox):
                     one.answer = answer
 
     async def _answer_key(self, batch: list[Create]) -> None:
+        """Sends a batch with one key, and gives each message its answer."""
         try:
             answers = await self._send_batch(batch, self._call)
         except Exception as error:
@@ -152,6 +166,7 @@ class Sends(Outbox):
             "wait_ms": min(WAIT_MS, max(one.wait_ms for one in batch)),
         }
 
+        # Runs before a retry that follows an unknown outcome. Each message has an idempotency key, so it is safe.
         async def note_loss() -> bool:
             for one in batch:
                 one.may_be_stored = True

@@ -2,6 +2,10 @@
 
 A changing default such as `uuid4` is safe in a top-level field of an actor's state. The SDK detects it, and stores the
 generated value before the method's first step.
+
+In this file `schema` is the version number of the state. A default is *unstable* if each read generates another value,
+and `drawn` holds the values that an earlier run generated. Code with other fields may have written the state, so
+unknown top-level fields are preserved, and a state that would lose a nested field is rejected.
 """
 
 from __future__ import annotations
@@ -27,6 +31,8 @@ class Unreadable(ValueError):
 
 
 class Stored(NamedTuple):
+    """A state as the server has it. Both fields are `None` for an actor without a stored state."""
+
     data: bytes | None = None
     schema: int | None = None
 
@@ -61,7 +67,7 @@ def read(definition: Definition, stored: Stored, drawn: bytes | None = None) -> 
 
 
 def dump(actor: Actor) -> bytes:
-    """Raises `Misfit` with the field that JSON cannot hold."""
+    """Returns the state as JSON. Raises `Misfit` with the field that JSON cannot hold."""
     write = actor.__pydantic_serializer__.to_json
     try:
         return write(actor, by_alias=True, round_trip=True, warnings=False)
@@ -87,9 +93,11 @@ class State:
         """The same, but `reset` leaves it alone."""
         self._is_deleted = False
         self._given = _count_given(self.actor)
+        """The number of fields that were set at the start, to notice an assignment that leaves the JSON unchanged."""
         self.unknown: Json = {}
         """The top-level members that other code has stored under this schema."""
 
+        # The stored JSON differs from what this code writes, so it may have fields that this code does not know.
         if stored.data and stored.data != self._begun and stored.schema == definition.schema:
             found = from_json(stored.data)
             kept = from_json(self._begun)
@@ -102,6 +110,7 @@ class State:
                 raise Unreadable(f"the state of {definition.name!r} would lose {lost[1:]}; {remedy}")
 
     def reset(self) -> None:
+        """Replaces the state with the default, in place, because the running method has it as `self`."""
         self.actor.__setstate__(read(self._definition, Stored()).__getstate__())
         self._begun = dump(self.actor)
         self._is_deleted = True
@@ -155,13 +164,16 @@ class State:
 
 
 def _count_given(model: BaseModel) -> int:
-    """Counts the fields that were read or assigned, also those of the models in its fields."""
+    """Counts the fields that came from the stored JSON or were assigned, including those of nested models."""
     inner = (value for value in vars(model).values() if isinstance(value, BaseModel))
     return len(model.model_fields_set) + sum(map(_count_given, inner))
 
 
 def _lost(found: Any, kept: Any) -> str | None:
-    """Returns the path of a member that `kept` lacks. Languages differ on whether they write a null."""
+    """Returns the path of a member of `found` that `kept` lacks.
+
+    A null does not count, because some SDKs omit nulls.
+    """
     if isinstance(found, list) and isinstance(kept, list):
         found = dict(enumerate(found[: len(kept)]))
         kept = dict(enumerate(kept))

@@ -2,6 +2,9 @@
 
 A *branch* is an asyncio task of the handler. Its id derives from its function and its position in the order of
 creation, and from those of the tasks that created it.
+
+Parallel branches may reach their agents in another order after a resume. `_runs.py` therefore stores each agent's
+branch with its steps, and uses it to give the agent the same steps again. Here `task` always means an asyncio task.
 """
 
 from __future__ import annotations
@@ -18,7 +21,7 @@ from ._context import Watch
 from ._names import digest_of
 
 _HELPERS = "pydantic_ai."
-"""Begins the names of the tasks that this library makes for its own hooks."""
+"""The prefix of the names of the asyncio tasks that Pydantic AI creates for its own hooks."""
 
 UNORDERED = "unordered"
 """The id of a branch whose position may differ in each run of the handler."""
@@ -28,6 +31,7 @@ Ancestry = dict[str, str]
 
 
 def open_branches(run: RunState) -> set[asyncio.Task[Any]]:
+    """Returns the handler's asyncio tasks, except those that Pydantic AI created for itself."""
     return {task for task in run.branches.tasks if not task.get_name().startswith(_HELPERS)}
 
 
@@ -39,6 +43,7 @@ def line(run: RunState, task: asyncio.Task[Any] | None) -> Iterator[asyncio.Task
 
 
 def awaits_step(task: asyncio.Task[Any]) -> bool:
+    """Returns true if the task has finished or waits in a step, and so is not about to start an agent."""
     return task.done() or any(_module(frame).startswith("leasehold.steps") for _, frame in _chain(task))
 
 
@@ -50,12 +55,16 @@ class Branch:
         own = [task for task in line(run, asyncio.current_task()) if task in branches]
         self._run = run
         self.is_handler = own == [next(iter(run.branches.tasks))]
+        """True if the caller runs in the handler's own task."""
         self.has_sibling = not self.is_handler and set(own) != branches
+        """True if the caller runs in a created task, and a branch other than its creators is open."""
 
         created = [task for task in own if run.branches.positions[task].creator]
         self.ancestry: Ancestry = {self._id_of(task): _arguments(task) for task in created}
         self.id = next(iter(self.ancestry), "")
+        """The id of the caller's branch. It is empty for the handler's own task."""
         self.arguments = sorted(self.ancestry.values())
+        """The digests of the arguments of the branch and its creators, which do not depend on their positions."""
 
     def others(self) -> dict[str, asyncio.Task[Any]]:
         """Returns the unfinished branches that are not among this one's creators, by their ids."""
@@ -71,6 +80,7 @@ class Branch:
 
 
 def branch_id(positions: list[Position]) -> str:
+    """Derives an id from the positions of a task and its creators in the order of creation."""
     if any(position.number is None for position in positions):
         return UNORDERED
     return digest_of([(position.function, position.number) for position in positions])
@@ -81,8 +91,9 @@ def has_arguments(task: asyncio.Task[Any], stored: str) -> bool:
 
 
 def _arguments(task: asyncio.Task[Any]) -> str:
+    """Returns a digest of a task's function and the current values of its parameters, or "" if it has finished."""
     if not (frame := getattr(task.get_coro(), "cr_frame", None)):
         return ""
     names, _, _, values = inspect.getargvalues(frame)
-    # An agent is a large dataclass that changes while it runs.
+    # `self` is left out because it may be an agent, which is a large dataclass that changes while it runs.
     return Watch([frame.f_code.co_qualname, *(values.get(name) for name in names if name != "self")]).digest()

@@ -3,6 +3,10 @@
 An adapter creates one `Calls` for each run of an agent, and passes everything through `model`, `tool`, `once` and
 `approved`. The agent's *context* is the application's object that tools may change (`deps` or `context`). A step stores
 those changes with its result, so that a resumed agent gets them without running the tool again.
+
+"Run" has two senses here. A run of the *agent* is one call such as `agent.run(...)`. A run of the *handler* ends at
+each wait, and the next one repeats the agent's run from its stored steps. An *inner agent* runs inside the body of a
+step, for example in a tool. Steps cannot nest, so its calls are not stored.
 """
 
 from __future__ import annotations
@@ -37,15 +41,21 @@ from ._typed import UNSTORABLE, loaded, lossless
 from ._usage import Meter, measuring
 
 REJECTION = "A person has not approved this call."
+"""The result that the model receives for a tool call that was not approved."""
 SUBJECT_BYTES_MAX = 4096
+"""The size beyond which the subject of an approval, the text that approvers see, is marked as truncated."""
 
 MODEL_RETRIES = 15
 """The retries of a model call. With the default backoff they last ten minutes."""
 
 INNER_PAUSES_MS = (1000, 30_000, 300_000)
-"""The least pauses of a step whose inner agent cannot reach its model. That step has only three retries."""
+"""The minimum delay before each retry of a step whose inner agent cannot reach its model.
+
+That step has only three retries, which the usual backoff would spend within a short outage.
+"""
 
 _CHANGES = "leasehold.context"
+"""The key of the context changes in a step's value. It also marks a value that wraps a tool's result."""
 
 Body = Callable[[], Awaitable[object]]
 Write = Callable[[str], Awaitable[None]]
@@ -69,6 +79,7 @@ class AgentOptions(TypedDict, total=False):
 
 
 def checked(options: AgentOptions) -> AgentOptions:
+    """Returns the options. Raises for an unknown name or an invalid value."""
     for name in options.keys() - AgentOptions.__optional_keys__:
         raise TypeError(f"an agent has no option {name!r}")
     if options.get("reserve", 1) < 1:
@@ -82,11 +93,14 @@ class Shared:
 
     run: RunState
     id: object = field(default_factory=object)
+    """Identifies this run of the handler as the owner of its `watches`."""
     names: Names = field(default_factory=Names)
     finder: Runs = field(default_factory=Runs)
+    """Matches each run of an agent to its stored steps."""
     runs: dict[str | None, Any] = field(default_factory=dict)
     """An adapter's state, by the library's id of the run."""
     watches: dict[int, Watch] = field(default_factory=dict)
+    """The change tracker of each context, by the `id()` of the context."""
     first_digests: dict[int, str] = field(default_factory=dict)
     """The digest of each context when the handler's own task first passed it to an agent."""
     inner_names: dict[tuple[str, int], InnerNames] = field(default_factory=dict)
@@ -94,16 +108,24 @@ class Shared:
     asking: asyncio.Lock = field(default_factory=asyncio.Lock)
     """An execution suspends for one approval at a time."""
     overlaps: Overlaps = field(default_factory=Overlaps)
+    """Records which of several parallel tools made each change to a context."""
     loans: Loans = field(default_factory=Loans)
+    """Lets tools change the parts of an actor's state that are in their context."""
 
     def names_in(self, outer: Step) -> InnerNames:
+        """Returns the names of the inner agents' calls in the current try of the step `outer`."""
         return self.inner_names.setdefault((outer.name, outer.retry_count), InnerNames(self.run, outer))
 
     def inner_agent(self, outer: Step, input: object) -> Agent:
+        """Registers the start of an agent inside the step `outer`, and returns the agent's identity."""
         return self.names_in(outer).add(digest_of([run_name(), input]), run_name())
 
     def inner_step(self, outer: Step, tool: str, arguments: object, agent: Agent) -> Step:
-        """Returns a step with a key of its own. Another try may ask the model again, so the call's id has no part."""
+        """Returns the `Step` that an inner agent's tool sees, which has its own idempotency key.
+
+        The key does not depend on the model's id for the call, because another try may ask the model again and get new
+        ids. If the key could belong to another agent, this returns an `UnkeyedStep`.
+        """
         name = self.names_in(outer).take(f"{tool}/{digest_of(arguments)}", agent)
         if not name or isinstance(outer, UnkeyedStep):
             name = f"{outer.name}/{tool}"
@@ -121,7 +143,11 @@ class Shared:
 
 
 def shared() -> Shared | None:
-    """Returns none outside a handler, and in a thread of a body. Refuses a handler that cannot store the calls."""
+    """Returns the agents' state for the current run of the handler, and creates it on first use.
+
+    Returns `None` outside a handler, and in a thread that a step's body started. Raises `Permanent` in a handler that
+    cannot store the calls, because it is not async or has no steps.
+    """
     ctx, steps = Context.current(), _current.steps.get()
     if ctx and isinstance(steps, Steps) and asyncio._get_running_loop() is steps._run.loop:
         ctx._agents = ctx._agents or Shared(steps._run)
@@ -132,7 +158,10 @@ def shared() -> Shared | None:
 
 
 class CallbackSteps(Steps):
-    """The current steps of a callback. They note whether it uses them."""
+    """The `Steps.current()` of a callback. It records whether the callback uses steps.
+
+    `Calls.once` must not store the result of such a callback, because later runs would then skip those steps.
+    """
 
     is_used = False
 
@@ -153,14 +182,19 @@ class Calls:
         assert ctx
         self._ctx, self._shared, self._options, self._name, self.names = ctx, shared, options, name, Names()
         self._steps: Steps | None = None
+        """The scope of this agent run's steps. It is `None` for an inner agent."""
         self._budget = budget(deps) if callable(budget) else budget
         self._watch = shared.watches.setdefault(id(deps), Watch(deps, shared.id))
         self._digests: Json = {}
+        """Describes the agent's input. Each model step stores it, so that a later run can find these steps."""
         self._inner: Agent | None = None
+        """The identity of this agent if it is an inner agent."""
         self.holds_text = False
-        """Set it while the agent has a check of its output. Only `publish` then shows text."""
+        """The adapter sets this while the agent checks its output. Only `publish` then streams text."""
         self._is_held = False
+        """True if the text of the last model call was withheld from the stream, and `publish` has yet to send it."""
         self._last_model: str | None = None
+        """The full step name of the previous model call, whose streamed text may have to be withdrawn."""
 
     @classmethod
     async def start(
@@ -176,13 +210,19 @@ class Calls:
         *,
         is_dynamic: bool,
     ) -> Self:
-        """Finds the run's steps. `deps`, `settings` and the `texts` or else the id of a `history` tell runs apart."""
+        """Begins a run of an agent, and finds the steps that it stored in earlier runs of the handler.
+
+        Agent runs are told apart by `prompt`, `deps`, `settings` (the model and fixed instructions) and the earlier
+        conversation. That is identified by its `texts` if there are any, and otherwise by the id in `history`.
+        `is_dynamic` is true if a function computes the instructions, so that runs with equal input may still differ.
+        """
         calls = cls(shared, name, options, deps)
         if steps := Steps.current():
             branch = Branch(steps._run)
             context = calls._watch.digest()
             if branch.is_handler:
-                # Runs in a row on one object continue each other, even if it has been reloaded with their changes.
+                # Sequential agent runs on one object continue each other. They all use the first digest of that object,
+                # so they match even if the object has been reloaded with their changes.
                 context = shared.first_digests.setdefault(id(deps), context)
 
             calls._digests = {
@@ -199,6 +239,7 @@ class Calls:
 
     @property
     def steps(self) -> Steps | None:
+        """The scope for this agent's steps, or `None` inside the body of a step, where no step can start."""
         return None if Step.current() else self._steps
 
     def has_step(self, label: str) -> bool:
@@ -207,7 +248,7 @@ class Calls:
 
     @property
     def is_replaying(self) -> bool:
-        """True while stored steps of this run lie ahead, so that an earlier run has been here."""
+        """True while the journal has steps of this agent run that the current run of the handler has not reached."""
         if not self._steps:
             return False
         run = self._steps._run
@@ -235,7 +276,11 @@ class Calls:
             raise restored(failure) from None
 
     async def tool(self, label: str, name: str, arguments: object, body: Body, meter: Meter | None = None) -> Any:
-        """Runs the application's code, which may have effects and may change the context."""
+        """Runs a tool as a step, and stores its result with its changes to the context and the usage that it added.
+
+        If the step is already stored, this applies those changes and that usage again. `label` names the step, and
+        `name` names the tool in messages.
+        """
         # An inner agent's tool cannot be a step, so it only gets its own idempotency key.
         if step := Step.current():
             agent = self._inner or Agent(self._name, "", None, 0)
@@ -259,6 +304,7 @@ class Calls:
                 result = await self._shared.overlaps.attempt(watch, step_name, name, body)
             has_run = True
             effects = self._effects(self._changes(name), meter)
+            # A result without effects is stored bare, unless it could be mistaken for the wrapper.
             return {**effects, "result": result} if any(effects.values()) or _has_changes(result) else result
 
         with self._shared.loans.lend(self.steps, watch):
@@ -271,6 +317,7 @@ class Calls:
         return stored["result"] if _has_changes(stored) else stored
 
     def _is_last_result(self, step: str) -> bool:
+        """Returns true if this agent run has stored no result after that of `step`."""
         records = self._shared.run.journal.records
         own = (one for name, one in records.items() if one.kind == "result" and name.startswith(f"{self._name}/"))
         return all(one.seq <= records[step].seq for one in own)
@@ -285,6 +332,7 @@ class Calls:
         return effects
 
     def _repeat(self, step: str, stored: Json, name: str, meter: Meter | None) -> None:
+        """Applies the stored effects of a step whose body did not run in this run of the handler."""
         with self._shared.overlaps.by_no_tool(self._watch):
             self._watch.repeat(stored[_CHANGES], name, self._shared.run.journal.records[step].seq)
         self._shared.overlaps.restore(stored.get("unfinished", {}))
@@ -305,6 +353,9 @@ class Calls:
         """Runs the application's code between steps, and stores its result and its changes of the context.
 
         Code that calls steps itself, changes `state`, or leaves something that cannot be stored, runs in each run.
+
+        `state` describes whatever else the code may change, and is compared before and after. `pack` and `unpack`
+        convert the result to and from JSON. The code runs outside a step so that it can call steps itself.
         """
         if not ((steps := self.steps) and (current := Steps.current())):
             return await work()
@@ -315,6 +366,7 @@ class Calls:
             watch.ignore(meter.total)
 
         if is_old:
+            # The step is in the journal, so this only reads its value.
             stored = await steps.run(step, lambda _: None)
             self._repeat(f"{self._name}/{step}", stored, name, meter)
             return unpack(stored["result"])
@@ -338,6 +390,7 @@ class Calls:
         return result
 
     def require_context(self, name: str) -> None:
+        """Fails before the tool `name` runs if the context lacks a change from an earlier run of the handler."""
         self._overwrite()
         if lost := self._watch.lost:
             reason = (
@@ -355,6 +408,7 @@ class Calls:
             raise Permanent(f"{reason}; compute the initial context in a step", category="step_refused")
 
     def _overwrite(self) -> None:
+        """Forces the stored changes onto fields whose initial value differs in this run, and warns about each."""
         for member in self._watch.overwrite():
             fault = "%s resumes an agent whose context starts with a different %s, and restores what its tool stored"
             self.warn_once(f"{fault}; compute the initial value in a step", member)
@@ -363,6 +417,7 @@ class Calls:
         self._ctx._lease.warn_once(subject, text, subject)
 
     def _changes(self, name: str) -> list[Json]:
+        """Returns the new changes to the context, and warns about those that cannot be stored."""
         changes = self._watch.changes()
         for change in changes:
             if not is_stored(change):
@@ -404,7 +459,8 @@ class Calls:
                 step = Step.current()
                 if is_of_engine(error) or "retries" in defaults or (step and step.retry_count < STEP_RETRIES):
                     raise
-                # It is no fault of the provider, and each further try may be paid for.
+                # The adapter did not recognise this as a provider's error, and each further try may cost money. So it
+                # gets only the retries of an ordinary step, and not all `MODEL_RETRIES`.
                 raise judged(error, is_final=True, category=type(error).__name__) from error
             is_held = not shows and "stream" not in self._options
             return {**self._digests, "response": response} | ({"held": True} if is_held else {})
@@ -420,6 +476,7 @@ class Calls:
         return stored["response"]
 
     async def _inner_model(self, ask: Ask, model: Hashable, *, needs_stream: bool) -> object:
+        """Calls the model of an inner agent, without a step. A transient error retries the whole outer step."""
         try:
             return await self._asked(ask, model, None, needs_stream=needs_stream)
         except Transient as error:
@@ -442,6 +499,8 @@ class Calls:
             try:
                 response, _, _ = await self._counted(ask, write)
             except (Doubtful, Transient) as error:
+                # If the provider asked for a pause, or failed before any event, the step's own retry handles it. Only a
+                # stream that broke off is repeated at once.
                 if isinstance(error, Transient) and (error._retry_after_ms or not has_begun):
                     raise
                 if words:
@@ -474,13 +533,19 @@ class Calls:
         return response
 
     async def publish(self, text: str, *, is_held: bool = False) -> None:
-        """Shows the output that has passed its checks, if the last call of the model or an inner agent has held it."""
+        """Streams the final output after it has passed its checks, if its text was withheld until now.
+
+        The last model call may have withheld it. The caller sets `is_held` if another agent produced the output.
+        """
         if (self._is_held or (is_held and "stream" not in self._options)) and text:
             self._is_held = False
             await self.run("text", lambda: Words(self._ctx._lease).write(text))
 
     async def approved(self, tool: str, id: str, arguments: str) -> str | None:
-        """Waits for a vote. Returns the arguments that it has approved, which an earlier run may have had."""
+        """Waits for an approver's decision on a tool call. Returns the approved arguments, or `None` if rejected.
+
+        The arguments are stored when they are first shown, so they may differ from `arguments` after a resume.
+        """
         if not (steps := self.steps):
             raise nested_approval(tool)
         asked: str = await steps.run(self.names.take(f"{tool}/{id}/arguments"), lambda _: arguments)
@@ -502,9 +567,11 @@ class Calls:
 
 
 def _has_changes(stored: object) -> bool:
+    """Returns true if a step's value has the form of the wrapper around a tool's result and effects."""
     return isinstance(stored, dict) and _CHANGES in stored
 
 
 def nested_approval(tool: str) -> Permanent:
+    """Returns the error for an inner agent's tool that needs approval."""
     remedy = "give that tool to the outer agent, or run the inner one from the handler"
     return Permanent(f"{tool} needs approval inside a step, which cannot wait; {remedy}", category="wait_refused")

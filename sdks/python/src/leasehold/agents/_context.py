@@ -1,4 +1,9 @@
-"""Stores what a tool changes in its agent's context, and repeats that in the runs in which the tool does not run.
+"""Records what a tool changes in its agent's context, and applies those changes again after a resume.
+
+The *context* is the application's object that tools receive (`deps` or `context`). Each run of the handler builds it
+anew, but a finished tool does not run again, so its changes have to come from its step. A *change* is a JSON object
+with the `path` of a member, a digest of the old value (`from`), and either the new value (`to`) or `deleted`. A
+*holder* is the object that contains a member, and a *part* is any tracked container in the context.
 
 It looks into dicts, lists, dataclasses and models, and into the context itself. Other objects, such as a client,
 count as services, and so do members whose names begin with an underscore.
@@ -26,11 +31,12 @@ from ._sharing import writers
 from ._typed import UNSTORABLE, dumped, loaded, lossless
 
 _BUFFERS = (set, deque, bytearray)
-"""They change in place and have no keys, so they are compared with a copy."""
+"""The mutable types without keys. A snapshot copies their contents to detect a change."""
 
 Path = tuple[Any, ...]
+"""The keys, indexes or attribute names that lead from the context to a member."""
 Parts = dict[int, object]
-"""Objects by their ids, which stay theirs while this holds them."""
+"""Objects by their `id()`. Holding a reference keeps Python from reusing the id."""
 
 
 class _Node(NamedTuple):
@@ -54,31 +60,34 @@ _busy: set[Watch] = set()
 
 
 class Watch:
-    """The context of one or more runs of agents.
+    """Tracks the changes to one context, which one or more runs of agents use.
 
-    Nothing tells which of several parallel bodies has made a change. The first to return stores all changes so far,
-    and only the last to end may undo the rest.
+    A *body* is a running tool or callback. Snapshots cannot tell which of several parallel bodies made a change. So the
+    first body to return stores all changes so far, and a failed body undoes the unstored changes only if no other body
+    is still running.
     """
 
     def __init__(self, context: object, owner: object = None) -> None:
         self._context = context
         self._owner = owner
-        """Is the same for all watches in one run of a handler."""
+        """Identifies the run of the handler. All watches of that run have the same owner."""
         self._ignored: Parts = {}
         self.undone: object = None
         """The state that the last failed try went back to, if it could undo everything."""
         self._foreign: set[int] = set()
         """The ids of the objects that other executions have in their contexts too."""
+        # `_stored` is the state that later runs can rebuild from steps. A failed try goes back to `_kept`.
         self._stored = self._kept = _Node(context, None)
-        """The state that later runs get from steps, and the one that a failed try goes back to."""
         self._bodies: list[Callable[[], bool]] = []
+        """One function for each running body. It returns false once the body's changes will not be stored."""
         self._beside: set[Watch] = set()
         """The watches whose bodies have run beside the present ones. Their contexts may share objects with this one."""
         self._waiting: list[_Waiting] = []
-        """The stored changes that do not fit yet."""
+        """The stored changes that are not applied yet, because their member does not have the expected old value."""
         self._repeated: list[_Waiting] = []
+        """The stored changes that have been applied in this run."""
         self.lost: str | None = None
-        """Names a change that an earlier run has made, and that this one lacks."""
+        """Describes a change that an earlier run made, and that could not be applied in this run."""
 
     def ignore(self, part: object) -> None:
         """Leaves out an object whose changes are stored in another way."""
@@ -129,6 +138,7 @@ class Watch:
                 if sum(counts() for counts in self._bodies) == 1:
                     shared = {id(part) for other in list(self._beside) for part in _parts(other._kept)}
                     _restore(self._kept, shared, is_root=True)
+                    # The undo was complete unless it skipped an object that another context of this run has.
                     if (shared - self._foreign).isdisjoint(map(id, _parts(self._kept))):
                         self.undone = self._kept
                 raise
@@ -177,6 +187,7 @@ class Watch:
             self._stored = self._kept = self._snapshot()
 
     def _applied(self, waiting: _Waiting) -> bool:
+        """Tries to apply a stored change. Returns true if the context now has it."""
         try:
             is_applied = self.apply(waiting.change) or self._has(waiting.change)
         except UNSTORABLE:
@@ -197,7 +208,7 @@ class Watch:
         return bool(fits)
 
     def _has(self, change: Json) -> bool:
-        """The context may have been built with this change."""
+        """Returns true if the member already has its new value, for example because the context was reloaded."""
         holder, key = self._place(change)
         members = _members(holder, is_root=True) or {}
         with suppress(*UNSTORABLE):
@@ -205,6 +216,7 @@ class Watch:
         return False
 
     def _place(self, change: Json) -> tuple[Any, Any]:
+        """Returns the holder and the key of the changed member. Raises if the path no longer exists."""
         *path, key = map(loaded, change["path"])
         holder = self._context
         for step in path:
@@ -212,6 +224,7 @@ class Watch:
         return holder, key
 
     def _note_writer(self, change: Json) -> None:
+        """Records that this run changed the holder, so that other runs in this process do not overwrite it."""
         with suppress(*UNSTORABLE):  # A change without a path is never applied.
             writers.note(self._place(change)[0], self._owner)
 
@@ -239,6 +252,11 @@ class Watch:
         return names
 
     def _overwritten(self, waiting: _Waiting) -> bool:
+        """Applies a change whatever the member's current value is. Returns false if the change is dropped instead.
+
+        It is dropped if a later change has replaced the member, if another run of a handler uses or has changed the
+        holder, or if the member already has the new value.
+        """
         change = waiting.change
         later = (one.change["path"] for one in self._repeated if one.seq > waiting.seq)
         if any(path == change["path"][: len(path)] for path in later):
@@ -260,6 +278,7 @@ class Watch:
         return next(changes, None)
 
     def part_ids(self) -> set[int]:
+        """Returns the `id()` of each tracked container in the context."""
         return set(map(id, _parts(self._snapshot())))
 
     def parts_in(self, state: object) -> Parts:
@@ -270,6 +289,8 @@ class Watch:
 
 
 def digest_without(parts: Parts, state: object) -> bytes:
+    """Returns a digest of `state` that ignores changes inside `parts`, but notices if one of them is replaced."""
+
     def cut(node: _Node) -> _Node:
         if id(node.value) in parts:
             return _Node(id(node.value), None)
@@ -279,6 +300,7 @@ def digest_without(parts: Parts, state: object) -> bytes:
 
 
 def is_stored(change: Json) -> bool:
+    """Returns false for a change whose path or new value could not be serialised."""
     return "to" in change or "deleted" in change
 
 
@@ -305,6 +327,7 @@ def _members(value: Any, *, is_root: bool) -> Mapping[Any, object] | None:
 
 
 def _snapshot(value: object, seen: set[int], *, is_root: bool = False) -> _Node:
+    """Records a value and its members. It does not look into the objects in `seen`, which also ends cycles."""
     if isinstance(value, _BUFFERS):
         return _Node(value, None, copy.copy(value))
     if id(value) in seen or (members := _members(value, is_root=is_root)) is None:
@@ -315,6 +338,7 @@ def _snapshot(value: object, seen: set[int], *, is_root: bool = False) -> _Node:
 
 
 def _parts(node: _Node) -> Iterator[object]:
+    """Yields the tracked containers in a snapshot."""
     if node.members is not None or node.contents is not None:
         yield node.value
     for member in (node.members or {}).values():
@@ -322,7 +346,7 @@ def _parts(node: _Node) -> Iterator[object]:
 
 
 def _restore(node: _Node, shared: set[int], *, is_root: bool = False) -> None:
-    """Puts a snapshot back in place, because the application may refer to any part of it."""
+    """Reverts objects in place, because the application may refer to any of them. It skips the ids in `shared`."""
     value: Any = node.value
     if id(value) in shared:
         return
@@ -350,6 +374,7 @@ def _restore(node: _Node, shared: set[int], *, is_root: bool = False) -> None:
 
 
 def _digest(node: _Node) -> str:
+    """Returns a digest of a snapshot's contents. A value that cannot be stored counts only by its class name."""
     if node.members is not None:
         return digest_of(sorted([_digest(_Node(key, None)), _digest(member)] for key, member in node.members.items()))
     try:
@@ -369,7 +394,7 @@ def _differences(before: _Node, after: _Node, path: Path) -> Iterator[tuple[obje
     """Yields each changed member with the object that holds it."""
     if (old := before.members) is None or (new := after.members) is None:
         return
-    # A list loses its members from the end.
+    # Removed keys come first and in reverse, so that deleting a list item does not shift the next one to delete.
     for key in [*(key for key in reversed(old) if key not in new), *new]:
         was, now = old.get(key), new.get(key)
         if was and now and was.value is now.value and was.contents == now.contents:
@@ -379,6 +404,7 @@ def _differences(before: _Node, after: _Node, path: Path) -> Iterator[tuple[obje
 
 
 def _change(path: Path, was: _Node | None, now: _Node | None) -> Json:
+    """Builds the change from `was` to `now`. `None` stands for a missing member."""
     # The name is logged, so it leaves out the keys below the context's own members.
     change: Json = {"name": repr(path[0]), "path": [], "from": was and _digest(was)}
     with suppress(*UNSTORABLE):

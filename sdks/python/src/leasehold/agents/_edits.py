@@ -1,4 +1,16 @@
-"""Describes what one try of a tool does to its context, so that the next try can undo it or notice a repeat."""
+"""Describes what one try of a tool does to its context, so that the next try can undo it or notice a repeat.
+
+The *context* is the application's object that tools may change. A failed try's changes can stay in it when a parallel
+tool has stored them. `_overlaps.py` uses these functions to keep the retry from applying them twice.
+
+An *edit* is a JSON object with these keys:
+
+* `undo`: the change, in the format of `_context.py`, that restores the old value.
+* `place`: the path of the member, or of its list if it is a list item.
+* `before` and `after`: digests of the old and the new value.
+* `kind`: see `_kind`.
+* `is_certain`: false if a parallel tool may have made the edit.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +35,8 @@ def edits_between(before: _Node, after: _Node, *, is_certain: bool) -> Iterator[
 
         undo = _change(path, now, was)
         if now and not is_item and now.members is not None:
-            # A parallel tool may hold the new object, and change it later.
+            # A parallel tool may hold the new object and change it later, so this edit cannot be undone. Dropping the
+            # old value marks it as such.
             undo = {key: undo[key] for key in ("name", "path", "from")}
         edit = {
             "undo": undo,
@@ -44,7 +57,11 @@ def _initialises(was: _Node | None, now: _Node | None) -> bool:
 
 
 def _kind(was: _Node | None, now: _Node | None, *, is_item: bool) -> str:
-    """An `assignment` is safe to repeat. An `update` may build on the old value."""
+    """Classifies an edit by whether it is safe to repeat.
+
+    An `assignment` is safe. An `update` may build on the old value, as `+=` does. An `append` adds a string or an
+    integer to a list, and a `resize` is any other change of a list's length.
+    """
     if is_item and not (was and now):
         return "append" if now and isinstance(now.value, str | int) else "resize"
     if not (was and now) or was.value is None or isinstance(now.value, bool | Enum | set | frozenset | None):
@@ -67,6 +84,7 @@ def repeats(edit: Json, earlier: list[Json]) -> bool:
     if edit["kind"] == "assignment":
         return False
 
+    # Two edits are related if one's place is the other's place or lies inside it.
     related = [one for one in earlier if all(a == b for a, b in zip(one["place"], edit["place"], strict=False))]
     same_result = [one for one in related if (one["place"], one["after"]) == (edit["place"], edit["after"])]
     if edit["kind"] == "update" and any(one["before"] != edit["before"] for one in same_result):

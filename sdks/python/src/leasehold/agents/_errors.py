@@ -1,4 +1,10 @@
-"""Decides which errors of a provider are retried, and keeps the class of an error across its step."""
+"""Decides which errors of a provider are retried, and keeps the class of an error across its step.
+
+The journal stores a failed step's category and reason, but not its exception. Applications and agent libraries still
+expect to catch a class such as `BadRequestError`, also after a resume. So `note_class` appends a *note*, a JSON
+description of the exception, to the reason. `restored` reads it, and builds a `StepFailed` that is also an instance of
+the original class.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +26,7 @@ E = TypeVar("E", bound=Exception)
 MODEL_ERROR = "model_error"
 
 RETRY_AFTER_MAX = 86_400
+"""The longest delay that a provider's `Retry-After` can cause, in seconds."""
 
 FINAL_CODES = frozenset(
     {
@@ -39,13 +46,19 @@ FINAL_CODES = frozenset(
 
 NOTE_BYTES_MAX = 2500
 _MARK = "\nleasehold.error "
+"""Separates the note from the rest of the reason."""
 _CODES = ("code", "type", "param", "request_id", "provider_error_code", "provider_error_type")
+"""The attributes that hold a provider's codes and ids. They are stored if they match `_WORD`."""
 _WORD = re.compile(r"[\w.\[\]-]{1,64}")
+# The attributes in which `judged` keeps the provider's own error and the cost of the failed call.
 _CAUSE, _TOKENS = "_leasehold_cause", "_leasehold_tokens"
 
 
 def is_of_engine(error: BaseException) -> bool:
-    """Returns true for an error that steers the step. It must not become a tool's answer."""
+    """Returns true for an error that tells Leasehold what to do with the step, or comes from a call under the lease.
+
+    Such an error must reach the step, and must not be shown to the model as a tool's result.
+    """
     return any(
         isinstance(leaf, Delay | Permanent | Transient) or (isinstance(leaf, LeaseholdError) and leaf._lease_call)
         for leaf in leaves(error)
@@ -56,6 +69,7 @@ def is_refusal(status: int | None, code: object = None) -> bool:
     """Returns true if a provider would refuse the same request again."""
     if isinstance(code, str) and code in FINAL_CODES:
         return True
+    # A timeout (408), a conflict (409) and a rate limit (429) are temporary.
     return status is not None and 400 <= status < 500 and status not in (408, 409, 429)
 
 
@@ -88,11 +102,12 @@ def judged(
 
 
 def tokens_of(error: BaseException) -> int:
-    """Returns the cost of a failed call, once. The error may pass further steps."""
+    """Returns the cost of a failed call and removes it from the error, so that outer steps do not count it again."""
     return int(vars(error).pop(_TOKENS, 0))
 
 
 def _retry_after(headers: Mapping[str, str]) -> float:
+    """Returns the seconds that the provider asks to wait, or 0. `Retry-After` holds either seconds or a date."""
     values = {name.lower(): value for name, value in headers.items()}
     with suppress(KeyError, ValueError):
         return float(values["retry-after-ms"]) / 1000
@@ -108,6 +123,7 @@ def note_class(error: Exception) -> None:
     cause = vars(error).get(_CAUSE, error)
     if type(cause).__module__.startswith("leasehold.") or (cause is error and isinstance(error, BaseExceptionGroup)):
         return
+    # Shorten the values until the note fits. If it never does, the error is stored without its class.
     for text_max in 1000, 200, 40:
         if len(note := _MARK + json.dumps(_described(cause, text_max), separators=(",", ":"))) <= NOTE_BYTES_MAX:
             vars(error)[NOTE] = note
@@ -115,7 +131,10 @@ def note_class(error: Exception) -> None:
 
 
 def _described(error: BaseException, text_max: int) -> Json:
-    """A reason is not encrypted by default, so this stores only codes, and values that the message shows anyway."""
+    """Returns the note for an error: its class, arguments and attributes.
+
+    A reason is not encrypted by default, so the note has only codes, and values that the message shows anyway.
+    """
     message = str(error)
 
     def shown(value: object) -> object:
@@ -150,6 +169,7 @@ def restored(failure: StepFailed) -> StepFailed:
 
 
 def _rebuilt(failure: StepFailed, described: Json) -> StepFailed:
+    """Adds the described class to a failure. It searches only the loaded classes, and never imports one."""
     if not (kind := next((kind for kind in _subclasses(Exception) if _identity(kind) == described["class"]), None)):
         return failure
     arguments = described["args"]
@@ -159,11 +179,12 @@ def _rebuilt(failure: StepFailed, described: Json) -> StepFailed:
 
 
 def _identity(kind: type) -> str:
-    """Pydantic AI has classes of one name, which differ in their bases."""
+    """Names a class. The number of bases is included because Pydantic AI has classes that differ only in those."""
     return f"{kind.__module__}:{kind.__qualname__}:{len(kind.__bases__)}"
 
 
 def _subclasses(kind: type[Exception]) -> Iterator[type[Exception]]:
+    """Yields a class and all its descendants, except those that `_subclass` generated."""
     yield kind
     for child in reversed(type.__subclasses__(kind)):
         if not getattr(child, "_is_joined", False):
@@ -185,6 +206,7 @@ def joined(own: E, kind: type[Exception], arguments: tuple[Any, ...], members: M
 
 @lru_cache(maxsize=256)
 def _subclass(own: Any, kind: Any) -> Any:
+    """Generates a class that inherits from a Leasehold error (`own`) and from another library's error (`kind`)."""
     bases = (own,) if issubclass(own, kind) else (own, kind)
     # A slot of the other class, such as the name of an AttributeError, would hide the member of the failure.
     members = dict.fromkeys(("name", "reason", "category") if issubclass(own, StepFailed) else ("category",))

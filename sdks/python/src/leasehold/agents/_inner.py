@@ -56,7 +56,10 @@ class UnkeyedStep(Step):
 
 
 class InnerNames:
-    """The calls in one try of a step. The tools of an agent that is not durable may call it from threads."""
+    """Names the inner agents' tool calls in one try of a step.
+
+    It has a lock because the tools of an agent that is not durable may call it from threads.
+    """
 
     def __init__(self, run: RunState, outer: Step) -> None:
         self._run = run
@@ -65,11 +68,13 @@ class InnerNames:
         self._agents: list[Agent] = []
         self._taken: set[str] = set()
         self._unrecorded: dict[str, Agent] = {}
+        """The owners that are not written yet, by journal entry. A try with one plain agent never writes them."""
         self._queued: set[str] = set()
+        """The journal entries that have been handed over for writing. `recorded` waits for them."""
         self._lock = threading.Lock()
 
     def add(self, input: str, name: str | None) -> Agent:
-        """Notes a run in the caller's branch."""
+        """Registers a run of an agent that starts in the caller's branch, and returns its identity."""
         branch = _branch(self._tasks.current())
         with self._lock:
             agent = Agent(input, branch, name, sum((one.input, one.branch) == (input, branch) for one in self._agents))
@@ -143,6 +148,7 @@ class InnerNames:
         return any(one == owner or owner.input == one.input != agent.input for one in self._agents)
 
     def _owner(self, name: str) -> Agent | None:
+        """Returns the agent to which the journal assigns a name, if any."""
         record = self._run.journal.records.get(self._entry(name))
         return Agent(*decode(record.value)) if record and record.value else None
 
@@ -152,11 +158,13 @@ class InnerNames:
 
 
 def _branch(position: Position) -> str:
+    """Returns the id of the application's asyncio task at this position, ignoring the tasks of libraries."""
     own = [one for one in position.line() if not one.module.startswith(_LIBRARIES)]
     return branch_id(own) if own else ""
 
 
 def _on_loop(run: RunState, work: Callable[[], None]) -> None:
+    """Runs `work` on the handler's event loop: at once if the caller is on it, and otherwise soon."""
     if asyncio._get_running_loop() is run.loop:
         work()
     else:

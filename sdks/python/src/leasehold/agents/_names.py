@@ -1,4 +1,7 @@
-"""Makes valid names of steps from the labels that a model chooses."""
+"""Makes valid names of steps from the labels that a model chooses.
+
+A label contains a tool's name or a call's id, so it may be too long, contain forbidden characters or repeat.
+"""
 
 from collections import Counter
 from hashlib import sha256
@@ -15,6 +18,7 @@ def digest(data: bytes) -> str:
 
 
 def digest_of(value: object) -> str:
+    """Returns a short digest of a value's JSON. An object without a JSON form counts only by its class name."""
     return digest(to_json(value, bytes_mode="base64", fallback=lambda value: type(value).__name__))
 
 
@@ -30,6 +34,8 @@ def numbered(name: str, number: int) -> str:
 
 
 class Names(Counter[str]):
+    """Counts the uses of each label, and names them `label`, `label#2` and so on."""
+
     def peek(self, label: str) -> str:
         """Returns the name that `take` would return."""
         name = clean(label)

@@ -1,4 +1,9 @@
-"""Copies the agents and the settings of one run of the OpenAI Agents SDK. The originals serve other runs meanwhile."""
+"""Copies the agents and settings of one run of the OpenAI Agents SDK, and makes the copies durable.
+
+The adapter replaces each model, tool, handoff, guardrail, hook and session with a version that stores its outcome in a
+step. It must do that on copies, because other executions use the application's own objects at the same time. Throughout
+this file, `own` is the copy.
+"""
 
 from __future__ import annotations
 
@@ -29,19 +34,23 @@ COPIES = "_leasehold_copies"
 
 
 def refusal(what: str, remedy: str) -> Permanent:
+    """Returns the permanent error for a feature that cannot be made durable."""
     return Permanent(f"a durable agent does not support {what}; {remedy}", category="step_refused")
 
 
 class _FailedHandoff(Exception):
-    """Has the message for the model."""
+    """Carries the stored message of a failed handoff to `_message`, which returns it to the model."""
 
 
 class Copies:
+    """Creates and remembers the durable copies for one run of an agent."""
+
     def __init__(self, scope: Scope) -> None:
         self.scope = scope
         self.checks_output = False
         """True if the run has guardrails for the output of all its agents."""
         self._agents: dict[int, Agent[Any]] = {}
+        """The copies, by the `id()` of the original. Handoffs can form cycles, so each agent is copied only once."""
         self._lists = McpLists(scope)
 
     def options(self, options: Json) -> Json:
@@ -74,6 +83,7 @@ class Copies:
         )
 
     def agent(self, agent: Agent[Any]) -> Agent[Any]:
+        """Returns the durable copy of an agent, and also copies the agents to which it can hand off."""
         scope, agent = self.scope, original(agent)
         if id(agent) in self._agents:
             return self._agents[id(agent)]
@@ -100,6 +110,7 @@ class Copies:
         own.handoffs[:] = [self.agent(to) if isinstance(to, Agent) else self._handoff(to) for to in own.handoffs]
 
     def _marked(self, part: T) -> T:
+        """Marks a copy as belonging to this run, so that `_adopt` does not copy it again."""
         if part is not original(part):
             vars(part)[COPIES] = self
         return part
@@ -108,7 +119,10 @@ class Copies:
         return getattr(part, "__dict__", {}).get(COPIES) is self
 
     async def _tools(self, own: Agent[Any], known: list[Tool], context: RunContextWrapper[Any]) -> list[Tool]:
-        """Takes the place of `Agent.get_all_tools`, which begins each turn."""
+        """Takes the place of `Agent.get_all_tools`, which begins each turn.
+
+        `known` holds the original agent's tools as last seen, to notice when the application changes them.
+        """
         if not self.scope.is_inner:
             self.scope.calls.holds_text = self.checks_output or bool(own.output_guardrails)
         if list(map(id, tools := original(own).tools)) != list(map(id, known)):  # The application has changed them.
@@ -123,10 +137,12 @@ class Copies:
         return tool if self._owns(tool) else self._marked(durable_tool(self.scope, tool, self._inner))
 
     def _inner(self, arguments: Json) -> Json:
+        """Takes the arguments of `Agent.as_tool`, with the agent as `self`, and returns their durable replacements."""
         own = self.options(arguments) | {"self": self.agent(arguments["self"])}
         return own | {"resolve_run_config": lambda outer: own.get("run_config", outer)}
 
     def _handoff(self, handoff: Handoff[Any, Any]) -> Handoff[Any, Any]:
+        """Returns a copy of a handoff that stores its outcome, and leads to the durable copy of its target."""
         if self._owns(handoff):
             return handoff
         scope, handoff = self.scope, original(handoff)
@@ -161,6 +177,7 @@ class Copies:
         return own
 
     def _hooks(self, base: type, hooks: Any) -> Any:
+        """Returns a copy of a hooks object whose overridden `on_*` methods are not repeated after a resume."""
         hooks, group = original(hooks), "hooks" if base is agents.lifecycle.RunHooksBase else "agent_hooks"
 
         async def call(name: str, /, *arguments: Any, **named: Any) -> None:
@@ -171,7 +188,7 @@ class Copies:
                 return _state(vars(hooks), *_variables(getattr(hooks, name)), *values)
 
             values = [*arguments, *named.values()]
-            # Parallel tools end in any order.
+            # Parallel tools end in any order, so the step of a tool hook is named after its call.
             place = f"/{getattr(values[0], 'tool_call_id', '')}" if name.startswith("on_tool") else ""
             await self.scope.once(f"{group}/{name}{place}", work, state, values)
 
@@ -184,13 +201,14 @@ class Copies:
 
 
 def _message(context: RunContextWrapper[Any], error: Exception) -> str:
+    """The `failure_error_function` of a copied handoff. The application's own function has already run."""
     if not isinstance(error, _FailedHandoff):
         raise error
     return str(error)
 
 
 def _variables(function: object) -> Iterator[object]:
-    """Yields the values that a function has from the one around it, which may be the handler."""
+    """Yields the variables in a function's closure. They may be local variables of the handler."""
     for cell in getattr(function, "__closure__", None) or ():
         with suppress(ValueError):  # It is not assigned yet.
             yield cell.cell_contents

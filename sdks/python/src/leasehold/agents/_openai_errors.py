@@ -1,4 +1,9 @@
-"""Judges the errors of the OpenAI Agents SDK and of its clients."""
+"""Decides which errors of the OpenAI Agents SDK and its clients are retried.
+
+A step retries a `Transient` and fails on a `Permanent`, so provider errors are converted to those. A *refusal* is a
+provider's rejection that a retry would only get again. The *engine's errors* are Leasehold's own, such as `Delay`. The
+library wraps a tool's errors in `UserError`, so this module also unwraps them.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +18,28 @@ from ..errors import Permanent, StepFailed, Transient
 from ._errors import is_of_engine, is_refusal, joined, judged
 
 _BROKEN = ("`response.failed`", "`response.error`", "`error`", "has no choices")
-"""The library's words for a provider's failure. Its other errors of behaviour would come again."""
+"""The phrases in a `ModelBehaviorError` that indicate a provider's failure. Any other such error is final."""
 
 _UNSTARTED = (429, 503)
 """The statuses with which a provider has not begun the work."""
 
 _FACTS = ("type", "param", "code")
+"""The attributes of an error that `complete` puts back into its response body."""
 
 _STATUSES: dict[str, tuple[int, type[openai.APIStatusError]]] = {
     "insufficient_quota": (429, openai.RateLimitError),
     "invalid_api_key": (401, openai.AuthenticationError),
     "model_not_found": (404, openai.NotFoundError),
 }
+"""The HTTP status and class for each error code. An error inside a stream has only its code."""
 
 
 def verdict_on(error: Exception, *, has_effects: bool = False) -> Exception:
-    """Decides whether a call of a provider is retried. One that `has_effects` there may have had them already."""
+    """Returns the error as a `Transient` or a `Permanent`, depending on whether the call should be retried.
+
+    `has_effects` means that the call can cause side effects at the provider. Such a call is retried only if the
+    provider has certainly not begun it.
+    """
     if is_of_engine(error):
         return error
     if type(error) is openai.APIError and is_refusal(None, error.code):
@@ -69,7 +80,10 @@ def complete(failure: StepFailed) -> None:
 
 
 def steering(error: BaseException) -> BaseException | None:
-    """Returns the engine's error in or behind this one. The final error of an inner call is none, as in plain."""
+    """Returns the engine's error that `error` is or wraps, which must reach the step, or else `None`.
+
+    A provider's final error in an inner agent does not count. The library handles it as it does in a plain agent.
+    """
     error = (isinstance(error, agents.UserError) and not is_of_engine(error) and error.__cause__) or error
     is_foreign = isinstance(error, Permanent) and getattr(error, "_is_joined", False)
     return error if is_of_engine(error) and not is_foreign else None

@@ -1,4 +1,9 @@
-"""Makes the calls of a model of the OpenAI Agents SDK steps."""
+"""Runs each model call of the OpenAI Agents SDK as a step, so that a resumed agent does not pay for it again.
+
+The library asks for a whole response. The step may still stream it from the provider, to pass the text on to the
+execution's readers. A stream that may be incomplete raises `Doubtful`, and `Calls.model` then repeats the call without
+streaming. An *inner* agent is one that another agent calls as a tool. Its text is never shown.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +31,11 @@ from ._openai_scope import ORIGINAL, Scope, original
 from ._streams import Doubtful
 
 _TIMEOUT = "leasehold_timeout"
+"""The key in `extra_args` under which `moved_timeout` hides the time limit."""
 _POSITIONAL = ("system_instructions", "input", "model_settings", "tools", "output_schema", "handoffs", "tracing")
+"""The names of the positional parameters of `Model.stream_response`."""
 _PLAIN = ("response_id", "request_id", "raw_usage", "checkpoint_reason", "end_turn")
+"""The fields of a `ModelResponse` that are stored without conversion."""
 
 Listen = Callable[[Any], Awaitable[None]]
 
@@ -40,6 +48,8 @@ def moved_timeout(settings: ModelSettings) -> ModelSettings:
 
 
 class Provider(agents.ModelProvider):
+    """Wraps a model provider, so that models that are given by name are durable too."""
+
     def __init__(self, scope: Scope, provider: agents.ModelProvider) -> None:
         self._scope = scope
         self._provider = vars(self)[ORIGINAL] = original(provider)
@@ -77,6 +87,8 @@ def durable_model(scope: Scope, model: Model | str | None) -> Model | str | None
 
 
 class _Call:
+    """One call of a model. `listen` receives the stream's events if the library itself asked for a stream."""
+
     def __init__(self, scope: Scope, model: Model, named: Json, listen: Listen | None = None) -> None:
         self._scope, self._model, self._listen = scope, model, listen
         settings: ModelSettings = named["model_settings"]
@@ -88,13 +100,17 @@ class _Call:
         self._named: Json = named | {"model_settings": settings}
         remote = agents.HostedMCPTool | agents.ProgrammaticToolCallingTool
         self._has_effects = bool(named["conversation_id"]) or any(isinstance(tool, remote) for tool in named["tools"])
+        """True if the provider may change a conversation or run a tool, so that a repeat is not harmless."""
 
     async def stored(self) -> ModelResponse:
+        """Returns the stored response, or makes the call and stores it."""
         scope, model = self._scope, self._model
         endpoint = getattr(getattr(model, "_client", None), "base_url", None) or getattr(model, "base_url", None)
+        # Identifies the model in the process's record of unreliable streams.
         key = None if scope.is_inner else (type(model), str(endpoint), str(getattr(model, "model", None)))
         try:
-            # The pauses of the client's own retries would hold a slot. In a step they spare the agent a new start.
+            # Turn off the client's own retries, whose pauses would occupy a worker slot. An agent that runs inside one
+            # step keeps them, because a retry of that step would start the whole agent over.
             with provider_managed_retries_disabled(disabled=True) if scope.calls.steps else nullcontext():
                 return _loaded(await scope.calls.model(scope.label("model"), self._ask, model=key))
         except StepFailed as failure:
@@ -102,6 +118,7 @@ class _Call:
             raise
 
     async def _ask(self, write: Write | None) -> tuple[Json, int, str]:
+        """Makes one request to the provider. Returns the response as JSON, its tokens and its text."""
         scope, limit = self._scope, asyncio.timeout(self._timeout)
         if scope.has_lost_history:
             fault = (
@@ -114,6 +131,8 @@ class _Call:
             async with limit:
                 response = await (self._streamed(listen) if listen else self._model.get_response(**self._named))
         except Doubtful as doubt:
+            # The call cannot be repeated at once if a listener has seen its events, or if it may have had effects. A
+            # `Doubtful` with a cause means that the model refused to stream, so nothing has happened yet.
             if self._listen or (self._has_effects and doubt.__cause__ is None):
                 raise unfinished(doubt.tokens, has_effects=self._has_effects) from doubt
             raise
@@ -123,6 +142,7 @@ class _Call:
         return _dumped(response), response.usage.total_tokens, "" if scope.is_inner else _text(response)
 
     async def _streamed(self, listen: Listen) -> ModelResponse:
+        """Streams a response to `listen`, and returns the whole response."""
         named, finish = self._named, _Finish(self._model)
         if self._settings.include_usage is None:  # The library asks only OpenAI itself for the usage of a stream.
             named = named | {"model_settings": replace(self._settings, include_usage=True)}
@@ -145,6 +165,7 @@ class _Call:
         return self._ended(end, items, is_cut=finish.is_missing)
 
     def _ended(self, end: Any, items: list[Any], *, is_cut: bool) -> ModelResponse:
+        """Builds the response from the stream's last event, `end`. Raises if the stream failed or is incomplete."""
         response = getattr(end, "response", None)
         usage = _response_usage_to_usage(response.usage) if response and response.usage else agents.Usage(requests=1)
         if not end or is_cut:
@@ -157,6 +178,7 @@ class _Call:
             error._terminal_usage = usage
             raise error
         assert response
+        # A budget needs the token count, so a stream without one is repeated where that is harmless.
         may_repeat = not (self._has_effects or self._listen or self._settings.include_usage is False)
         if not usage.total_tokens and self._scope.calls._budget is not None and may_repeat:
             raise Doubtful
@@ -171,7 +193,10 @@ class _Call:
 
 
 class _Finish:
-    """Watches the chunks of Chat Completions. The library requires a finish reason only of OpenAI itself."""
+    """Notices a Chat Completions stream that ends without a finish reason, and then sets `is_missing`.
+
+    The library makes that check only for OpenAI's own servers. `model` is a copy whose raw chunks pass through here.
+    """
 
     def __init__(self, model: Model) -> None:
         self.model, self.is_missing = model, False
@@ -186,6 +211,8 @@ class _Finish:
 
 
 class _Chunks:
+    """Passes a stream's raw chunks through, and tells `_Finish` whether any had a finish reason."""
+
     def __init__(self, stream: Any, finish: _Finish) -> None:
         self._stream, self._finish = stream, finish
 
@@ -201,6 +228,7 @@ class _Chunks:
 
 
 async def _show(write: Write, event: Any) -> None:
+    """Writes an event's text. Other events write "", which tells the caller that the stream has begun."""
     await write(event.delta if event.type == "response.output_text.delta" else "")
 
 

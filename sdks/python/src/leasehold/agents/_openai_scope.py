@@ -1,6 +1,9 @@
 """Names the steps of one run of the OpenAI Agents SDK, and stores the results of the application's callbacks.
 
 A callback runs between steps, because it may call steps itself. Its result is stored afterwards.
+
+Callbacks are guardrails, hooks, error handlers and the like. They can decide what the agent does next, so they must
+give the same result after a resume.
 """
 
 from __future__ import annotations
@@ -35,17 +38,20 @@ _RESULTS: dict[str, Any] = {
         agents.ToolsToFinalOutputResult,
     )
 }
-"""The library's results that hold any value of the application."""
+"""The library's result classes that can hold any value of the application. They are stored field by field."""
 
 _inner: ContextVar[tuple[Scope, str] | None] = ContextVar("inner", default=None)
+"""The scope and the label of the tool call inside which the current agent runs, if it runs as a tool."""
 
 
 def original(part: T) -> T:
+    """Returns the application's object of which `part` is a durable copy, or else `part` itself."""
     found: T = getattr(part, "__dict__", {}).get(ORIGINAL, part)
     return found
 
 
 async def called(callback: Callable[..., Any], /, *arguments: Any, **named: Any) -> Any:
+    """Calls a callback that may be either sync or async."""
     result = callback(*arguments, **named)
     return await result if inspect.isawaitable(result) else result
 
@@ -55,7 +61,7 @@ def as_json(value: object) -> Any:
 
 
 def packed(value: Any) -> Json:
-    """Returns JSON that keeps the value's classes if it can."""
+    """Converts a value to JSON that keeps its classes. If that fails, it falls back to plain JSON, and then to text."""
     if _RESULTS.get(kind := type(value).__name__) is type(value):
         return {
             "class": kind,
@@ -70,6 +76,7 @@ def packed(value: Any) -> Json:
 
 
 def unpacked(stored: Json) -> Any:
+    """Reverses `packed`."""
     if "class" in stored:
         return _RESULTS[stored["class"]](**{name: unpacked(field) for name, field in stored["fields"].items()})
     if "json" in stored:
@@ -96,13 +103,16 @@ class Scope:
     def __init__(self, calls: Calls) -> None:
         self.calls = calls
         self.has_lost_history = False
+        """True if the session no longer has the items that an earlier run of the handler read from it."""
 
     def label(self, text: str) -> str:
+        """Returns a step's label. In an agent that runs as a tool, it begins with the label of that tool call."""
         inner = _inner.get()
         return f"{inner[1]}/{text}" if inner and inner[0] is self else text
 
     @property
     def is_inner(self) -> bool:
+        """True inside an agent that runs as a tool."""
         return bool(self.label(""))
 
     @contextmanager
@@ -115,7 +125,11 @@ class Scope:
             _inner.reset(outer)
 
     def stored(self, text: str, callback: Any, state: Callable[..., object] | None = None) -> Any:
-        """Returns a callback whose result is stored. `state` gets its arguments; see `once`."""
+        """Wraps a callback so that its result is stored under the label `text`. Returns a non-callable unchanged.
+
+        `state` receives the callback's arguments and describes them. If the callback changes that description, its
+        result is not stored, and it runs again after each resume.
+        """
         if not callable(callback := original(callback)):
             return callback
 
@@ -133,7 +147,7 @@ class Scope:
     async def once(
         self, text: str, work: Callable[[], Awaitable[Any]], state: Callable[[], object], arguments: Sequence[object]
     ) -> Any:
-        """As `Calls.once`, and in the body of a step as a call of a tool."""
+        """Runs `work` and stores its result with `Calls.once`. Inside a step's body, it runs like an inner tool."""
         calls, label = self.calls, self.label(text)
         if not (calls.steps and Steps.current()):
             return await calls.tool(label, text, None, work)

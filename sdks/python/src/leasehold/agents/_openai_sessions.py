@@ -2,6 +2,9 @@
 
 The session itself is the store of the history. A read stores only a digest, by which later runs find the same items
 there, although the agent has added its own.
+
+A session is the library's store for a conversation's history. Without steps, a resumed agent would add its items a
+second time, and would read a history that already contains its own turn.
 """
 
 from __future__ import annotations
@@ -24,9 +27,10 @@ from ._openai_errors import verdict_on
 from ._openai_scope import ORIGINAL, Scope, original
 
 _LATER_ITEMS = (256, 2**31 - 1)
-"""A later run first expects few items after those that it looks for."""
+"""The numbers of extra items that `_found` reads: first a few, and then the whole history."""
 
 _ADDED = "_leasehold_added"
+"""The attribute of an in-memory session that records which steps have added their items to it."""
 
 Wrapper = agents.RunContextWrapper[Any] | None
 
@@ -39,7 +43,7 @@ def id_of(session: agents.Session | None) -> str | None:
 
 
 class Session:
-    """Stands for a session of any class, and forwards all that is no step."""
+    """A proxy for a session of any class. Reads, writes and compactions are steps, and the rest is forwarded."""
 
     def __init__(self, scope: Scope, session: agents.Session) -> None:
         self._scope, self._calls = scope, scope.calls
@@ -57,6 +61,7 @@ class Session:
         return own.get(name, member) if callable(member) else member
 
     async def _call(self, method: str, wrapper: Wrapper, *arguments: Any, **named: Any) -> Any:
+        """Calls a method of the real session, and classifies a provider's error for the step's retries."""
         wrapper = _get_session_wrapper(self._session, wrapper)
         try:
             return await _call_session_method(getattr(self._session, method), *arguments, wrapper=wrapper, **named)
@@ -67,6 +72,7 @@ class Session:
         return await self._calls.run(self._scope.label(f"history/{name}"), body)
 
     async def get_items(self, limit: int | None = None, *, wrapper: Wrapper = None) -> Any:
+        """Reads the history. After a resume, it returns the items that the first read returned."""
         window, items = _current_history_window.get(), None
 
         async def read() -> list[Any]:
@@ -82,6 +88,7 @@ class Session:
             return place | {"id": id_of(self._session), "limit": window and window.limit}
 
         stored = await self._step("get", body)
+        # The body ran in this run of the handler.
         if items is not None:
             return items
         if isinstance(stored, list):  # 0.3.0 has stored the items.
@@ -91,11 +98,15 @@ class Session:
         if stored["id"] and not id_of(self._session):
             self._session.session_id = stored["id"]
         assert self._calls.steps
+        # This read is not a step, so tell the run that the handler is still working and must not park.
         with self._calls.steps.busy():
             return await self._found(stored, wrapper, read) if stored["count"] else []
 
     async def _found(self, place: Json, wrapper: Wrapper, read: Callable[[], Awaitable[list[Any]]]) -> list[Any]:
-        """Returns the items of an earlier read, or else what is left of them."""
+        """Returns the items of an earlier read, or else what is left of them.
+
+        `place` holds their count, the digest of all of them, and the digest of the last one.
+        """
         for later in _LATER_ITEMS:
             limit = min(place["count"] + later, _LATER_ITEMS[-1])
             items: list[Any] = await self._call("get_items", wrapper, limit=limit)
@@ -110,6 +121,7 @@ class Session:
         return items[spans[-1]] if spans else await read()
 
     async def add_items(self, items: list[Any], *, wrapper: Wrapper = None) -> None:
+        """Adds items to the history once, however often the handler runs."""
         ctx, name = self._calls._ctx, self._calls.names.peek(self._scope.label("history/add"))
         kept = self._kept_adds() if self._calls.steps else None
         key = ctx.id, ctx._lease.task["created_at"], self._calls._name, name
@@ -127,11 +139,12 @@ class Session:
                 await add()
 
         await self._step("add", body)
+        # The step is stored, but this in-memory session was created after it and lacks the items.
         if kept is not None and key not in kept:
             await add()
 
     def _kept_adds(self) -> set[object] | None:
-        """Returns the steps whose items a session in memory has. One that each run creates anew lacks them."""
+        """Returns the steps whose items an in-memory session contains, or `None` for a persistent session."""
         store = self._session
         while under := getattr(store, "underlying_session", None):
             store = under
@@ -141,7 +154,11 @@ class Session:
         return kept
 
     async def _add_with_generation(self, write: Callable[[], Awaitable[None]], *, expected_generation: Any) -> Any:
-        """A compaction needs proof that only this run has changed the session. A stored step changes nothing."""
+        """Adds items, and returns the session's *generation*, by which the library detects other writers.
+
+        A compaction needs proof that only this run has changed the session. A stored step changes nothing, so the
+        generation then stays as it was.
+        """
         self._has_added = False
         generation = await self._session._add_items_with_generation(write, expected_generation=expected_generation)
         return generation if self._has_added else expected_generation
@@ -153,6 +170,7 @@ class Session:
         await self._step("clear", lambda: self._call("clear_session", wrapper))
 
     async def _compact(self, args: Any = None, *, wrapper: agents.RunContextWrapper[Any]) -> None:
+        """Compacts the history in a step, which stores the compaction's usage so that later runs can add it again."""
         has_run = False
 
         async def body() -> Json:
@@ -173,6 +191,6 @@ class Session:
             forget()
 
     async def _count(self, tokens: int) -> None:
-        """Counts afterwards, because most calls compact nothing and need no room."""
+        """Charges a compaction to the budget. Nothing is reserved first, because most calls compact nothing."""
         if tokens and (budget := self._calls._budget) is not None:
             await Reserved(self._calls._ctx._lease, budget, uuid4().hex)._settle_paid(tokens=tokens)

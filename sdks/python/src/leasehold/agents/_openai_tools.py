@@ -1,4 +1,8 @@
-"""Makes the calls of a tool of the OpenAI Agents SDK steps."""
+"""Runs each tool call of the OpenAI Agents SDK as a step, so that a resumed agent does not repeat its effects.
+
+A function tool is replaced by a copy that opens the step and calls the real tool inside it. The decisions around the
+call are stored too: guardrails, `is_enabled`, `needs_approval` and the tool lists of MCP servers.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,9 @@ from ._openai_scope import ORIGINAL, Scope, as_json, called, original, packed, u
 from ._openai_usage import UsageMeter
 
 _LOCAL_TOOLS = (agents.ComputerTool, agents.CustomTool, agents.ApplyPatchTool, agents.LocalShellTool)
+"""The tools that run on the worker but are not function tools. The adapter cannot store their calls."""
 _OUTPUT = "leasehold.output"
+"""The key of the packed output in a step's value. A plain string is stored without this wrapper."""
 
 Invoke = Callable[[ToolContext[Any], str], Awaitable[Any]]
 Adopt = Callable[[Json], Json]
@@ -57,6 +63,7 @@ def _refuse_if_thread_in_memory(tool: FunctionTool, function: Any) -> None:
 
 
 def durable_tool(scope: Scope, tool: Tool, adopt: Adopt) -> Tool:
+    """Returns a copy of a tool that stores its outcomes. Other hosted tools are part of the model's call."""
     tool = original(tool)
     if isinstance(tool, agents.HostedMCPTool):
         hosted = copy.copy(tool)
@@ -69,7 +76,7 @@ def durable_tool(scope: Scope, tool: Tool, adopt: Adopt) -> Tool:
 
 
 def stored_guardrails(scope: Scope, label: str, guardrails: list[Any] | None, state: Any = None) -> list[Any]:
-    """Returns copies whose verdicts are stored. A check of the input ends before the model can answer it."""
+    """Returns copies of guardrails whose verdicts are stored. Input guardrails finish before the model is called."""
     copies = [copy.copy(guardrail) for guardrail in guardrails or ()]
     for own in copies:
         own.name = own.get_name()
@@ -80,12 +87,14 @@ def stored_guardrails(scope: Scope, label: str, guardrails: list[Any] | None, st
 
 
 class _Function:
+    """Makes one function tool durable."""
+
     def __init__(self, scope: Scope, tool: FunctionTool, adopt: Adopt) -> None:
         self._scope, self._tool = scope, tool
         self._inner = copy.copy(tool)
         """The tool that runs. It handles its errors and its time limit inside the step."""
         self._is_flat = False
-        """True for an agent whose own calls are the steps."""
+        """True for an agent as a tool whose model and tool calls are separate steps, with no step around them."""
         if isinstance(invoker := tool.on_invoke_tool, _FailureHandlingFunctionToolInvoker):
             function: Any = invoker._invoke_tool_impl
             if scope.calls.steps:
@@ -99,10 +108,12 @@ class _Function:
             )
 
     def durable(self) -> FunctionTool:
+        """Returns the tool that the library sees. It leaves the time limit and error handling to `_inner`."""
         scope, tool, own = self._scope, self._tool, copy.copy(self._inner)
         vars(own)[ORIGINAL] = tool
         own.on_invoke_tool, own.timeout_seconds = self._invoke, None
-        set_function_tool_failure_error_function(own, None)  # The end of a run is no answer of the tool.
+        # An error that leaves the step ends the run, so the library must not turn it into a result for the model.
+        set_function_tool_failure_error_function(own, None)
         own.is_enabled = scope.stored(f"{tool.qualified_name}/is_enabled", tool.is_enabled)
         own.tool_input_guardrails = self._guardrails("input_guardrail", tool.tool_input_guardrails)
         own.tool_output_guardrails = self._guardrails("output_guardrail", tool.tool_output_guardrails)
@@ -111,6 +122,8 @@ class _Function:
         return own
 
     def _guardrails(self, kind: str, guardrails: list[Any] | None) -> list[Any]:
+        """Returns copies of a tool's guardrails that store their verdict for each call."""
+
         def durable(guardrail: Any) -> Any:
             async def check(data: Any) -> Any:
                 label = f"{self._tool.name}/{data.context.tool_call_id}/{kind}/{guardrail.get_name()}"
@@ -138,9 +151,10 @@ class _Function:
         return bool(await self._scope.calls.run(label, asks))
 
     async def _invoke(self, context: ToolContext[Any], arguments: str) -> Any:
+        """Runs one call of the tool as a step, or returns its stored output."""
         scope, calls, name = self._scope, self._scope.calls, self._tool.name
         label = scope.label(f"{name}/{context.tool_call_id}")
-        # An execution of 0.3.0 has the whole agent as one step.
+        # Version 0.3.0 stored the whole inner agent as one step. If the journal has that step, it is used.
         if self._is_flat and calls.steps and not calls.has_step(label):
             with scope.inside(label):
                 return await _unpassed(self._inner.on_invoke_tool(context, arguments))
@@ -152,6 +166,7 @@ class _Function:
                 )
                 result = await _unpassed(call)
             if self._tool._is_agent_tool and context.tool_call:
+                # An inner agent may have stopped to ask for approval, but a step's body cannot wait.
                 paused = peek_agent_tool_run_result(context.tool_call, scope_id=get_agent_tool_state_scope(context))
                 for waiting in getattr(paused, "interruptions", ()):
                     raise nested_approval(str(waiting.name))
@@ -165,7 +180,7 @@ class _Function:
         return unpacked(stored[_OUTPUT])
 
     def _dumped(self, context: ToolContext[Any], output: Any, *, is_error: bool) -> object:
-        """Returns a form from which the model reads the same as from the output itself."""
+        """Returns the value to store for an output. The model sees the same text after it is read back."""
         is_error = is_error and self._tool.output_json_schema is not None
         if type(output) is str and not (is_error or context._custom_data):
             return output
@@ -178,6 +193,8 @@ class _Function:
 
 
 def _passing(function: Invoke) -> Invoke:
+    """Wraps a tool's function so that errors meant for the step, such as `Delay`, are raised as `_Passing`."""
+
     async def invoke(context: ToolContext[Any], arguments: str) -> Any:
         try:
             return await function(context, arguments)
@@ -190,6 +207,7 @@ def _passing(function: Invoke) -> Invoke:
 
 
 async def _unpassed(call: Awaitable[Any]) -> Any:
+    """Awaits a call, and raises the original error in place of a `_Passing`."""
     try:
         return await call
     except _Passing as passing:
@@ -199,12 +217,13 @@ async def _unpassed(call: Awaitable[Any]) -> Any:
 
 
 def _closure(function: Any) -> Json:
+    """Returns the variables in a function's closure, by name."""
     cells = getattr(function, "__closure__", None) or ()
     return {name: cell.cell_contents for name, cell in zip(function.__code__.co_freevars, cells, strict=True)}
 
 
 def _with_closure(function: Any, members: Json) -> Any:
-    """`Agent.as_tool` keeps its agent and its arguments only in a closure."""
+    """Copies a function with other closure variables. `Agent.as_tool` keeps its agent and arguments only there."""
     cells = tuple(CellType(members[name]) for name in function.__code__.co_freevars)
     return FunctionType(function.__code__, function.__globals__, function.__name__, function.__defaults__, cells)
 

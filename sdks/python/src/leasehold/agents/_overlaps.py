@@ -4,6 +4,9 @@ Of several parallel tools, the first to return stores the changes of all. If ano
 changes stay in the context. To find out which tool made a change, the context is compared before and after each
 *stretch*, the code of a tool between two awaits. The next try first undoes the changes of the earlier tries. If it
 cannot, it fails as soon as it repeats one of them.
+
+The *context* is the application's object that tools receive, and a `Watch` takes its snapshots. An *edit* is one
+observed change, in the format of `_edits.py`.
 """
 
 from __future__ import annotations
@@ -31,25 +34,31 @@ _THREAD_STARTS = {"to_thread", "run_in_executor", "run_sync", "wait_for"}
 
 class _Edit(NamedTuple):
     holder: int
+    """The `id()` of the object that contains the changed member."""
     value: Json
     kept: _Node
     """The state that a failed try went back to at that time."""
 
 
 class _Try:
+    """One try of a tool, with the edits that it may have made."""
+
     def __init__(self, watch: Watch, step: str) -> None:
         self.id = uuid4().hex
         self.watch = watch
         self.step = step
         self.parts = watch.part_ids()
+        """The `id()` of each container in its context. Tries that share one can see each other's changes."""
         self.edits: list[_Edit] = []
         self.undone: list[_Edit] = []
         """The edits with which it has undone earlier tries."""
         self.work: object = None
+        """The tool's coroutine."""
         self.seconds_left = COMPARING_SECONDS_MAX
 
     @property
     def is_in_thread(self) -> bool:
+        """True while the tool runs in a thread, where it can change the context during another tool's stretch."""
         return any(
             _module(caller).startswith(("agents.", "pydantic_ai.")) and frame.f_code.co_name in _THREAD_STARTS
             for (_, caller), (_, frame) in pairwise(frames_of(self.work))
@@ -62,7 +71,9 @@ class Overlaps:
     def __init__(self) -> None:
         self._running: list[_Try] = []
         self._failed: list[_Try] = []
+        """The failed tries of steps that have not succeeded since."""
         self._seen: dict[Watch, _Node] = {}
+        """The snapshot of each context at its last comparison."""
         self._stored: dict[str, dict[str, list[Json]]] = defaultdict(dict)
         """The edits that another step has stored with its own, by the step and the try that made them."""
 
@@ -87,6 +98,7 @@ class Overlaps:
                 _refuse_lost_edits(tool, own)
         except BaseException:
             self._failed.append(own)
+            # Forget the edits that `watch.body()` has just reverted by restoring its snapshot.
             for failed in self._failed:
                 failed.edits = [edit for edit in failed.edits if edit.kept is not failed.watch.undone]
             watch.undone = None
@@ -101,7 +113,10 @@ class Overlaps:
 
     @contextmanager
     def by_no_tool(self, watch: Watch) -> Iterator[None]:
-        """Surrounds synchronous code that changes a context."""
+        """Surrounds synchronous code that changes a context, so that its changes are not attributed to a tool.
+
+        A tool in a thread may have run meanwhile, so it gets those changes as uncertain edits.
+        """
         tries = [one for one in self._running if one.watch is watch]
         self._collect(tries)
         try:
@@ -111,6 +126,7 @@ class Overlaps:
 
     @contextmanager
     def _tracking(self, own: _Try) -> Iterator[None]:
+        """Registers a try as running. Edits from before its start are first attributed to the other tries."""
         self._collect(self._neighbours(own))
         self._seen[own.watch] = own.watch._snapshot()
         self._running.append(own)
@@ -122,6 +138,10 @@ class Overlaps:
 
     @contextmanager
     def _stretch(self, own: _Try) -> Iterator[None]:
+        """Attributes the changes inside the block to this try, and to any try that runs in a thread.
+
+        It skips the comparisons if the try is alone and has undone nothing, or has used up its CPU time for them.
+        """
         tries = self._neighbours(own)
         if (len(tries) < 2 and not own.undone) or own.seconds_left <= 0:
             yield
@@ -167,6 +187,7 @@ class Overlaps:
         return found
 
     def restore(self, unfinished: Json) -> None:
+        """Takes back what `unfinished` returned in an earlier run, from the step that stored it."""
         for step, tries in unfinished.items():
             self._stored[step].update(tries)
 
@@ -202,7 +223,10 @@ def _changed_twice(tool: str, members: set[str]) -> Permanent:
 
 
 def _refuse_lost_edits(tool: str, own: _Try) -> None:
-    """A parallel tool that sets the same value leaves no trace, so a retry must set each undone member again."""
+    """Fails a retry that undid a member and did not set it again.
+
+    A parallel tool that set the same value leaves no trace, so the undo may have removed that tool's change too.
+    """
     places = [edit.value["place"] for edit in own.edits[len(own.undone) :]]
     for _, edit, _ in own.undone:
         if edit["kind"] != "resize" and not any(edit["place"][: len(place)] == place for place in places):

@@ -1,4 +1,9 @@
-"""Finds the parts of an agent of Pydantic AI that may reject or change what its model has said."""
+"""Finds the parts of a Pydantic AI agent that may reject or change its model's text.
+
+The adapter normally sends that text to the execution's stream as it arrives. That would show readers text that a
+validator or hook later rejects or redacts. So if `checks_output` is true, only the final output is streamed, and if
+`filters_events` is true, nothing is. A *capability* is Pydantic AI's plug-in, whose methods are hooks.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +32,11 @@ _CHECKS = (
     "after_run",
     "wrap_run",
 )
+"""The hooks that can see a response or the output, and replace or reject it."""
 
 
 def capabilities_of(ctx: RunContext[Any]) -> Iterator[AbstractCapability[Any]]:
+    """Yields all capabilities of the agent's run, including those inside wrappers."""
     pending: list[AbstractCapability[Any]] = []
     if ctx.root_capability:
         ctx.root_capability.apply(pending.append)
@@ -44,6 +51,7 @@ def has_validators(ctx: RunContext[Any]) -> bool:
 
 
 def checks_output(ctx: RunContext[Any]) -> bool:
+    """Returns true if a validator, an output function, a content filter or a hook may reject or change the text."""
     if has_validators(ctx) or _has_text_function(ctx):
         return True
     return any(
@@ -53,7 +61,12 @@ def checks_output(ctx: RunContext[Any]) -> bool:
 
 
 def filters_events(ctx: RunContext[Any]) -> bool:
-    """Returns true if the application's own readers may get other text than the output has."""
+    """Returns true if a capability can rewrite the library's stream of events, for example to redact it.
+
+    The application then shows its users other text than the final output has, so even that output is not safe to
+    stream. A `ProcessEventStream` whose handler is a coroutine function only observes the events. Any other handler,
+    such as an async generator, may replace them.
+    """
     return any(
         not inspect.iscoroutinefunction(one.handler)
         if isinstance(one, ProcessEventStream)
@@ -63,14 +76,18 @@ def filters_events(ctx: RunContext[Any]) -> bool:
 
 
 def _has_text_function(ctx: RunContext[Any]) -> bool:
-    """A run may have its own `output_type`, which only the graph knows."""
+    """Returns true if the model's text is passed to an output function, which may change or reject it.
+
+    A run can override the agent's `output_type`, and only the library's internal execution graph knows the type in
+    effect. The private `_output_submitter` leads to that graph's state.
+    """
     submitter: Any = ctx._output_submitter
     schema = submitter.ctx.deps.output_schema if submitter else None
     return bool(schema and schema.text_processor and schema.text_processor.get_output_context(schema).has_function)
 
 
 def _has_hook(capability: AbstractCapability[Any], hook: str) -> bool:
-    """Only the application's code counts."""
+    """Returns true if the application implements this hook. Hooks of Pydantic AI and of Leasehold do not count."""
     if isinstance(capability, Hooks) and capability._get(hook):
         return True
     return not getattr(type(capability), hook).__module__.startswith(("pydantic_ai.", "leasehold."))

@@ -1,4 +1,9 @@
-"""Makes the calls of a model of Pydantic AI: with or without a stream, and with their errors judged."""
+"""Makes one model request for Pydantic AI inside a step, and decides whether its errors are retried.
+
+The library has two forms of a request, whole and streamed. The step may use the other form than the library asked for:
+it streams to pass text on to the execution's readers, and it asks for a whole response after a stream that may be
+incomplete (`Doubtful`). It always stores the result in the form that the library asked for.
+"""
 
 from __future__ import annotations
 
@@ -36,8 +41,10 @@ T = TypeVar("T")
 Operation = durable_exec.DurableOperation[Any, Any, Any]
 
 _write: ContextVar[Write | None] = ContextVar("write", default=None)
+"""The function that receives the text of the current request."""
 
 _FINAL = (exceptions.ModelRequestRejectedError, exceptions.ModelQuotaExceededError)
+"""The errors that a retry would only get again."""
 
 
 def with_words(listener: EventStreamHandler[Any] | None) -> EventStreamHandler[Any]:
@@ -55,6 +62,7 @@ def with_words(listener: EventStreamHandler[Any] | None) -> EventStreamHandler[A
         rest = written()
         if listener:
             await listener(ctx, rest)
+        # Read whatever the listener left unread, so that all the text is written.
         async for _ in rest:
             pass
 
@@ -78,8 +86,10 @@ class Request:
     params: durable_exec.ModelRequestParams
     model: Model | None
     listener: EventStreamHandler[Any] | None
+    """The application's `event_stream_handler`."""
 
     async def ask(self, write: Write | None) -> tuple[object, int, str]:
+        """Makes the request. Returns the value to store, its tokens and its text. `write` receives the text."""
         if write and (self.is_streamed or (_streams_alike(self.model) and not self._is_job())):
             result = await self._stream(write)
         else:
@@ -110,6 +120,7 @@ class Request:
         return result
 
     async def _whole(self) -> ModelResponse:
+        """Asks without a stream. If the library wanted one, the listener gets events made from the response."""
         response: ModelResponse = await classified(lambda: self.whole.handler(self.params))
         if self.listener and self.is_streamed:
             parameters = self.params.model_request_parameters
@@ -148,7 +159,11 @@ def _tokens_of_attempts(attempts: Any) -> int:
 
 
 def _is_doubtful(response: ModelResponse) -> bool:
-    """On Chat Completions the library makes a finish reason up, so only that of the provider counts."""
+    """Returns true if a stream may have been cut off, because it has no finish reason or no usage.
+
+    On Chat Completions the library makes up a finish reason, so only the one in `provider_details` counts. A suspended
+    response is not cut off, because the library continues it.
+    """
     if response.state == "suspended":
         return False
     is_made_up = response.finish_reason in (None, "stop", "tool_call")
@@ -163,7 +178,7 @@ def _streams_alike(model: Model | None) -> bool:
     if isinstance(model, WrapperModel):
         return _streams_alike(model.wrapped)
     if isinstance(model, FallbackModel):
-        # It judges only whole responses.
+        # A fallback model applies its checks only to whole responses, so streaming would skip them.
         kinds = ("response_handlers", "content_filter", "output_token_limit", "empty_error_response")
         judges = any(getattr(getattr(model, "_predicates", None), kind, True) for kind in kinds)
         return not judges and all(map(_streams_alike, model.models))
@@ -177,7 +192,10 @@ def has_fallback(ctx: RunContext[Any], model_id: str | None, model_name: str) ->
 
 
 async def classified(body: Callable[[], Awaitable[T]]) -> T:
-    """Spares the retries of an error that would come again, and keeps a provider's status in the category."""
+    """Runs `body`, and converts the library's errors to `Transient` or `Permanent` for the step.
+
+    An error that would only recur is not retried. A provider's HTTP status becomes part of the error's category.
+    """
     try:
         return await body()
     except Exception as error:
@@ -196,6 +214,7 @@ async def classified(body: Callable[[], Awaitable[T]]) -> T:
 
 
 def _is_cut(error: BaseException) -> bool:
+    """Returns true for a response that is not valid JSON. It was probably truncated, so a retry may succeed."""
     return isinstance(error, ModelAPIError) and isinstance(error.__cause__, JSONDecodeError)
 
 

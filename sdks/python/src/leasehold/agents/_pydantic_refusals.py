@@ -1,4 +1,7 @@
-"""Refuses the work of Pydantic AI that would go on in memory, beside the steps of a run."""
+"""Rejects background work that a Pydantic AI agent starts through `ctx.in_flight`.
+
+Such work runs in memory, outside any step. Nothing stores it, so each run of the handler would repeat it.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,7 @@ from ..errors import Permanent
 
 
 def refuse_background_work(ctx: RunContext[Any]) -> None:
+    """Makes `ctx.in_flight` fail the execution when this agent run uses it."""
     # The library refuses it only inside a step.
     vars(ctx.in_flight).update(start=_refuse_in_flight, register=_refuse_in_flight)
 

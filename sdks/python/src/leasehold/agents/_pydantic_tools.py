@@ -1,4 +1,10 @@
-"""Covers the tools that Pydantic AI does not hand to an engine: those of plain inner agents and of custom toolsets."""
+"""Handles the two kinds of tools that Pydantic AI's own support for durable execution does not pass to Leasehold.
+
+* The tools of an *inner agent*, which runs inside another agent's tool, if that inner agent is not durable. They would
+  all share the outer step's idempotency key, so `with_inner_keys` gives each call its own.
+* The tools of an application's own toolset class. They would run again after each resume, so `storing` stores their
+  outcomes.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +30,12 @@ class _ToolStep(Step):
     """Gives the tools of an inner agent their own keys, even if that agent is not durable."""
 
     _run_id: str | None = field(repr=False)
+    """The library's id of the outer agent's run. A call with another id comes from an inner agent."""
     _shared: Shared = field(repr=False, compare=False)
     _inner: dict[object, Step] = field(repr=False, compare=False, default_factory=dict)
+    """The step of each inner call, so that asking twice gives the same key."""
     _agents: dict[object, Agent] = field(repr=False, compare=False, default_factory=dict)
+    """The identity of each inner agent, by the library's id of its run."""
 
     def idempotency_key(self) -> str:
         return inner.idempotency_key() if (inner := self._inner_step()) else super().idempotency_key()
@@ -35,6 +44,7 @@ class _ToolStep(Step):
         return inner.key() if (inner := self._inner_step()) else super().key()
 
     def _inner_step(self) -> Step | None:
+        """Returns the step of the inner agent's tool that is calling, or `None` if the caller is not such a tool."""
         ctx = get_current_run_context()
         if not ctx or ctx.run_id == self._run_id or not ctx.tool_name:
             return None
@@ -46,12 +56,14 @@ class _ToolStep(Step):
 
 
 def _arguments(ctx: RunContext[Any]) -> object:
+    """Finds the arguments of the current tool call in the agent's messages."""
     responses = (message for message in reversed(ctx.messages) if isinstance(message, ModelResponse))
     calls = (call for response in responses for call in response.tool_calls if call.tool_call_id == ctx.tool_call_id)
     return next((call.args_as_dict() for call in calls), None)
 
 
 async def with_inner_keys(shared: Shared, ctx: RunContext[Any], body: Callable[[], Awaitable[object]]) -> object:
+    """Runs a tool's body with a `Step.current()` that gives the tools of inner agents their own idempotency keys."""
     if not (step := Step.current()) or isinstance(step, UnkeyedStep):
         return await body()
     members = {member.name: getattr(step, member.name) for member in fields(Step)}
@@ -73,6 +85,7 @@ class _Custom(WrapperToolset[Any]):
         if not (run and run.calls.steps) or tool.tool_def.durable is False:
             return await self.wrapped.call_tool(name, tool_args, ctx, tool)
 
+        # Describes what a call may change but a step cannot store. A call that changes it runs again after a resume.
         def unstored() -> object:
             return Watch(vars(self.wrapped)).digest(), len(ctx.pending_messages or ())
 

@@ -10,6 +10,11 @@ If that leaves a doubt, the execution parks, unless those runs have fixed instru
 * `_in_order` takes the next stored run, if the handler starts its agents one after another.
 * `_changed` takes the most similar stored run with the same prompt, unless another branch is about to claim it.
 * `_with_new_prompt` decides between a changed prompt and a new run.
+
+A *scope* is the prefix of an agent run's step names. Matching the wrong scope would give an agent another agent's
+responses, and matching none would repeat its tools. A *branch* is an asyncio task of the handler. To *claim* here means
+to take a stored agent run's number, and has nothing to do with leases. A stored run is *answered* if the journal has
+its input. Raising `Misuse` parks the execution.
 """
 
 from __future__ import annotations
@@ -36,9 +41,13 @@ FIRST = "start"
 """The step that stores the input's digests for a run beside other branches. Each model step has them too."""
 
 SAME_AS = "same_as"
-"""Lists the earlier runs whose input has changed to this run's. They would otherwise take its steps after a resume."""
+"""The key that lists the earlier agent runs whose input has changed to this run's input.
+
+After a resume they would otherwise match this run exactly, and take its steps.
+"""
 
 _INPUT = ("prompt", "data", "settings")
+"""The digests that together identify an agent run's input."""
 
 _AMBIGUOUS = "may belong to a parallel run with equal input, because the runs start in a different order than before"
 _LATE = (
@@ -49,6 +58,7 @@ _LATE = (
 _NAME_IT = "start it in `with named(...)` to rule out a mix-up"
 
 _TEXT_PARTS = ("text", "thinking", "message", "reasoning")
+"""The kinds of response parts that are not tool calls, in either library."""
 
 _name: ContextVar[str | None] = ContextVar("name", default=None)
 
@@ -93,10 +103,12 @@ def named(name: object) -> Iterator[None]:
 
 
 def run_name() -> str | None:
+    """Returns the name of the enclosing `named` block, if any."""
     return _name.get()
 
 
 def qualified(agent: str) -> str:
+    """Returns the agent's name for use in step names, with the name of the enclosing `named` block."""
     own = _name.get()
     return clean(agent if own is None else f"{agent}:{own}")
 
@@ -115,9 +127,11 @@ class _Stored:
     data: str | None = None
     """Replaces `context`, in which 0.4.0 identifies a history by an id that depends on the order of the runs."""
     branch: str | None = None
+    """The id of the branch that started it. Older SDKs stored none."""
     ancestry: Ancestry = field(default_factory=dict)
     has_response: bool = False
     has_tools: bool = False
+    """True if its first response asked for a tool."""
 
     @property
     def arguments(self) -> list[str]:
@@ -164,9 +178,16 @@ class _Equals:
     def __init__(self) -> None:
         self.branches: list[Branch] = []
         self._guessed: list[_Stored] = []
+        """The stored runs that were given to a branch that could not be shown to be theirs."""
         self._is_reordered = False
+        """True once a stored run has been claimed ahead of an earlier one with the same input."""
 
     def take(self, claim: _Claim, stored: _Stored, *, is_first: bool, is_guess: bool) -> None:
+        """Records a match, or raises `Misuse` if the runs may differ and nothing shows that the match is right.
+
+        `is_first` means that `stored` is the earliest unclaimed run with this input. `is_guess` means that neither the
+        branch's id nor its arguments singled it out.
+        """
         branch = claim.branch
         self._is_reordered |= not is_first
 
@@ -183,6 +204,7 @@ class _Equals:
             self._guessed.append(stored)
 
     def refuse_if_taken(self, claim: _Claim) -> None:
+        """Raises `Misuse` if this branch's own stored run has already been given to another branch by a guess."""
         if claim.may_differ and any(one.ancestry == claim.branch.ancestry for one in self._guessed):
             raise claim.refusal(_AMBIGUOUS)
 
@@ -192,11 +214,13 @@ class Runs:
 
     def __init__(self) -> None:
         self._unclaimed: dict[str, dict[int, _Stored]] = {}
+        """For each agent name, the stored runs that nobody has claimed yet, by number."""
         self._with_tools: dict[str, list[_Stored]] = {}
         self._claimed: dict[str, set[int]] = defaultdict(set)
         self._claimants: dict[str, set[str]] = defaultdict(set)
         """For each name, the branches that have claimed a number."""
         self._waiting: dict[asyncio.Task[Any] | None, bool | None] = {}
+        """The asyncio tasks that wait in `_may_others_come`, each with its answer once that is decided."""
         self._reassigned: dict[str, list[_Stored]] = defaultdict(list)
         """The stored runs that were claimed with a different input."""
         self._changed_to: dict[tuple[str, ...], list[int]] = defaultdict(list)
@@ -206,7 +230,10 @@ class Runs:
         """For each name, the branches that have started a run, and their creators."""
 
     async def claim(self, steps: Steps, agent: str, digests: Json, branch: Branch, *, is_dynamic: bool) -> str:
-        """Takes the digests of a run's input, and returns the name of its scope. It adds what else to store."""
+        """Takes the digests of an agent run's input, and returns the name of its scope.
+
+        It adds the branch and `SAME_AS` to `digests`, which the caller stores with each model step.
+        """
         run = steps._run
         name = qualified(agent)
         if name not in self._unclaimed:
@@ -228,11 +255,13 @@ class Runs:
         found = stored.pop(number, None)
         self._record(claim, number, found)
         scope = numbered(name, number)
+        # A parallel run stores its input at once, so that it keeps its number even if it never gets a response.
         if (not found and branch.has_sibling) or f"{scope}/{FIRST}" in run.journal.records:
             await steps.run(f"{scope}/{FIRST}", lambda _: digests)
         return scope
 
     def _record(self, claim: _Claim, number: int, found: _Stored | None) -> None:
+        """Records that a number is taken. `found` is the stored run with that number, if there is one."""
         self._claimed[claim.name].add(number)
         self._claimants[claim.name].add(claim.branch.id)
         self._equals[claim.input].branches.append(claim.branch)
@@ -246,6 +275,7 @@ class Runs:
             self._reassigned[claim.name].append(found)
 
     def _next(self, name: str, skipped: Container[int] = ()) -> int:
+        """Returns the lowest number that is neither claimed nor in `skipped`."""
         return next(free for free in count(1) if free not in self._claimed[name] and free not in skipped)
 
     def _unanswered(self, name: str) -> int | None:
@@ -254,10 +284,11 @@ class Runs:
         return None if self._unclaimed[name].get(number, _Stored()).prompt else number
 
     def _new(self, name: str) -> int:
+        """Returns a number for a new run, which no stored input belongs to."""
         return self._next(name, {number for number, one in self._unclaimed[name].items() if one.prompt})
 
     def _in_order(self, claim: _Claim) -> int:
-        """Runs in a row keep their order, so their context may hold a time or a random id."""
+        """Matches sequential agent runs by their prompt and order, so their context may hold a time or a random id."""
         name = claim.name
         alike = (number for number, one in self._unclaimed[name].items() if one.prompt == claim.digests["prompt"])
         number = self._unanswered(name) or next(alike, self._next(name))
@@ -354,6 +385,7 @@ class Runs:
         return self._new(name) if stored.keys() & alike else await self._with_new_prompt(claim)
 
     async def _with_new_prompt(self, claim: _Claim) -> int:
+        """Finds the number for a prompt that no unclaimed run has. The run is either new or has a changed prompt."""
         run = claim.run
         name = claim.name
         stored = self._unclaimed[name]
@@ -440,7 +472,10 @@ def _asks_for_tools(response: Json) -> bool:
 
 
 async def _let_branches_reach(claim: _Claim, stored: _Stored) -> None:
-    """Waits until branches with a closer input have had time to claim this run. Later outcomes keep their order."""
+    """Waits until branches with a closer input have had time to claim this stored run.
+
+    The wait ends just after the run's first step in the journal's order, so later outcomes keep their order.
+    """
     # Closer matches go first. A different input outweighs different arguments, which outweigh a different branch.
     distance = 4 * sum(stored.differences(claim.digests))
     distance += 2 * (stored.arguments != claim.branch.arguments) + (stored.branch != claim.branch.id)
@@ -448,6 +483,7 @@ async def _let_branches_reach(claim: _Claim, stored: _Stored) -> None:
 
 
 def _stored_runs(run: RunState, name: str) -> dict[int, _Stored]:
+    """Reads the runs of the agent `name` from the journal, by number."""
     pattern, records = re.compile(rf"{re.escape(name)}(?:#(\d+))?/"), run.journal.records
     stored = {}
     for number in sorted({int(found[1] or 1) for found in map(pattern.match, records) if found}):

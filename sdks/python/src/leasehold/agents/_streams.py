@@ -2,6 +2,9 @@
 
 Some OpenAI-compatible servers never send a finish reason or usage. If the worker has repeated two calls to a model and
 never received a complete stream from it, the worker stops streaming from that model.
+
+A call whose stream may be incomplete is repeated without streaming, so such a server would otherwise charge for every
+call twice.
 """
 
 from collections import Counter
@@ -21,6 +24,7 @@ class Doubtful(Exception):
 class Streams:
     def __init__(self) -> None:
         self._sound: set[Hashable] = set()
+        """The models that have sent at least one complete stream."""
         self._repeats: Counter[Hashable] = Counter()
 
     def is_worth_it(self, model: Hashable) -> bool:

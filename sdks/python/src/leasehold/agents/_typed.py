@@ -1,4 +1,8 @@
-"""Stores a value whose class nobody has declared, and reads it back with that class."""
+"""Stores a value whose class nobody has declared, and reads it back with that class.
+
+A step normally gets its value's class from a type annotation. The values in an agent's context and the results of its
+callbacks have none, so the class name is stored with the value.
+"""
 
 import sys
 from functools import lru_cache
@@ -39,6 +43,7 @@ def dumped(value: Any) -> Any:
 
 
 def loaded(stored: Any) -> Any:
+    """Reverses `dumped`. The value's class must be in a module that is already imported."""
     if not isinstance(stored, list):
         return stored
     name, content = stored
@@ -59,6 +64,7 @@ def loaded(stored: Any) -> Any:
 
 @lru_cache(maxsize=256)
 def _adapter(kind: Any) -> TypeAdapter[Any] | None:
+    """Returns Pydantic's converter for a class, or `None` if Pydantic does not support the class."""
     try:
         return TypeAdapter(kind)
     except PydanticUserError:

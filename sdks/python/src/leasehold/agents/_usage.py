@@ -18,6 +18,7 @@ from .._worker.outcome import NOTE
 from ..errors import StepFailed
 
 _MARK = "\nleasehold.usage "
+"""Precedes the usage in the reason of a failed step."""
 
 _current: ContextVar[Meter | None] = ContextVar("meter", default=None)
 
@@ -32,7 +33,7 @@ class Meter(ABC):
 
     @abstractmethod
     def dump(self, *, totals_only: bool = False) -> Json | None:
-        """Returns the added usage, if there is any."""
+        """Returns the added usage, if there is any. `totals_only` omits details, to keep an error's reason short."""
 
     @abstractmethod
     def _add(self, stored: Json) -> None: ...
@@ -58,6 +59,7 @@ class Meter(ABC):
 
 @contextmanager
 def measuring(meter: Meter | None) -> Iterator[None]:
+    """Makes `meter` the meter of the running call inside the block. `None` turns measuring off."""
     if meter:
         meter._has_measured = True
     outer = _current.set(meter)

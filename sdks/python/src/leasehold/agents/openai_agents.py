@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any, NoReturn, Unpack
 
+# This import checks the library's version, so it must come before the imports of the library's private names.
 from . import _openai_version  # noqa: F401
 
 # isort: split
@@ -143,6 +144,10 @@ class DurableRunner:
         raise refusal("run_sync", "await run() in an async def handler")
 
     async def _copies(self, state: Shared, agent: Agent[Any], input: Input, given: Json) -> Copies:
+        """Finds the stored steps of this agent run, and returns the factory for its durable copies.
+
+        A `RunState` continues an agent run of this handler, so it reuses that run's copies.
+        """
         if isinstance(input, agents.RunState):
             copies: Copies | None = getattr(input._current_agent, COPIES, None)
             if not (copies and copies.scope.calls._shared is state):
@@ -152,7 +157,8 @@ class DurableRunner:
                 )
             return copies
         options, context = self._options, given.get("context")
-        if isinstance(Steps.current(), CallbackSteps):  # The answer to a guardrail or a hook is not for the reader.
+        # An agent that runs inside a guardrail or a hook does not answer the user, so its text is not streamed.
+        if isinstance(Steps.current(), CallbackSteps):
             options = {"stream": False, **options}
         if isinstance(context, agents.RunContextWrapper):
             context = context.context
@@ -166,6 +172,7 @@ class DurableRunner:
 
 
 async def _finished(copies: Copies, agent: Agent[Any], input: Input, options: Json) -> agents.RunResult:
+    """Runs the agent to its end, and waits for approvals whenever the library interrupts it for them."""
     calls = copies.scope.calls
     result = await Runner.run(agent, input, **options)
     options.pop("context", None)  # The state carries it, with the usage and the approvals.
@@ -180,6 +187,7 @@ async def _finished(copies: Copies, agent: Agent[Any], input: Input, options: Js
 
 
 async def _decided(calls: Calls, result: agents.RunResult) -> agents.RunState[Any]:
+    """Waits for a decision on each tool call that needs approval, and returns the state from which to continue."""
     state = result.to_state()
     for call in result.interruptions:
         arguments = call.arguments or ""

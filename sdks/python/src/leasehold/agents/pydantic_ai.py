@@ -45,20 +45,23 @@ T = TypeVar("T")
 _USAGE = TypeAdapter(RequestUsage)
 
 _branch: ContextVar[str] = ContextVar("branch", default="")
-"""Begins the names of work that runs beside the agent's loop."""
+"""The prefix of the step names of work that the library runs in parallel with the agent's main loop."""
 
 
 @dataclass
 class _Run:
+    """The adapter's state for one run of an agent."""
+
     calls: Calls
     shared: Shared
     is_inner: bool
-    """True if another agent has started it. Its text is then no answer for the readers."""
+    """True if another agent started this one. Its text is then not the answer to the user, and is not streamed."""
     has_handed_off: bool = False
     """True once its output function has run another agent."""
 
 
 def _run_of(ctx: RunContext[Any] | None) -> _Run | None:
+    """Returns the state of the agent run that `ctx` belongs to, or `None` outside a handler."""
     return state.runs.get(ctx.run_id) if ctx and (state := shared()) else None
 
 
@@ -286,7 +289,10 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
 
 
 class _Publisher(AbstractCapability[Any]):
-    """Shows the text that was held back. It surrounds all other capabilities, because those may be the checks."""
+    """Streams the final output if its text was withheld until the agent's checks had passed.
+
+    It wraps all other capabilities, because those may be the checks.
+    """
 
     def get_ordering(self) -> CapabilityOrdering:
         return CapabilityOrdering(position="outermost")
@@ -309,19 +315,24 @@ class _Publisher(AbstractCapability[Any]):
 
 
 class _Parameters:
-    """Passes the parameters of an operation to `execute` as its cache key."""
+    """Passes an operation's parameters to `execute` as its cache key, because `execute` does not otherwise get them."""
 
     def project(self, params: object) -> tuple[object, ...]:
         return (params,)
 
 
 class _Backend(durable_exec.JournalCallableOperationBackend[dict[str, Any]]):
+    """Receives each durable operation of the library, such as a model request or a tool call, and runs it as a step."""
+
     def __init__(self, durable: Durable) -> None:
         config = durable_exec.RoleBasedOperationConfig[dict[str, Any]](model={}, event={}, capability={}, tool={})
         super().__init__(agent_name="", default_model_id=durable.default_model_id, config=config)
         self._durable = durable
         self._requests: dict[bool, Operation] = {}
-        """The two forms of a request. The library makes a backend for each model."""
+        """The whole (`False`) and the streamed (`True`) form of a request.
+
+        The library makes a backend for each model.
+        """
 
     def bind(self, operation: Operation) -> durable_exec.BoundDurableOperation[Any, Any, Any]:
         if isinstance(operation.operation_id, durable_exec.ModelRequestId):
@@ -366,12 +377,14 @@ class _Backend(durable_exec.JournalCallableOperationBackend[dict[str, Any]]):
     async def _request(
         self, run: _Run, label: str, id: durable_exec.ModelRequestId, params: durable_exec.ModelRequestParams
     ) -> object:
+        """Runs a model request as a step."""
         ctx = params.run_context
         model = ctx.model if isinstance(ctx.model, Model) and ctx.model.model_name == id.model_name else None
         forms = self._requests[False], self._requests[True]
         if run.calls.steps:
             params = without_retries(params, model)
         request = Request(*forms, id.streaming, params, model, self._durable._listener)
+        # A label other than "model" means that a tool or parallel work made the request, so it is not the answer.
         run.calls.holds_text = run.is_inner or label != "model" or checks_output(ctx) or filters_events(ctx)
         stored = await run.calls.model(
             label,
@@ -386,6 +399,8 @@ class _Backend(durable_exec.JournalCallableOperationBackend[dict[str, Any]]):
 
 
 async def _compact(run: _Run, label: str, body: Callable[[], Awaitable[Any]]) -> object:
+    """Runs a compaction of the history as a model step, so that it counts against the budget."""
+
     async def ask(_: Write | None) -> tuple[object, int, str]:
         result = await classified(body)
         return result, _USAGE.validate_python(result["usage"]).total_tokens, ""

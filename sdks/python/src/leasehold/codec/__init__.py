@@ -1,18 +1,22 @@
 """Encrypts values before they leave the process, and keeps large ones outside the engine's store.
 
-Give the same `Codec` to each client and worker.
+Give the same `Codec` to each client and worker. A codec passes each value through its *layers*, such as `Encryption`,
+and can move large values to a `Store`, such as `S3` or `Folder`. Three functions maintain the stored data: `usage`
+counts the values under each encryption key, `reencrypt` moves actors' states and schedules to the current key, and
+`remove_unused` deletes large values that nothing refers to any more.
 
 ## Limits
 
 * The server's size limits apply to the encoded value. Encryption adds a third to the size, plus up to 256 bytes. For a
   payload, it also adds up to 38 bytes for each encryption key in the codec.
-* With the `reasons` option, the server shows `(encrypted reason)` in place of an error message. Clients with the codec
-  can read the message, truncated to about 2,700 bytes.
-* The actor fields that you list in `public` are read-only copies. To change one, change the actor's encrypted state.
-* If a newer SDK created a flow, or a child with the `spread` option, a 0.3.0 SDK that submits it again may not
-  recognise it as a duplicate.
-* Counting key usage makes at least six requests per execution. Each call of `remove_unused` reads all executions,
-  actors and schedules twice.
+* `Codec(reasons=True)` also encrypts error messages, and the server shows `(encrypted reason)` in their place. Clients
+  with the codec can read the message, truncated to about 2,700 bytes.
+* The actor fields that you list in `Codec(public=...)` are stored as unencrypted, read-only copies. To change one,
+  change the actor's encrypted state.
+* If a newer SDK created a flow, or a child execution with the `spread` option, which places it in another partition
+  than its parent, a 0.3.0 SDK that submits it again may not recognise it as a duplicate.
+* `usage` makes at least six requests per execution. Each call of `remove_unused` reads all executions, actors and
+  schedules twice.
 """
 
 from ..errors import CodecError

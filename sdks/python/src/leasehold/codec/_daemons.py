@@ -1,4 +1,4 @@
-"""Runs blocking calls that may never return.
+"""Runs blocking calls that may never return, such as requests to the object storage that holds large values.
 
 A hung call would occupy an executor's thread forever and block the exit. So that thread passes the call to a daemon
 thread, and only waits. The executor still limits how many calls run at once.
@@ -19,6 +19,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 _local = threading.local()
+"""Holds the idle `_Daemon` of each executor thread."""
 
 
 class _Daemon:
@@ -49,6 +50,7 @@ async def to_thread(call: Callable[[], T]) -> T:
     abandoned: Future[T] = Future()
 
     def supervise() -> None:
+        # Take the daemon, and put it back only if the call ends. One whose call hangs must get no further job.
         daemon = vars(_local).pop("daemon", None) or _Daemon()
         daemon.jobs.put(partial(copy_context().run, _complete, outcome, call))
         wait([outcome, abandoned], return_when=FIRST_COMPLETED)

@@ -1,4 +1,13 @@
-"""Encodes the values of a request, and decodes those of an answer."""
+"""Encodes the users' values in a request to the server, and decodes those in its response.
+
+`places.py` lists where each operation has such values, and `envelope.py` encodes a single value. This module walks
+through a call, chooses each value's salt, and keeps slow work off the event loop.
+
+An *envelope* is the JSON object `{"$leasehold": {...}}` that replaces an encoded value. A large value becomes an
+*object* in the codec's store, which is object storage such as S3 and not the engine's store. A *holder* is the JSON
+object that contains a value. The *salt* is an input to the encoding that is the same when a request is repeated, so
+that the engine sees the same bytes and recognises the duplicate.
+"""
 
 from __future__ import annotations
 
@@ -22,15 +31,17 @@ Owner = Callable[[], Awaitable[str | None]]
 """Returns the id of the engine's store, which owns the objects that a call writes."""
 
 STORED = MARK + b'"codec":"stored"'
+"""The first bytes of an envelope that refers to an object in the codec's store."""
 
 _Job = Callable[[], Json | None]
 
 _MARK_TEXT = MARK.decode()
 _REASON_BYTES_MAX = 4096
+"""The size limit of an error's reason, which applies to its encoded form."""
 
 
 class _Slow(Exception):
-    """The work would hold the event loop up."""
+    """Aborts a pass that may not block, because it has met a large value. `Coder.run` then starts over."""
 
 
 class Coder:
@@ -50,7 +61,12 @@ class Coder:
         may_block: bool = False,
         waiter: Callable[[], transfers.Waiter] = transfers.Waiter,
     ) -> T:
-        """Begins again when it meets a large value: with the owner of new objects, and off the event loop."""
+        """Calls `work` with a new coder, and returns its result.
+
+        Most values are small, so the first pass runs directly. If it meets a large value, `work` is called again from
+        the start, with the owner for new objects. That pass runs in a thread, unless the caller `may_block`. `waiter`
+        creates the object that is told when the codec's store stalls.
+        """
         with suppress(_Slow):
             return work(cls(codec, may_block=False))
 
@@ -72,7 +88,10 @@ class Coder:
         return transfers.in_parallel(jobs) if self._is_parallel else [job() for job in jobs]
 
     def _changed_in_parallel(self, node: Any, places: Json, job_for: Callable[[Json, str, Place], _Job]) -> Any:
-        """Collects the values in one pass, and puts the results in their places in a second one."""
+        """Like `changed`, but runs the job for each value in parallel.
+
+        One pass collects the jobs, and a second pass visits the values in the same order to put the results in place.
+        """
         jobs: list[_Job] = []
         sizes = [0]
 
@@ -86,13 +105,18 @@ class Coder:
         return changed(node, places, lambda *_: next(results))
 
     def request(self, arguments: Json, places: Json, actor: str | None = None) -> Json:
+        """Returns the arguments with their values encoded. `actor` names the actor whose state they contain."""
+
         def encode(holder: Json, name: str, place: Place, salt: bytes | None = None) -> Json | None:
+            # Even without a codec, a value that looks like an envelope must be escaped. A summary frame is never
+            # encoded, because the server merges it.
             if not (self._codec._is_set or _is_marked(holder[name])) or holder.get("mode") == "summary":
                 return None
             data = read(holder, name, place)
             salt = self._salt(arguments, holder, place) if salt is None else salt
             if (new := self._encode(data, place, salt)) is data:
                 return None
+            # Put readable copies of the actor's public fields beside the envelope.
             if place.role == "state" and (public := self._codec._public.get(actor or holder.get("name", ""))):
                 shown = {name: value for name, value in members_of(data).items() if name in public}
                 new = dumps(members_of(new) | shown)
@@ -109,21 +133,24 @@ class Coder:
         return encoded
 
     def _salt(self, arguments: Json, holder: Json, place: Place) -> bytes:
-        """Returns the same bytes for a repeat, so that the engine recognises it, and others for any other value."""
+        """Returns a value's salt, which is the same in a repeat of the request and differs for any other value."""
         if place.role == "payload":
             owner = arguments.get("flow_id") or arguments.get("execution_id") or holder.get("execution_id") or ""
             return str(holder.get("idempotency_key") or str(owner)[-36:]).encode()
-        if place.role == "state" and holder is not arguments and "key" in holder:  # An import may be paged anew.
+        # A repeated import may be split into other pages, so its states are salted by address and not by position.
+        if place.role == "state" and holder is not arguments and "key" in holder:
             return repr([holder.get("namespace"), holder.get("name"), holder.get("key")]).encode()
         self._count += 1
         names = "execution_id", "handle", "sequence", "idempotency_key", "key"
         return repr([self._count, *map(arguments.get, names)]).encode()
 
     def _encode(self, data: bytes, place: Place, salt: bytes) -> bytes:
+        """Encodes one value as its role requires. Returns `data` itself if the value needs no change."""
         codec = self._codec
         if place.role == "reason":
             if not (codec._reasons or data.startswith(MARK)) or data.startswith(UNDECODED.encode()):
                 return data
+            # Shorten the text until its encoded form fits.
             while len(new := codec._inline(data, salt)) > _REASON_BYTES_MAX and len(data) > 16:
                 data = fitted(data.decode(), len(data) * 2 // 3).encode()
             return new
@@ -134,11 +161,13 @@ class Coder:
             return inline
         if not self._may_block and codec._is_large(inline):  # A layer may add more than the estimate.
             raise _Slow
-        if place.role == "payload" and salt:  # That of a schedule has none, and is compared with no repeat.
+        # A schedule's payload has no salt. The engine never compares it with a repeat, so it needs no digests.
+        if place.role == "payload" and salt:
             return codec._payload(data, inline, salt, self._owner)
         return codec._placed(inline, salt, self._owner)
 
     def value(self, data: bytes) -> bytes:
+        """Decodes one value."""
         return self.opened(data)[0]
 
     def opened(self, data: bytes) -> tuple[bytes, bool]:
@@ -148,7 +177,11 @@ class Coder:
         return self._codec._opened(data)
 
     def answer(self, answer: Any, places: Json, *, for_worker: bool = False) -> Any:
-        """A worker has the `value` of an entry as its text. A client gets the cause for an unreadable reason."""
+        """Returns a response with its values decoded.
+
+        With `for_worker`, the `value` of a journal entry is JSON text and is decoded to bytes, and an unreadable reason
+        raises. A client instead gets the decoding error in place of the reason, so that it can still read the rest.
+        """
 
         def decode(holder: Json, name: str, place: Place) -> Json | None:
             if not _is_marked(old := holder[name]):
@@ -158,7 +191,8 @@ class Coder:
             try:
                 new = self.value(read(holder, name, place))
             except CodecError as error:
-                # An older engine cuts the reason of `kept`, and that of a cancel has passed no codec.
+                # Leave two kinds of reasons as they are. An older engine truncates the reason of a `kept` entry, and
+                # the reason for a cancellation never passed through a codec.
                 if place.role == "reason" and (holder.get("kind") == "kept" or holder.get("outcome") == "cancelled"):
                     return None
                 if for_worker or place.role != "reason":
@@ -179,6 +213,7 @@ async def encode_request(
     actor: str | None = None,
     waiter: Callable[[], transfers.Waiter] = transfers.Waiter,
 ) -> Json:
+    """Returns the arguments of an operation with their values encoded, without blocking the event loop."""
     return await Coder.run(
         codec,
         lambda coder: coder.request(arguments, REQUESTS[operation], actor),
@@ -188,7 +223,7 @@ async def encode_request(
 
 
 def _is_marked(value: object) -> bool:
-    """Returns false for nearly all values that are no envelope, without a look at their whole content."""
+    """Returns true if a value may be an envelope. It looks only at the value's beginning or at one key."""
     if isinstance(value, str):
         return value.startswith((_MARK_TEXT, MARK_BASE64))
     if isinstance(value, Verbatim):
@@ -197,6 +232,7 @@ def _is_marked(value: object) -> bool:
 
 
 def read(holder: Json, name: str, place: Place) -> bytes:
+    """Returns the bytes of a value, whichever way the API spells it at this place."""
     value = holder[name]
     if place.form == "json":
         return value.data if isinstance(value, Verbatim) else dumps(value)
@@ -205,6 +241,7 @@ def read(holder: Json, name: str, place: Place) -> bytes:
 
 
 def _spelled(name: str, place: Place, data: bytes) -> Json:
+    """Reverses `read`, and returns the members to set. Bytes that are not valid JSON or UTF-8 go in base64."""
     if place.role == "reason":
         return {name: data.decode(errors="replace")}
     if place.form == "base64":

@@ -1,4 +1,8 @@
-"""Spells JSON in the one way that the engine and all SDKs share, so that equal payloads get equal digests."""
+"""Spells JSON in the one way that the engine and all SDKs share, so that equal payloads get equal digests.
+
+The engine recognises a repeated submit by comparing payloads. It cannot read an encrypted payload, so it compares
+digests that the SDK computes. Those must not depend on spaces, the order of members or the spelling of numbers.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +35,7 @@ def released_spelling(data: bytes) -> bytes:
 
 
 def _spelled(value: Any, depth: int) -> str:
+    """Returns the canonical text of a value from `_DECODER`, in which `bytes` are numbers."""
     if depth > _DEPTH_MAX:
         raise ValueError("the JSON is nested too deeply")
     if isinstance(value, bytes):
@@ -38,6 +43,7 @@ def _spelled(value: Any, depth: int) -> str:
     if isinstance(value, list):
         return "[" + ",".join([_spelled(item, depth + 1) for item in value]) + "]"
     if isinstance(value, dict):
+        # Sort by UTF-16 code units, as JavaScript does.
         names = sorted(value, key=lambda name: name.encode("utf-16-be"))
         return "{" + ",".join([f"{_text(name)}:{_spelled(value[name], depth + 1)}" for name in names]) + "}"
     return _text(value)
@@ -54,6 +60,7 @@ def _number(word: str) -> str:
     if not (digits := significant.rstrip("0")):
         return "0"
     point = len(significant) - len(fraction) + exponent  # The number of digits before the decimal point.
+    # JavaScript writes numbers from 1e-6 to below 1e21 without an exponent.
     if len(digits) <= point <= 21:
         return sign + digits.ljust(point, "0")
     if 0 < point <= 21:

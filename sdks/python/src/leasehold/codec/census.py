@@ -1,4 +1,9 @@
-"""Counts the stored values by their key, and finds those whose object is missing."""
+"""Counts the stored values under each encryption key, so that an operator knows when an old key can be dropped.
+
+It also finds the large values whose *object* is missing from the codec's store (a folder or a bucket). An encoded value
+is stored as an *envelope*, a JSON object `{"$leasehold": {...}}` that names its key or its object. A *holder* is the
+execution, actor state, schedule or reminder that contains a value.
+"""
 
 from __future__ import annotations
 
@@ -51,6 +56,7 @@ def usage(client: Client) -> Usage:
     codec, reader, found = client._async._transport.codec, Reader(client), Usage()
     for place, key in _reminders(reader):
         found._count(key, place)
+    # The values whose key could not be read, each with its holder and, if it is large, the name of its object.
     unread: list[tuple[str, str]] = []
     for place, answers in _holders(reader):
         for members in _distinct(answers):
@@ -72,7 +78,7 @@ def usage(client: Client) -> Usage:
 
 
 def _reminders(reader: Reader) -> Iterator[tuple[str, str | None]]:
-    """Yields the place and the key of each. No read returns the argument itself."""
+    """Yields each reminder's holder and key. No read returns a reminder's argument, so the server names its key."""
     default = None if reader.store_id() else _UNKNOWN_KEY  # An older server names no key.
     for mailbox in reader.mailboxes():
         if mailbox["reminders"]:
@@ -82,6 +88,7 @@ def _reminders(reader: Reader) -> Iterator[tuple[str, str | None]]:
 
 
 def _holders(reader: Reader) -> Iterator[tuple[str, Iterable[bytes]]]:
+    """Yields a description of each state, schedule and execution, with the responses that contain its values."""
     for address, answer in reader.states():
         yield place_of("state", *address.values()), [answer]
     for place, answer in reader.schedules():
@@ -97,7 +104,7 @@ def _distinct(answers: Iterable[bytes]) -> Iterable[Members]:
 
 
 def _envelopes(answer: Any) -> Iterator[Members]:
-    """Yields the envelopes at any depth, also those in texts and in base64. The engine puts values into others."""
+    """Yields the envelopes at any depth, including inside strings and base64, because the engine nests values."""
     nodes = [answer]
     while nodes:
         node = nodes.pop()
@@ -115,7 +122,7 @@ def _envelopes(answer: Any) -> Iterator[Members]:
 
 
 def _parsed(text: str | bytes) -> Any:
-    """Returns none for anything but JSON."""
+    """Parses JSON, or returns `None`. Integers are not needed, and `len` avoids Python's limit on their digits."""
     try:
         return json.loads(text, parse_int=len)
     except (ValueError, RecursionError):

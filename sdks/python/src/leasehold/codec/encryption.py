@@ -1,4 +1,8 @@
-"""Encrypts values with AES-256-GCM, under named keys."""
+"""Encrypts values with AES-256-GCM, under named keys.
+
+Each value names the key that encrypted it, so keys can be rotated while old values stay readable. Three separate keys
+are derived from each one: for the cipher, for nonces and for payload digests.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +41,8 @@ class Encryption:
 
     def encode(self, data: bytes, salt: bytes) -> Mapping[str, str]:
         """Encrypts a value under the current key."""
-        # The engine recognises a repeat by its bytes. A nonce returns only with the same content, which is safe.
+        # The engine recognises a repeated request by its bytes, so the nonce is derived and not random. A nonce recurs
+        # only with the same salt and content, which reveals nothing but the repeat.
         nonce = hmac.digest(self._nonce_key, hashlib.sha256(salt).digest() + data, "sha256")[:12]
         sealed = nonce + self._ciphers[self.current].encrypt(nonce, data, None)
         return {"data": base64.b64encode(sealed).decode(), "key": self.current}
@@ -55,7 +60,8 @@ class Encryption:
             raise ValueError(f"the key {name[:64]!r} is missing; add it to this program's codec")
         try:
             sealed = base64.b64decode(members["data"], validate=True)
-            if base64.b64encode(sealed).decode() != members["data"]:  # The decoder ignores spare bits.
+            # The base64 decoder ignores the spare bits of the last character, so it would miss a change to them.
+            if base64.b64encode(sealed).decode() != members["data"]:
                 raise InvalidTag
             return self._ciphers[name].decrypt(sealed[:12], sealed[12:], None)
         except (InvalidTag, ValueError):

@@ -1,4 +1,16 @@
-"""Puts one value into envelopes, and takes it out again."""
+"""Encodes and decodes a single value.
+
+An encoded value is an *envelope*, the JSON object `{"$leasehold": {"codec": NAME, ...}}`. Envelopes nest, and a reader
+opens them from the outside in until it reaches something else. `NAME` is one of these:
+
+* The name of a layer, such as `aes-256-gcm`. The other members are that layer's output.
+* `stored`: the value is too large, and the member `name` refers to an *object* in the codec's store. That store is a
+  folder or a bucket, and not the engine's store.
+* `plain`: the member `data` holds, in base64, a user's value that would otherwise be mistaken for an envelope.
+
+The *inline* form of a value has passed the layers, but has not been moved to the store. The *salt* makes the encoding
+differ between values, while a repeated request gives the same bytes.
+"""
 
 from __future__ import annotations
 
@@ -17,14 +29,20 @@ from .stores import NAME, Store
 from .transfers import before_call
 
 MARK = b'{"$leasehold":{'
+"""The first bytes of every envelope."""
 MARK_BASE64 = base64.b64encode(MARK).decode()
 
 UNDECODED = "a value cannot be decoded: "
-"""Begins the reason of a park. Operators must read it, so it is never encoded."""
+"""Begins the reason of an execution that parks on an unreadable value.
+
+Operators must read it, so it is never encoded.
+"""
 
 INLINE_BYTES_MAX = 32 << 10
+"""The size above which a value moves to the codec's store."""
 
 _LAYER_BYTES = 256
+"""The assumed overhead of one layer, apart from the third that base64 adds."""
 _DAMAGED = "its envelope is damaged"
 
 Members = dict[str, str]
@@ -80,11 +98,13 @@ class Codec:
         """Moves a value that has passed the layers to the store, if it is large. `owner` is the engine's store id."""
         if self._store is None or not self._is_large(data):
             return data
-        # With the salt, new work does not take up an old object that is just being removed.
+        # The salt is part of the name, so that new work does not reuse an old object that is just being removed.
         name = f"{hashlib.sha256(data).hexdigest()}-{hashlib.sha256(salt).hexdigest()[:16]}"
         try:
             before_call(len(data))
-            if owner:  # The note comes first, so that a removal which deletes this name notices the write.
+            # The note records that this engine uses the object (see `notes.py`). It is written first, so that a
+            # `remove_unused` that is deleting this name notices the write.
+            if owner:
                 self._store.put(note_of(name, owner), USED)
             self._store.put(name, data)
         except Exception as error:
@@ -92,7 +112,10 @@ class Codec:
         return _envelope("stored", {"name": name})
 
     def _payload(self, data: bytes, inline: bytes, salt: bytes, owner: str | None) -> bytes:
-        """Places the `inline` form of a payload, and adds the digests by which the engine recognises a repeat."""
+        """Like `_placed`, but also adds the digests by which the engine recognises a repeated payload.
+
+        `data` is the original payload, and `inline` is its form after the layers.
+        """
         encoded = self._placed(inline, salt, owner)
         if encoded is data:
             return data
@@ -102,11 +125,13 @@ class Codec:
         return b'%s,"digests":%s}' % (encoded[:-1], dumps(digests)) if digests else encoded
 
     def _keyed_digests(self, data: bytes, salt: bytes) -> list[str]:
+        """Returns the layers' digests of a payload, in today's canonical spelling and in that of version 0.3.0."""
         digesters = [layer.digests for layer in self._layers if hasattr(layer, "digests")]
         spellings = dict.fromkeys([canonical(data), released_spelling(data)] if digesters else [])
         return [digest for spelling in spellings for digests in digesters for digest in digests(spelling, salt)]
 
     def _inline(self, data: bytes, salt: bytes) -> bytes:
+        """Passes a value through the layers. An empty or null value has nothing to hide, and stays as it is."""
         if data in (b"", b"null"):
             return data
         if data.startswith(MARK) and (self._is_set or _members(data)):  # A user's value must not pass for an envelope.
@@ -140,7 +165,7 @@ class Codec:
         return data, not is_current and data not in (b"", b"null")
 
     def _key_of(self, envelope: Members) -> str | None:
-        """Returns the name of a value's key, for which it fetches a large one. Raises `CodecError`."""
+        """Returns the name of a value's encryption key. It downloads a large value to find out. Raises `CodecError`."""
         members: Members | None = envelope
         while members and members["codec"] != "plain":
             if "key" in members:
@@ -173,6 +198,7 @@ class Codec:
         )
 
     def _fetch(self, name: str) -> bytes:
+        """Downloads an object, and checks it against the SHA-256 that begins its name."""
         if not re.fullmatch(NAME, name):
             raise ValueError(_DAMAGED)
         if self._store is None:
@@ -189,6 +215,7 @@ class Codec:
         return data
 
     def _inline_size(self, size: int) -> int:
+        """Estimates the size of a value after the layers."""
         for _ in self._layers:
             size = size * 4 // 3 + _LAYER_BYTES
         return size
@@ -200,6 +227,7 @@ class Codec:
 
 
 def checked(codec: Codec | None) -> Codec:
+    """Returns the application's codec, or for `None` a codec that changes nothing."""
     if not isinstance(codec, Codec | None):
         raise TypeError(
             f"codec must be a Codec, such as Codec(Encryption(keys, current=name)), got {type(codec).__name__}"
@@ -212,6 +240,7 @@ def _unkeyed_digest(data: bytes) -> str:
 
 
 def _members(data: bytes) -> Members | None:
+    """Returns the content of an envelope, or `None` if the bytes are not one."""
     try:
         return well_formed(json.loads(data)["$leasehold"])
     except (ValueError, RecursionError):
@@ -222,6 +251,7 @@ def well_formed(members: object) -> Members | None:
     """Returns the content of `$leasehold` if it makes an envelope. Anything else is a user's value."""
     if not (isinstance(members, dict) and len(members) > 1 and all(isinstance(one, str) for one in members.values())):
         return None
+    # `plain` needs its `data` and `stored` its `name`. Any other envelope needs only a `codec`.
     return members if {"plain": "data", "stored": "name"}.get(members.get("codec", ""), "codec") in members else None
 
 

@@ -1,6 +1,10 @@
 """Records which engine owns an object, and since when that engine has had no use for it.
 
 A *note* is a small object of the same store. Its name is that of the object, a dot, and the id of the engine's store.
+
+An *object* is a large value in the codec's store, a folder or a bucket. Several engines may share that store, and
+`remove_unused` sees the references of only one. Notes keep it from deleting another engine's objects. A note contains
+`USED` or `UNUSED`, and its modification time says since when.
 """
 
 from __future__ import annotations
@@ -16,6 +20,7 @@ UNUSED = b"unused"
 
 
 def note_of(name: str, owner: str) -> str:
+    """Returns the name of the note that the engine `owner` keeps for an object."""
     return f"{name}.{owner}"
 
 
@@ -26,7 +31,7 @@ class Listed:
     written_at: datetime | None = None
     """Absent if only notes are left."""
     notes: dict[str, datetime] = field(default_factory=dict)
-    """By owner."""
+    """The modification time of each note, by the id of the engine's store."""
 
 
 def listing(store: Store) -> dict[str, Listed]:

@@ -1,4 +1,8 @@
-"""Lists the members of requests and answers that hold users' values. A test compares it with the OpenAPI document."""
+"""Lists the members of requests and responses that hold users' values, which a codec must encode and decode.
+
+`REQUESTS` and `ANSWERS` map each operation to a tree with the shape of its JSON, whose leaves are `Place`s. Lists do
+not appear in the tree: an entry applies to each item. A test compares the tables with the OpenAPI document.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +13,17 @@ from .._values import Composed, Json
 
 
 class Place(NamedTuple):
-    """`text` is spelled as the member `encoding` beside it says.
+    """Describes one member that holds a user's value.
 
-    The engine compares a `payload` with earlier ones. No read shows all `inline` values, so they never go to a store.
+    `form` is how the API spells the value: as JSON, as base64, or as `text` whose encoding is given by the member
+    `encoding` beside it. `role` is how the codec treats it:
+
+    * `value`: passes the layers, and moves to the codec's store if it is large.
+    * `payload`: also gets digests, because the engine compares it with earlier submits.
+    * `inline`: never moves to the codec's store. No read lists all such values, so `remove_unused` could not tell that
+      their objects are in use.
+    * `state`: an actor's state, whose public fields stay readable.
+    * `reason`: an error message, which is encoded only if the codec has `reasons`.
     """
 
     form: Literal["json", "base64", "text"]
@@ -19,6 +31,7 @@ class Place(NamedTuple):
 
 
 def _create(role: Literal["payload", "value", "inline"]) -> Json:
+    """Returns the places of a create request, which can spell its payload in three ways."""
     return {"payload": Place("json", role), "payload_json": Place("json", role), "input_payload": Place("base64", role)}
 
 
@@ -75,7 +88,11 @@ ANSWERS: Json = {
 
 
 def changed(node: Any, places: Json, change: Callable[[Json, str, Place], Json | None]) -> Any:
-    """Returns a copy with the members that `change` returns for each value, or the node itself if there are none."""
+    """Calls `change` for each value in `node`, and returns a copy with the members that those calls return.
+
+    `change` gets the object that holds the value, the member's name and its place. If no call returns anything, the
+    result is `node` itself.
+    """
     if isinstance(node, list | tuple):
         items = [changed(item, places, change) for item in node]
         return node if all(new is old for new, old in zip(items, node, strict=True)) else items

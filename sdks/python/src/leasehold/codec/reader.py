@@ -1,4 +1,8 @@
-"""Reads all values of an engine as they are stored, past the client's codec."""
+"""Reads all of an engine's values as they are stored, without decoding them.
+
+`usage`, `reencrypt` and `remove_unused` need to see the encoded values, which name their encryption key or their
+*object*, a large value in the codec's folder or bucket. An ordinary client call would decode them.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def place_of(kind: str, *parts: str) -> str:
-    """Names the holder of a value for people."""
+    """Describes where a value is, for people to read, as in `state default/cart/ann`."""
     return f"{kind} {'/'.join(parts)}"
 
 
@@ -25,15 +29,16 @@ def address_of(mailbox: Json) -> dict[str, str]:
 
 
 class Reader:
-    """Returns the text of answers. What is removed meanwhile reads as an empty object."""
+    """Returns the server's responses as raw bytes. Anything that is removed during the scan reads as `{}`."""
 
     def __init__(self, client: Client) -> None:
         self._transport = client._async._transport
-        # Refuses a key without `payloads`, for which other reads would leave the values out.
+        # This read fails for an API key without the `payloads` scope. Other reads would silently omit the values.
         self.read("read_actor", name="any", key="any")
 
     def read(self, operation: str, **arguments: Any) -> bytes:
         try:
+            # Calling the base class bypasses the codec.
             return drive(Transport.call(self._transport, operation, arguments, read=bytes)) or b"{}"
         except Refused as refusal:
             is_removed = (operation, refusal.code) == ("read_execution_context", "invalid_input")
@@ -42,6 +47,7 @@ class Reader:
             return b"{}"
 
     def _pages(self, operation: str, cursor: str = "cursor", **arguments: Any) -> Iterator[tuple[bytes, Json]]:
+        """Yields each page of a listing, both raw and parsed. `cursor` is the name of the paging argument."""
         while True:
             data = self.read(operation, **arguments)
             page = json.loads(data)
@@ -51,7 +57,10 @@ class Reader:
             arguments[cursor] = following
 
     def store_id(self) -> str | None:
-        """Asks anew, because another engine may have taken the address. An older server has none."""
+        """Returns the id of the engine's store, or `None` from an older server.
+
+        It does not use the client's cached id, because another engine may now be at the same address.
+        """
         id: str | None = json.loads(self.read("whoami")).get("store_id")
         return id
 
@@ -95,6 +104,7 @@ class Reader:
                 yield from self._frames(id, attempt["attempt_index"])
 
     def _frames(self, id: str, attempt: int) -> Iterator[bytes]:
+        # The id that precedes all frames of a stream.
         after = "0-0"
         while True:
             data = self.read("tail_stream", execution_id=id, attempt_index=attempt, after=after, limit=1000)

@@ -1,4 +1,8 @@
-"""Writes states and schedules again under the current key. Unlike executions, they never expire."""
+"""Encrypts actors' states and schedules again under the current key, so that an old key can be dropped.
+
+Executions need no rewriting, because retention removes them in time. States and schedules never expire. A value is
+*stale* if it is not encrypted, or is encrypted under another key.
+"""
 
 from __future__ import annotations
 
@@ -72,6 +76,7 @@ def _exact(answer: bytes) -> Json:
 
 
 def _rewrite_state(client: Client, codec: Codec, address: Json, snapshot: Json) -> bool:
+    """Writes a stale state back through the client, which encrypts it. Returns true if it did."""
     state, is_stale = codec._opened(dumps(snapshot.get("state")))
     if not is_stale:
         return False
@@ -87,6 +92,7 @@ def _rewrite_state(client: Client, codec: Codec, address: Json, snapshot: Json) 
 
 
 def _rewrite_schedule(client: Client, codec: Codec, answer: Json) -> bool:
+    """Puts a schedule again if one of its payloads is stale. Returns true if it did."""
     staleness = []
 
     def decode(holder: Json, name: str, place: Place) -> Json:

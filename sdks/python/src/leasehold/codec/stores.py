@@ -1,4 +1,7 @@
-"""Keeps large values in a folder or in a bucket."""
+"""Keeps large values in a folder or in a bucket.
+
+The engine limits the size of values, so a codec uploads a large one here and gives the engine only its name.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +14,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 NAME = r"[0-9a-f]{64}-[0-9a-f]{16}"
+"""An object's name: the SHA-256 of its content, a dash, and 16 hex digits that derive from its salt."""
 
 
 class Store(Protocol):
@@ -67,7 +71,8 @@ class Folder(Store):
 
     def put(self, name: str, data: bytes) -> None:
         """Writes and syncs a file. No reader sees a part of it."""
-        # The draft has the form of a name, so one that a crash has left counts as an object without an owner.
+        # Write a temporary file, and rename it. It is named like an object, so if a crash leaves it behind,
+        # `remove_unused` treats it as an object without an owner.
         draft = self._path / f"{name[:64]}-{secrets.token_hex(8)}"
         try:
             with draft.open("xb") as file:
@@ -77,6 +82,7 @@ class Folder(Store):
             draft.replace(self._path / name)
         finally:
             draft.unlink(missing_ok=True)
+        # Sync the folder too, so that the rename survives a power failure.
         if os.name == "posix":
             folder = os.open(self._path, os.O_RDONLY)
             try:

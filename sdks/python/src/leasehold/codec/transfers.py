@@ -1,4 +1,7 @@
-"""Repeats transfers that get no response, and moves several objects at once.
+"""Repeats uploads and downloads that get no response, and transfers several large values at once.
+
+"Store" here means the codec's object storage, such as S3. A *stall* is a period without a response, after which another
+try starts.
 
 A hung transfer looks the same as a slow one. So the earlier tries keep running, and the first success wins.
 A store is called directly by the thread that encodes or decodes, because it may be bound to that thread.
@@ -38,18 +41,20 @@ UPLOAD_BYTES_MAX = 32 << 20
 """Bounds the values that one call uploads at once, because each has encoded copies in memory."""
 
 _CHECK_SECONDS = 0.25
+"""The interval at which `hedged` checks for a stall."""
 
 log = logging.getLogger("leasehold")
 
 
 class Waiter:
-    """Whoever waits for a transfer. This base class is a client, and a worker overrides it."""
+    """Represents the caller that waits for a transfer. This base class serves clients, and workers override it."""
 
     def patience(self) -> float:
         """Returns the seconds for which it can afford to wait for a response."""
         return math.inf
 
     def waiting(self) -> AbstractContextManager[None]:
+        """Surrounds the whole wait. A worker uses it to exclude that time from the task's timeout."""
         return nullcontext()
 
     def check(self, stalls: int) -> None:
@@ -66,6 +71,7 @@ class _Progress:
     """What the tries of one transfer share."""
 
     at: float = field(default_factory=time.monotonic)
+    """The time at which the latest call of the store, or the latest try, began."""
     largest_upload: int = 0
     is_over: bool = False
 
@@ -83,7 +89,10 @@ def before_call(upload_bytes: int = 0) -> None:
 
 
 async def hedged(work: Callable[[], T], waiter: Waiter) -> T:
-    """Runs blocking work off the event loop. Returns its first try's outcome, unless a later try succeeds earlier."""
+    """Runs blocking work in a thread, and starts it again in parallel whenever it stalls.
+
+    Returns the first try's outcome, unless a later try succeeds earlier.
+    """
     progress = _Progress()
     affordable = waiter.patience()
 
@@ -115,6 +124,7 @@ async def hedged(work: Callable[[], T], waiter: Waiter) -> T:
 
 
 async def _next_winner(tries: set[asyncio.Future[T]], first: asyncio.Future[T]) -> asyncio.Future[T] | None:
+    """Waits briefly for a try that decides the outcome. The first try's error counts, but a repeat's does not."""
     done, _ = await asyncio.wait(tries, timeout=_CHECK_SECONDS, return_when=asyncio.FIRST_COMPLETED)
     for one in done - {first}:
         if not one.exception():

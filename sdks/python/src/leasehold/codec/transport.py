@@ -1,4 +1,10 @@
-"""Passes all calls of a client through its codec."""
+"""Passes all calls of a client through its codec, which encodes requests and decodes responses.
+
+It also corrects the server's verdict on duplicates. When an idempotency key is already taken, the server lists in
+`differs` the parts of the submit that differ from the first one. It cannot decrypt payloads, so it may list `payload`
+although the plain values are equal, for example if the first submit had no codec. The client then reads the stored
+payload and compares the two itself.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +39,7 @@ class CodedTransport(Transport):
         self.codec = checked(codec)
 
     async def _coded(self, work: Callable[[Coder], T]) -> T:
+        """Runs decoding work. Only the blocking client may do slow work in the caller's thread."""
         return await Coder.run(self.codec, work, may_block=self._io is BlockingIo)
 
     async def _encoded(self, operation: str, arguments: Json) -> Json:
@@ -52,6 +59,7 @@ class CodedTransport(Transport):
             await self._compare(arguments, found)
             if found.get("differs") != []:
                 raise
+            # The conflict was only in the encoding, so this is an ordinary duplicate.
             return {"Duplicate": found}
         if operation == "create_execution":
             await self._compare(arguments, answer.get("Duplicate"))
@@ -72,13 +80,16 @@ class CodedTransport(Transport):
         except CodecError:
             if operation != "send_to_actor":
                 raise
-        # All messages are stored, so no sender may get an error. Each ask now reads its own result.
+        # A result could not be decoded, but all messages were accepted, so the whole call must not fail. Without
+        # `public_state` a message looks unfinished, so each caller reads its own result, and only the affected one
+        # fails.
         return answer | {"items": [item | {"public_state": None} for item in answer["items"]]}
 
     async def _compare(self, create: Json, duplicate: Json | None) -> None:
-        """Corrects `differs` where no digest helps: the first submit had no codec, say."""
+        """Removes "payload" from `duplicate["differs"]`, in place, if the decoded payloads are equal."""
         if self.codec._is_set and duplicate and "payload" in (duplicate.get("differs") or ()):
-            with suppress(LeaseholdError):  # Its key need not read payloads. The server's verdict then stands.
+            # The API key may lack the `payloads` scope. The server's verdict then stands.
+            with suppress(LeaseholdError):
                 id = duplicate.get("id") or duplicate["execution_id"]
                 stored = await self.call("read_execution_context", {"execution_id": id})
                 if canonical(base64.b64decode(stored["input_payload"])) == canonical(_payload(create)):
@@ -90,7 +101,8 @@ class CodedTransport(Transport):
                 yield await self._decoded(operation, event)
 
     async def for_inbox(self, request: Request, body: Json) -> Request:
-        """Encodes the payload of a create that no call carries."""
+        """Encodes the payload of a submit that goes into the inbox table, and so does not pass through `call`."""
+        # The payload's salt comes from the idempotency key. If there is none, a random one serves only as the salt.
         keyed = {"idempotency_key": uuid4().hex} | body
         encoded = await self._encoded("create_execution", keyed)
         return replace(request, payload=replace(request.payload, data=_payload(encoded)))

@@ -1,4 +1,11 @@
-"""Removes the large values that nothing in the engine names. One call marks an object, and a later one deletes it."""
+"""Deletes the large values in the codec's store (a folder or a bucket) that the engine no longer refers to.
+
+Retention removes executions, but the engine cannot reach the codec's store, so their *objects* would stay for ever.
+This is a mark and sweep over two calls: one call marks an unused object, and a later call deletes it if it is still
+unused. The delay protects an object that was uploaded for a request that has not reached the engine yet.
+
+The marks are in *notes*, small objects beside each value that name the engine that owns it (see `notes.py`).
+"""
 
 from __future__ import annotations
 
@@ -21,21 +28,30 @@ if TYPE_CHECKING:
     from ..client import Client
 
 _BASE64 = re.compile(rb'"(?:input_payload|\w+_base64)":"((?:[A-Za-z0-9+/]{4})*+)')
+"""Finds the base64 values in a response, which may contain an object's name."""
 
 log = logging.getLogger("leasehold")
 
 
 class _Verdict(Enum):
+    """The action that one object needs."""
+
     KEEP = auto()
     UNOWNED = auto()
+    """Keep it, because no engine has a note for it."""
     FOREIGN = auto()
+    """Keep it, because only other engines have a note for it."""
     NOTE_USED = auto()
+    """Write this engine's note as used, which adopts the object or clears its mark."""
     MARK = auto()
+    """Write this engine's note as unused, so that a later call can delete the object."""
     DROP_NOTE = auto()
+    """Delete only this engine's note, because the object is gone or another engine owns it too."""
     DELETE = auto()
 
 
 _DUE = _Verdict.DROP_NOTE, _Verdict.DELETE
+"""The verdicts that delete something."""
 
 
 def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False, adopt: bool = False) -> list[str]:
@@ -56,7 +72,7 @@ def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False
             "upgrade the server to 0.4.0 or later"
         )
         return []
-    # The engine may copy a name to a place that the first pass has left behind.
+    # Scan twice. During the first scan, the engine may copy a name to a place that the scan has already passed.
     used = {*_names(reader), *_names(reader)}
     sweep = _Sweep(store, owner, before, used, adopt)
     verdicts = {name: sweep.judge(name, listed) for name, listed in sorted(listing(store).items())}
@@ -65,7 +81,8 @@ def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False
         return [name for name, verdict in verdicts.items() if verdict is _Verdict.DELETE]
     for name, verdict in verdicts.items():
         sweep.note(name, verdict)
-    # The first list may be old by now. It would give an old time to a mark that another call has just put.
+    # List and judge again before deleting. The first listing would give an old time to a mark that another call has
+    # just written.
     due = [(name, listed) for name, listed in listing(store).items() if verdicts.get(name) in _DUE]
     return sorted(name for name, listed in due if sweep.remove(name, sweep.judge(name, listed)))
 
@@ -83,7 +100,10 @@ def _warn_of_others(counts: Counter[_Verdict]) -> None:
 
 
 def _names(reader: Reader) -> Iterator[str]:
-    """Yields all that looks like the name of an object. One too many only keeps that object."""
+    """Yields everything that looks like an object's name.
+
+    A false match is harmless, because it only keeps an object.
+    """
     for data in _answers(reader):
         for text in data, *map(base64.b64decode, _BASE64.findall(data)):
             yield from map(bytes.decode, re.findall(NAME.encode(), text))
@@ -98,9 +118,13 @@ def _answers(reader: Reader) -> Iterator[bytes]:
 
 @dataclass
 class _Sweep:
+    """The state of one call of `remove_unused`."""
+
     store: Store
     owner: str
+    """The id of this engine's store."""
     before: datetime
+    """An object is marked or deleted only if neither it nor its note has been written since this time."""
     used: set[str]
     adopts: bool
 
@@ -114,7 +138,7 @@ class _Sweep:
             return _Verdict.FOREIGN
         if any(time > self.before for time in (written_at, noted_at) if time):
             return _Verdict.KEEP if noted_at else _Verdict.NOTE_USED
-        # A write clears the mark also if it puts no note, as one of version 0.3.0 does.
+        # An object that is newer than its mark is marked anew, because version 0.3.0 writes objects without a note.
         if noted_at is None or (written_at and written_at > noted_at) or not self._is_marked(name):
             return _Verdict.MARK
         return _Verdict.DELETE if written_at and len(listed.notes) == 1 else _Verdict.DROP_NOTE
@@ -134,9 +158,10 @@ class _Sweep:
         return self.store.get(note_of(name, self.owner)) == UNUSED
 
     def _delete(self, name: str) -> bool:
-        """Puts the object back if it was written again meanwhile.
+        """Deletes an object, and puts it back if a writer used it meanwhile. Returns true if it stays deleted.
 
-        A writer puts its note first. So either the second look sees that note, or its object follows the delete.
+        A writer writes its note before its object. So either the check after the delete sees that note, or the writer's
+        object arrives after the delete.
         """
         data, is_unused = self.store.get(name), False
         try:

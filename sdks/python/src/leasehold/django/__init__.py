@@ -129,6 +129,7 @@ def _in_own_thread() -> Iterator[None]:
 
 @asynccontextmanager
 async def _in_djangos_thread() -> AsyncIterator[None]:
+    """Cleans up in the thread where Django runs the queries of async code, because connections belong to a thread."""
     await sync_to_async(_clean)()
     try:
         yield

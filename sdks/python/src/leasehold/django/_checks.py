@@ -1,4 +1,7 @@
-"""Reports a missing outbox and its stuck rows in `manage.py check --database ALIAS`."""
+"""Reports a missing outbox and its stuck rows in `manage.py check --database ALIAS`.
+
+The outbox is the table in the application's database that holds each enqueued task until the server has it.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +14,7 @@ from . import _table, _workers
 
 
 def check_outbox(databases: Sequence[str] | None = None, **kwargs: Any) -> list[Any]:
+    # A backend with the option `within` writes directly into the engine's store, and needs no outbox.
     if not databases or all(backend.options.get("within") for backend in _workers.backends().values()):
         return []
 

@@ -1,4 +1,8 @@
-"""Puts an action off until Django's open transactions have committed. A rollback of any of them drops it."""
+"""Puts an action off until Django's open transactions have committed. A rollback of any of them drops it.
+
+A task must not be sent before the data that it refers to is committed. Django's `on_commit` covers only one connection,
+and ignores a rollback to a savepoint that `atomic` did not create. This module handles both.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +24,15 @@ class SendTimer:
 
 @dataclass(eq=False)
 class Hook:
-    """The callback of one connection. The hooks of an action share `uncommitted`, and the last one runs it."""
+    """The commit callback of one connection. The hooks of an action share `uncommitted`, and the last one runs it."""
 
     action: Callable[[], object]
     result: Any
     """The `TaskResult` of the task that the action sends, if it has one."""
     alias: str
+    """The name of this hook's database."""
     uncommitted: set[str]
+    """The databases that have yet to commit."""
     before_commit: Callable[[], None] | None
     """Runs at the end of the transaction, but still inside it. Only SQLite calls it."""
     timer: SendTimer | None
@@ -40,7 +46,11 @@ class Hook:
 
 @dataclass
 class _EarlierSavepoints:
-    """The savepoints whose rollback drops a hook. Django notes only those of `atomic`, but it numbers all."""
+    """Contains every savepoint that was created before a hook, and so whose rollback must drop the hook.
+
+    It replaces the set that Django stores with a hook, which has only the savepoints of `atomic`. Django numbers all
+    savepoints of a connection, and their ids end with `_x` and that number.
+    """
 
     last: int
 
@@ -56,12 +66,14 @@ def after_commit(
     before_commit: Callable[[], None] | None = None,
     timer: SendTimer | None = None,
 ) -> None:
-    """Runs the action at once if none of these connections is in a transaction."""
-    # The transaction around a test never commits. Only with the kit is there a server for what a test sends.
+    """Runs `action` once all these connections have committed, or at once if none is in a transaction."""
+    # The transaction around a test never commits. With the test kit, only the test's own `atomic` blocks count. Without
+    # the kit there is no test server, so the action keeps waiting and nothing is sent.
     waiting = [one for one in among if (_django.has_own_atomic(one) if _django.kit else one.in_atomic_block)]
     aliases = {connection.alias for connection in waiting}
     for connection in waiting:
         connection.on_commit(Hook(action, result, connection.alias, aliases, before_commit, timer))
+        # Replace the set of savepoints in the entry that Django has just added.
         _, *callback = connection.run_on_commit.pop()
         connection.run_on_commit.append((_EarlierSavepoints(connection.savepoint_state), *callback))
     if not waiting:

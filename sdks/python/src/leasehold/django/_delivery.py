@@ -2,6 +2,10 @@
 
 A row is deleted only after the server has acknowledged it. Any number of processes may send the same row, because the
 idempotency key drops the duplicates. So rows are never locked, and no transaction is open during a send.
+
+The outbox is the table in which `enqueue` stores a task, inside the application's transaction. A row is sent in one of
+three ways: by the process that wrote it, right after the commit; by a worker's *sweep*, which runs every second and
+sends the due rows; or by a web process that helps with leftover rows after a successful send.
 """
 
 from __future__ import annotations
@@ -33,7 +37,9 @@ HELP_TIME = 0.1
 """A web process sends leftover rows for this many seconds in each `HELP_INTERVAL`."""
 
 SWEEP_DEADLINE = 10
+"""The seconds for which a sweep waits for each response."""
 PAGE = 100
+"""The most rows that one sweep sends."""
 
 RETRY_PAUSE_MIN_MS = 2000
 RETRY_PAUSE_MAX_MS = 300_000
@@ -46,10 +52,15 @@ TOO_OLD = "the task was not acknowledged within seven days, and is no longer sen
 log = logging.getLogger("leasehold")
 
 _help_at: dict[tuple[str, str], float] = {}
+"""The monotonic time at which this process may next send leftover rows, by database and backend."""
 
 
 def new_id(sender: Sender) -> str:
-    """Returns an execution id. The first call asks for the partitions, or its whole transaction would share one."""
+    """Returns an id for a new execution. The id contains its partition.
+
+    The first call asks the server for the partitions. Otherwise all tasks of the first transaction would go to
+    partition 0.
+    """
     if not sender.has_asked_for_partitions:
         try:
             sender.refresh_partitions(REQUEST_DEADLINE)
@@ -81,6 +92,7 @@ def send_unsaved(database: str, body: Json, backend: str, sender: Sender) -> boo
 
 
 def _try_once(send: Callable[[], None], database: str, id: str, backend: str, sender: Sender) -> bool:
+    """Calls `send` unless the sender is paused after an outage. Returns true on success, and only logs an error."""
     if sender.is_paused:
         return False
     try:
@@ -134,6 +146,7 @@ def sweep(database: str, senders: Mapping[str, Sender]) -> bool:
 
 
 def _oldest(rows: Any) -> list[str]:
+    """Returns the ids of the longest-due rows, except those that this process has already sent or postponed."""
     skipped = _handled.skipped(rows.db)
     ids = rows.order_by("due_ms").values_list("id", flat=True)[: PAGE + len(skipped)]
     return [id for id in ids if id not in skipped][:PAGE]
@@ -165,6 +178,7 @@ def _resend(database: str, id: str, senders: Mapping[str, Sender], deadline: flo
     try:
         sender.create(_table.body_of(row, sender.codec), deadline)
     except (LeaseholdError, ValueError) as error:
+        # If the whole server is unavailable, pause the sender. Otherwise only this row is at fault.
         if is_overload(error) or not sender.is_available(deadline):
             sender.pause(max(RETRY_PAUSE_MIN_MS / 1000, advised_pause(error)))
             log.warning("tasks are waiting in the outbox of the database %r: %s", database, error)
@@ -176,7 +190,11 @@ def _resend(database: str, id: str, senders: Mapping[str, Sender], deadline: flo
 
 
 def _postpone(database: str, row: Any, error: str) -> None:
-    """Moves a row behind the others. Even a rejection can end, as when a lane reopens or a key is deployed."""
+    """Schedules another try for a rejected row, so that it does not hold up the others.
+
+    Even a rejection can be temporary, as when a lane reopens or an encryption key is deployed. The pause is a tenth of
+    the row's age, which gives a backoff without counting tries.
+    """
     pause_ms = min(max(_age_ms(row.id) // 10, RETRY_PAUSE_MIN_MS), RETRY_PAUSE_MAX_MS)
     _handled.mark_failed(database, row, error, _table.now_ms() + pause_ms)
     if error != row.error:
@@ -184,6 +202,7 @@ def _postpone(database: str, row: Any, error: str) -> None:
 
 
 def _give_up(database: str, row: Any) -> None:
+    """Stops sending a row whose idempotency key may have expired. The row is kept for an operator to inspect."""
     error = f"{TOO_OLD}. The last error was: {row.error}" if row.error else TOO_OLD
     _handled.mark_failed(database, row, error, _table.now_ms() + RETRY_PAUSE_MAX_MS, is_final=True)
     log.error("%s stays in the outbox of the database %r: %s", row.id, database, error)

@@ -1,4 +1,11 @@
-"""Makes one task durable: in the caller's transaction if possible, and otherwise before its `atomic` returns."""
+"""Makes one task durable: in the caller's transaction if possible, and otherwise before its `atomic` returns.
+
+A task is durable once it is on the server, or in the *outbox*, a table in the application's database from which it is
+sent later. The backend calls `stage` inside the caller's transaction, and `finish` after the commit.
+
+On SQLite, a write outside the caller's transaction can make other transactions fail (see `_sqlite.py`). So a task that
+could not join the transaction goes to the server first, and to the outbox only if that fails.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +25,7 @@ from ._sender import Sender
 
 IDLE_CHECKS = 20
 IDLE_PAUSE = 0.05
-"""The looks for an idle moment of SQLite, and the seconds between them. The server then gets another try."""
+"""The seconds between the `IDLE_CHECKS` tries to find SQLite idle. After those, the server gets another try."""
 
 _warned = Once()
 
@@ -26,6 +33,8 @@ log = logging.getLogger("leasehold")
 
 
 class Enqueue:
+    """One call of `enqueue`. `body` is its create request, and `opened` holds the thread's open connections."""
+
     def __init__(self, backend: str, sender: Sender, body: Json, opened: list[Any], timer: SendTimer) -> None:
         self._backend = backend
         self._sender = sender
@@ -37,6 +46,7 @@ class Enqueue:
         """The database that has the row."""
 
     def stage(self) -> None:
+        """Writes the row in the open transaction if possible. If no outbox exists, checks that the server is up."""
         self.join()
         if self._database or not self._transactions or any(one.needs_rollback for one in self._transactions):
             return
@@ -53,7 +63,7 @@ class Enqueue:
             self._database = self._transactions[0].alias
 
     def finish(self) -> None:
-        """Follows the commit. When it returns, the task is in an outbox or on the server."""
+        """Runs after the commit. When it returns, the task is in an outbox or on the server."""
         if not self._database and not _table.is_sqlite(DEFAULT_DB_ALIAS) and self._save():
             self._database = DEFAULT_DB_ALIAS
         if self._database:
@@ -71,9 +81,11 @@ class Enqueue:
             raise
 
     def _try_server(self) -> bool:
+        """Tries once to send the task without writing a row. Returns true on success."""
         return _delivery.send_unsaved(DEFAULT_DB_ALIAS, self._body, self._backend, self._sender)
 
     def _send_or_save(self) -> None:
+        """Sends the task, or else writes it to the outbox. Raises the server's error if both fail."""
         try:
             self._sender.refresh_partitions()
             self._sender.create(self._body)
@@ -82,11 +94,12 @@ class Enqueue:
                 raise
 
     def _insert(self, database: str) -> None:
+        """Inserts the row, and uses the same write to delete the rows that this process has already sent."""
         _handled.delete_sent(database)
         _table.insert(database, self._row)
 
     def _save(self) -> bool:
-        """Writes the row to the default database, outside any transaction."""
+        """Writes the row to the default database, outside any transaction. Returns false if it cannot."""
         try:
             if not _table.exists(DEFAULT_DB_ALIAS):
                 reason = f'{_table.NAME} is missing or read-only; install the app "leasehold.django" and run migrate'

@@ -1,4 +1,8 @@
-"""Imports the task framework: `django.tasks`, or its backport `django_tasks`, which names a few things otherwise."""
+"""Imports Django's task framework from `django.tasks` (Django 6) or from its backport, `django_tasks`.
+
+The backport is used if the project lists it in `INSTALLED_APPS`, or if Django has no framework of its own. A few names
+differ between the two, so the other modules import the framework only from here.
+"""
 
 from importlib import import_module
 from importlib.util import find_spec

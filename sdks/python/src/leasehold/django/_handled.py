@@ -1,4 +1,4 @@
-"""Records what has happened to a row: it was sent, postponed or given up.
+"""Records what has happened to a row of the outbox, the table of unsent tasks: it was sent, postponed or given up.
 
 On SQLite, a write could fail the project's transactions, so a process first keeps that in memory. Forgetting it is
 safe: the next sweep asks the server about the row again.
@@ -26,13 +26,14 @@ SENT_MAX = 900
 """The sent rows that one statement deletes. Older SQLite versions allow 999 parameters."""
 
 _SENT = math.inf
+"""The value in `_due_ms` for a row that was sent but is not deleted yet. It is never due again."""
 
 _due_ms: defaultdict[str, dict[str, float]] = defaultdict(dict)
 """The time of a row's next try, by database and id. Threads share it, so they iterate over copies."""
 
 
 def skipped(database: str) -> set[str]:
-    """Returns the ids that are not due, whatever the table says."""
+    """Returns the ids that this process has sent or postponed, although the table may still show them as due."""
     now_ms = _table.now_ms()
     for id, due_ms in _due_ms[database].copy().items():
         if due_ms <= now_ms:
@@ -52,7 +53,11 @@ def mark_sent(database: str, id: str) -> None:
 
 
 def mark_failed(database: str, row: Any, error: str, retry_at_ms: int, *, is_final: bool = False) -> None:
-    """Stores the error. A final one is retried only if it could not be stored."""
+    """Stores a row's error and the time of its next try. With `is_final`, the row is never sent again.
+
+    On SQLite the update happens only if the error is new and the database is idle. A final row whose update was skipped
+    comes up again at `retry_at_ms`.
+    """
     rows = _table.rows(database).filter(id=row.id, due_ms__isnull=False)
     update = partial(rows.update, due_ms=None if is_final else retry_at_ms, error=error)
     if not _table.is_sqlite(database):
@@ -77,6 +82,7 @@ def clean_up(database: str, age_ms: int = CLEANUP_AGE_MS) -> None:
     if not (ids := _sent(database)):
         return
     stored = set(_table.rows(database).filter(id__in=ids).values_list("id", flat=True))
+    # Another process has deleted these rows.
     for id in set(ids) - stored:
         _due_ms[database].pop(id, None)
 
@@ -88,4 +94,5 @@ def clean_up(database: str, age_ms: int = CLEANUP_AGE_MS) -> None:
 
 
 def _sent(database: str) -> list[str]:
+    """Returns as many ids of sent rows as one statement can delete."""
     return [id for id, due_ms in _due_ms[database].copy().items() if due_ms == _SENT][:SENT_MAX]

@@ -1,4 +1,9 @@
-"""Runs a Django task as a handler, with Django's context and signals."""
+"""Runs a Django task as a handler, with Django's context and signals.
+
+Django's tasks expect a `TaskResult`, the signals `task_started` and `task_finished`, and arguments as `args` and
+`kwargs`. The wrapper here provides those from a claimed execution. `task` in this file is Django's `Task`, the
+declaration of a function.
+"""
 
 from __future__ import annotations
 
@@ -35,9 +40,10 @@ from ._results import (
 from .backend import LeaseholdBackend
 
 CANCEL_PAUSE = 0.1
-"""The seconds after which a coroutine notices the end of its run."""
+"""The interval, in seconds, at which a coroutine task is checked for cancellation."""
 
 OUTAGE_PAUSE = 5
+"""The seconds by which a task is delayed if its earlier attempts cannot be read during an outage."""
 
 
 class BadResult(Permanent, TypeError):
@@ -46,6 +52,7 @@ class BadResult(Permanent, TypeError):
 
 def handler_of(task: Any, backends: Mapping[str, LeaseholdBackend], function: Callable[..., Any]) -> Handler:
     """Returns a blocking handler, also for a coroutine. So each task has a thread and its own database connections."""
+    # The backend that the task was declared with. `using` may have enqueued it through another one.
     home = backends.get(task.backend) or next(iter(backends.values()))
 
     def handle(payload: Any, ctx: SyncContext) -> Any:
@@ -69,6 +76,7 @@ def _call_of(payload: Any, ctx: SyncContext) -> Call:
 
 
 def _started(task: Any, backend: LeaseholdBackend, call: Call, ctx: SyncContext) -> Any:
+    """Returns the `TaskResult` of a task that is starting, with the errors of its earlier attempts."""
     lease = ctx._lease
     result = stored_result(task, backend.alias, lease.task, call)
     update(
@@ -86,11 +94,13 @@ def _started(task: Any, backend: LeaseholdBackend, call: Call, ctx: SyncContext)
 
 
 def _run(backend: LeaseholdBackend, result: Any, function: Callable[..., Any], ctx: SyncContext) -> Any:
+    """Calls the task's function between Django's signals. `task_finished` shows `READY` if the task will run again."""
+
     def finish(status: Any) -> None:
         update(result, status=status, finished_at=None if status == Status.READY else moment(ctx._lease.now()))
         is_kept = status == Status.SUCCESSFUL and ctx._lease.keeps_result
         if is_kept or not ctx.cancelled:  # The outcome of a cancelled run is dropped, so it is not announced.
-            # Django logs the error of a receiver. It must not repeat work that is done.
+            # `send_robust` only logs a receiver's error. Raising it would retry work that is done.
             signals.task_finished.send_robust(type(backend), task_result=result)
 
     try:
@@ -106,7 +116,8 @@ def _run(backend: LeaseholdBackend, result: Any, function: Callable[..., Any], c
         category = _retried_as(error, failure, backend, ctx)
         finish(Status.READY if category else Status.FAILED)
         if category and category != failure["failure_category"]:
-            # The server compares names, and the handler knows only the classes of the declared backend.
+            # The server matches `retry_on` by category name. The handler knows only the exception classes of the
+            # declared backend, so the category for the enqueuing backend is set here.
             raise Transient(failure["failure_reason"], category=category) from error
         raise
     update(result, _return_value=value)
@@ -115,6 +126,7 @@ def _run(backend: LeaseholdBackend, result: Any, function: Callable[..., Any], c
 
 
 def _call(function: Callable[..., Any], result: Any, ctx: SyncContext) -> Any:
+    """Calls the task's function in this thread. A coroutine is run to its end, or until the task is cancelled."""
     context = [base.TaskContext(task_result=result)] if result.task.takes_context else []
     call = partial(function, *context, *result.args, **result.kwargs)
 

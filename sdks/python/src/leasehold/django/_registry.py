@@ -1,4 +1,8 @@
-"""Knows the project's task functions. A kind is only looked up here, and is never imported."""
+"""Keeps a registry of the project's Django tasks, by the path of their function, which is the execution's kind.
+
+A kind that comes from the server is only looked up here. It is never imported, because anyone who can submit could then
+run any function.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Gives a test's server an address before it runs, so that the first connection of any program can start it."""
+"""Gives a test's server an address before it runs, so that the first connection of any program can start it.
+
+Starting a server takes time, and most tests of a Django project never submit a task. So the test kit hands out this
+relay's address, and starts the real server only when something connects.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from urllib.parse import urlsplit
 
 
 class Relay:
-    """Listens on loopback, and passes each connection on to the address that `target` returns, if it returns one."""
+    """Listens on loopback, and forwards each connection to the URL that `target` returns. `None` closes it."""
 
     def __init__(self, target: Callable[[], str | None]) -> None:
         self._target, self._is_closed = target, False

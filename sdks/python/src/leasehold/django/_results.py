@@ -1,4 +1,8 @@
-"""Translates between an execution and Django's `TaskResult`."""
+"""Translates between an execution and Django's `TaskResult`.
+
+Django's applications read a task's status, errors and return value from a `TaskResult`. The backend builds one from the
+execution and its attempts, or from the task's row in the outbox if it has not been sent yet.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +30,7 @@ PRIORITY_OFFSET = 100
 """Django's priorities go from -100 to 100, and the engine's begin at 0."""
 
 _CLASS_MARK = "\nexception class: "
+"""Separates a stored failure reason from the path of its exception class, which Django's `TaskError` needs."""
 
 
 class Call(BaseModel):
@@ -36,6 +41,7 @@ class Call(BaseModel):
     args: list[Any] = []
     kwargs: dict[str, Any] = {}
     backend: str | None = None
+    """The alias of the backend that enqueued the task. It is `None` if another program submitted it."""
     run_after: datetime | timedelta | None = None
 
 
@@ -48,7 +54,7 @@ class TaskError(base.TaskError):  # type: ignore[misc]
 
 
 def as_json(value: Any, subject: str) -> Any:
-    """Returns a value as it arrives after JSON. The classes of the errors are those of Django's own backends."""
+    """Returns a value as it will read back from JSON. Raises the same error classes as Django's own backends."""
     try:
         return json.loads(json.dumps(base.normalize_json(value), allow_nan=False, ensure_ascii=False).encode())
     except (TypeError, ValueError, RecursionError) as error:
@@ -58,7 +64,7 @@ def as_json(value: Any, subject: str) -> Any:
 
 
 def update(frozen: Any, **fields: Any) -> None:
-    """Sets fields of a task or a result, which only a backend may do."""
+    """Sets fields of Django's frozen `Task` or `TaskResult`, which only a backend may do."""
     for name, value in fields.items():
         object.__setattr__(frozen, name, value)
 
@@ -71,7 +77,7 @@ def moment(ms: int | None) -> datetime | None:
 
 
 def enqueued_ms(id: str) -> int:
-    """Returns the time in an id that `enqueue` has generated."""
+    """Returns the time in an id that `enqueue` generated. The id ends with a UUIDv7, whose top 48 bits are the time."""
     return UUID(id[-36:]).int >> 80
 
 
@@ -93,7 +99,10 @@ def new_result(task: Any, id: str, call: Call) -> Any:
 
 
 def stored_result(declared: Any, alias: str, execution: Json, call: Call) -> Any:
-    """Returns the result of a task as it was enqueued. `using` would refuse a queue that the settings have lost."""
+    """Returns the `TaskResult` of an execution as it was enqueued.
+
+    It copies the declared task, because `using` would reject a queue that has since been removed from the settings.
+    """
     task = copy.copy(declared)
     priority = min(execution["priority"] - PRIORITY_OFFSET, base.TASK_MAX_PRIORITY)
     update(task, backend=alias, queue_name=execution["lane_id"], priority=priority, run_after=call.run_after)
@@ -112,7 +121,10 @@ def outbox_result(declared: Any, alias: str, row: Any, body: Json) -> Any:
 
 
 def note_class(error: BaseException, reported: type[BaseException]) -> str:
-    """Lets the stored reason end with the path of the reported class, or of a base that can be imported."""
+    """Appends the path of the `reported` class to the error's stored reason, and returns that path.
+
+    A class that is defined inside a function cannot be imported, so its nearest importable base is used.
+    """
     kind = next(kind for kind in reported.__mro__ if "<locals>" not in kind.__qualname__)
     path = f"{kind.__module__}.{kind.__qualname__}"
     vars(decisive(error))[NOTE] = _CLASS_MARK + path
@@ -126,6 +138,7 @@ def _error(reason: str, *, is_timeout: bool) -> TaskError:
 
 
 def _error_of(attempt: Json) -> TaskError:
+    """Builds a `TaskError`, with a traceback in Python's format, from a failed attempt."""
     reason, category = attempt.get("failure_reason") or "", attempt.get("failure_category") or ""
     text, mark, path = reason.rpartition(_CLASS_MARK)
     if not mark:
@@ -139,7 +152,10 @@ def _error_of(attempt: Json) -> TaskError:
 
 
 def add_attempts(client: Client, result: Any) -> list[Json]:
-    """Reads the attempts into a result, and returns them. Django does not count one that still runs."""
+    """Reads the started attempts into a result, and returns them.
+
+    Django counts attempts by `worker_ids`, so that list leaves out an attempt that is still running.
+    """
     page = client.call("list_attempts", execution_id=result.id)
     attempts: list[Json] = page["attempts"]
     while page.get("next_cursor") is not None:
@@ -166,6 +182,7 @@ def add_state(client: Client, result: Any, info: Json) -> None:
     elif state in ENDS:
         update(result, status=Status.FAILED)
         last = attempts[-1] if attempts else {}
+        # If no failed attempt caused the end, as with a cancellation, add an error that says what did.
         if last.get("lifecycle") != "ended_failure" or last["ended_at"] != info["completed_at_ms"]:
             result.errors.append(_error(f"{state}: {info.get('reason') or 'no reason'}", is_timeout=state == "expired"))
     if state in ENDS:

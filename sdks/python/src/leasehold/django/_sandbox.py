@@ -3,6 +3,10 @@
 Each thread keeps a connection object of its own, so `atomic` and `on_commit` work there as in production. Below that
 object lies the driver's connection of the test, on which a transaction becomes a savepoint. One lock lets only one
 statement or transaction run at a time, because a rollback would otherwise take the work of another thread with it.
+
+Django's `TestCase` wraps a test in a transaction that never commits, so a handler in another thread would not see the
+test's rows on a connection of its own. The test's connection is the *host*, and another thread's connection object is a
+*guest*.
 """
 
 from __future__ import annotations
@@ -23,7 +27,10 @@ from . import _commit
 
 
 class Turns:
-    """The right to use the test's connections."""
+    """The reentrant lock that a thread holds while it uses the test's connections.
+
+    `on_fault` reports a timeout to the test, because the worker would swallow an error in a handler's thread.
+    """
 
     def __init__(self, timeout: float, on_fault: Callable[[str], object]) -> None:
         self._lock, self._timeout, self._on_fault = threading.RLock(), timeout, on_fault
@@ -69,7 +76,7 @@ class Turns:
 
 
 class Loan:
-    """Replaces the methods by which the connection object of another thread reaches its driver."""
+    """Makes a guest use the host's driver connection, by replacing the methods through which it reaches its driver."""
 
     def __init__(self, guest: Any, host: Any, turns: Turns) -> None:
         self._guest, self._driver, self._turns = guest, host.connection, turns
@@ -93,9 +100,11 @@ class Loan:
                 cursor.execute(statement)
 
     def _set_autocommit(self, is_on: bool) -> None:
+        """Begins a guest's transaction as a savepoint, or ends it. The guest holds the lock in between."""
         if is_on and self._is_in_transaction:
             self._is_in_transaction = False
             try:
+                # This discards only uncommitted work, because `_commit` sets a new savepoint.
                 self._send("ROLLBACK TO SAVEPOINT leasehold_loan", "RELEASE SAVEPOINT leasehold_loan")
             finally:
                 self._turns.leave()
@@ -116,6 +125,7 @@ class Loan:
             self._send("ROLLBACK TO SAVEPOINT leasehold_loan")
 
     def _execute(self, execute: Callable[..., Any], *arguments: Any) -> Any:
+        """Runs one statement of the guest under the lock."""
         with self._turns.taken():
             if self._is_in_transaction or self._guest.vendor != "postgresql":
                 return execute(*arguments)
@@ -158,6 +168,7 @@ def sandbox(timeout: float, on_fault: Callable[[str], object]) -> Iterator[None]
 
 
 def _close(others: list[Any]) -> None:
+    """Closes the real connections that other threads opened. Django allows that only once they are marked as shared."""
     for connection in others:
         connection.inc_thread_sharing()
         connection.close()
@@ -167,6 +178,7 @@ def _close(others: list[Any]) -> None:
 def _taking_turns(hosts: list[Any], turns: Turns) -> Iterator[None]:
     """Makes the test's own thread take turns too, and treats the end of its outermost `atomic` as a commit."""
     plain_enter, plain_exit, plain_insert = Atomic.__enter__, Atomic.__exit__, SQLInsertCompiler.execute_sql
+    # Hooks from before the test, such as those of `setUpTestData`, are never run.
     earlier = {hook for host in hosts for hook in _commit.hooks(host)}
 
     def is_of_test(block: Any) -> bool:

@@ -1,4 +1,9 @@
-"""Sends create requests to the server, so that a repeated request creates nothing."""
+"""Sends Django's tasks to the server, so that sending one twice creates only one execution.
+
+Several processes may send the same row of the outbox, the table of unsent tasks. So `enqueue` chooses the execution's
+id in advance, and each send has an idempotency key that derives from that id. Sends often happen inside a web request,
+so each has a deadline, and all threads pause together after an outage.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +25,13 @@ from ..client import Client
 from ..errors import LeaseholdError, Refused, Unreachable
 
 KEY_LIFETIME_MS = 7 * 24 * 3600 * 1000
+"""The time for which the server remembers a task's idempotency key."""
 
 log = logging.getLogger("leasehold")
 
 
 class Sender:
-    """What the threads of one process know about a server."""
+    """The connection to one server, with its partitions and its pause, which all threads of a process share."""
 
     def __init__(self, client: Client) -> None:
         self._transport = client._async._transport
@@ -36,10 +42,11 @@ class Sender:
         self._paused_until = 0.0
 
     def new_id(self) -> str:
-        """Returns an execution id without calling the server."""
+        """Returns an execution id without calling the server. Its prefix `fpN` selects the partition."""
         return f"fp{secrets.choice(self._partitions)}-{_inbox.uuid7()}"
 
     def refresh_partitions(self, deadline: float = DEADLINE) -> None:
+        """Reads the list of partitions that `new_id` chooses from, unless the cached list is still fresh."""
         if time.monotonic() < self._fresh_until:
             return
         try:
@@ -76,6 +83,7 @@ class Sender:
         return time.monotonic() < self._paused_until
 
     def pause(self, seconds: float) -> None:
+        """Asks all users of this sender not to send for this long. They check `is_paused` themselves."""
         self._paused_until = time.monotonic() + seconds
 
     def retry(self, call: Callable[[], None], limit: float) -> None:
@@ -90,6 +98,7 @@ class Sender:
                 log.warning("retrying the enqueue of a task that is not in the outbox: %s", error)
 
     def _call(self, operation: str, arguments: Json, deadline: float) -> Any:
+        """Makes a call that gives up after `deadline` seconds, and does not wait for an overloaded server."""
         end = time.monotonic() + deadline
 
         def check_deadline() -> None:

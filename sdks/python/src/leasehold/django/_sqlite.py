@@ -3,6 +3,8 @@
 SQLite has one write lock. A transaction that has read cannot wait for it, and fails at once if another connection holds
 it. A writer also waits for all readers, and blocks new ones meanwhile. So the outbox writes inside transactions that
 hold the lock anyway, and otherwise only rarely, at a moment when nobody else uses the database.
+
+The outbox is the table in the application's database that holds each enqueued task until the server has it.
 """
 
 from __future__ import annotations
@@ -16,7 +18,11 @@ from . import _commit
 
 
 def watch(connection: Any, **_: Any) -> None:
-    """Observes the start and the commit of each `atomic`. Django has no signal for either."""
+    """Patches a SQLite backend's class to observe the start and the commit of each `atomic`.
+
+    Django has no signal for either. At the start, it saves the driver's count of changed rows in `_leasehold_changes`,
+    for `has_written`. Before the commit, it lets each waiting task write its row.
+    """
     if connection.vendor != "sqlite" or hasattr(connection, "_leasehold_changes"):
         return
 
@@ -58,7 +64,7 @@ def has_written(connection: Any) -> bool:
 
 
 def runs(connection: Any, statement: str, *, unless: tuple[str, ...]) -> bool:
-    """Returns false if the statement fails with one of these messages."""
+    """Executes a statement, and returns true. Returns false if it fails with one of the messages in `unless`."""
     try:
         with connection.cursor() as cursor:
             cursor.execute(statement)

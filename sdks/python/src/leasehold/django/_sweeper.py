@@ -1,4 +1,9 @@
-"""The threads of `leasehold_worker` that sweep the outboxes. In a supervisor, no frozen task can hold them up."""
+"""Runs the threads of `leasehold_worker` that sweep the outboxes.
+
+The outbox is the table of enqueued tasks that the server has not acknowledged. A *sweep* sends the rows that a crash or
+an outage has left there. If the worker has a supervisor, the threads run in the supervisor's process, where no frozen
+task can hold them up.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +18,7 @@ from django.db import connections
 from . import _table, _workers
 
 INTERVAL = 1
+"""The seconds between sweeps while no row is due."""
 
 RECHECK_INTERVAL = 5
 """The seconds between tries while a database is unreachable or has no outbox."""
@@ -42,7 +48,7 @@ def sweeping() -> Iterator[None]:
 
 
 def _delete_sent_rows() -> None:
-    """Only this process may know that they were sent."""
+    """Deletes the sent rows at shutdown. On SQLite, only this process's memory may record that they were sent."""
     from ._handled import clean_up
 
     for database in _table.databases():
@@ -64,7 +70,9 @@ def _run(database: str, sweep_page: Callable[[str], bool], stop: threading.Event
                 if has_outbox := _table.exists(database):
                     pause = 0 if sweep_page(database) else INTERVAL
             finally:
+                # With `DEBUG`, Django logs each query, and clears the log only when a request starts.
                 connection.queries_log.clear()
+                # Close a connection that may be broken or is not needed, and return a pooled one to its pool.
                 if pause == RECHECK_INTERVAL or connection.settings_dict["OPTIONS"].get("pool"):
                     connection.close()
         except Exception as error:

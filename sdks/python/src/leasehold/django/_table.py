@@ -1,4 +1,4 @@
-"""Reads and writes the outbox table.
+"""Reads and writes the outbox, the table that holds each enqueued task until the server has acknowledged it.
 
 Nothing is cached about the table, so a migration takes effect in running processes. No model signal is sent, because
 an application's receiver for all models may itself enqueue a task.
@@ -20,12 +20,13 @@ from . import _sqlite
 NAME = "leasehold_outbox"
 
 HEAD_START_MS = 2000
-"""How long sweeps leave a new row to the process that wrote it."""
+"""The time for which workers leave a new row alone, so that the process that wrote it can send it."""
 
 _IS_USABLE_ON_POSTGRES = f"""
     SELECT current_setting(%s) = 'off' AND NOT pg_is_in_recovery()
         AND bool_and(has_table_privilege(to_regclass('{NAME}'), privilege))
     FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS privilege"""
+"""True if the database is writable and the user has all rights on the table. It gives NULL for a missing table."""
 
 
 def now_ms() -> int:
@@ -91,6 +92,8 @@ def can_join(connection: Any) -> bool:
 
 
 class NewRow(NamedTuple):
+    """The columns of a row to insert. `models.OutboxTask` describes them."""
+
     id: str
     backend: str
     request: str

@@ -75,7 +75,7 @@ def add_tasks(worker: Worker) -> None:
 
 
 def _connect(worker: Worker) -> None:
-    """Gives a worker without an address the connection of the backends."""
+    """Gives a worker that has no URL of its own the connection settings of the backends in `TASKS`."""
     url, token, ca_file = worker._transport._given
     given = [backend._connection for backend in backends().values()]
     if url or not any(given):

@@ -1,4 +1,9 @@
-"""The backend for `django.tasks`. The kind is the function's path, the lane is the queue, and the ids are the same."""
+"""The backend for `django.tasks`, which runs each Django task as a Leasehold execution.
+
+The execution's kind is the path of the task's function, its lane is the task's queue, and its id is the id of the
+`TaskResult`. `enqueue` normally stores the task in the *outbox*, a table in the application's database, and sends it
+after the commit. `leasehold.django` describes the details.
+"""
 
 from __future__ import annotations
 
@@ -47,11 +52,13 @@ from ._sender import Sender, sender_of
 __all__ = ["LeaseholdBackend"]
 
 _OF_CONNECTION = ("url", "token", "ca_file", "proxy", "codec")
+"""The `OPTIONS` that configure the client. Those in `_OF_SUBMIT` are passed with each submit."""
 _OF_FAILURES = ("retries", "backoff", "retry_on", "timeout", "deadline", "start_within", "after_failure")
 _OF_SUBMIT = (*_OF_FAILURES, "retention", "quota", "budgets", "requires", "tags", "group", "namespace", "schema")
 _OPTIONS = (*_OF_CONNECTION, *_OF_SUBMIT, "within")
 
 _ID = re.compile(r"fp\d{1,5}-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.ASCII)
+"""The form of an execution's id: its partition and a UUID."""
 
 # Django makes a backend for each thread and each asynchronous request. They share their connections.
 _shared_client = lru_cache(maxsize=32)(Client)
@@ -84,6 +91,7 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             raise ValueError(f"unknown option {name!r}; {remedy}")
         if (within := self.options.get("within")) is not None and within not in connections:
             raise ValueError(f'within: {within!r} is not in DATABASES; use a database alias, such as "default"')
+        # Build a dummy submit and the client, so that invalid options fail at startup.
         request = Request.of("task", None, self._submit, SubmitOptions)
         _inbox.check(request, request.body())
         _shared_client(**self._connection)
@@ -108,6 +116,7 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
     def validate_task(self, task: Any) -> None:
         """Raises `InvalidTask`, or else registers the function. Django calls it for each task that is declared."""
         if isinstance(task.run_after, timedelta):  # Django documents a duration, but its own check fails on one.
+            # Django validates every new `Task`, so creating this copy runs the remaining checks.
             replace(task, run_after=None)
             return
         if not isinstance(task.run_after, datetime | None):
@@ -133,6 +142,7 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
 
         opened = _commit.open_connections()
         is_test = bool(_django.kit) or any(map(_commit.is_in_test, opened))
+        # With `within`, the submit goes into the engine's inbox in the caller's transaction, and needs no outbox.
         if (within := self.options.get("within")) and not is_test:
             connection = connections[within]
             with returning_connections():
@@ -161,6 +171,10 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         return result
 
     def _body(self, request: Request) -> Json:
+        """Returns the create request.
+
+        Checks its size now, because the caller is gone by the time the server sees it.
+        """
         body = request.body(time.time_ns() // 1_000_000)
         try:
             _inbox.check(request, body, self._client()._async._transport.codec._size(len(request.payload.data)))
@@ -176,6 +190,7 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         self._announce(result)
 
     def _send_in_test(self, result: Any, body: Json) -> None:
+        """Sends a task without the outbox. The test kit, if it is active, holds the task until the test waits."""
         if kit := _django.kit:
             self._announce(result)
             kit._enqueue(result, body, self._sender().create)
@@ -184,6 +199,7 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
             self._announce(result)
 
     def _announce(self, result: Any) -> None:
+        """Sets the result's `enqueued_at`, and sends Django's `task_enqueued` signal."""
         update(result, enqueued_at=moment(enqueued_ms(result.id)))
         signals.task_enqueued.send(type(self), task_result=result)
 
@@ -233,7 +249,8 @@ class LeaseholdBackend(BaseTaskBackend):  # type: ignore[misc]
         payload = base64.b64decode(context["input_payload"])
         try:
             call = decode(payload, Call)
-        except ValueError:  # Another program has sent none, or one whose fault the result's errors show.
+        # Another program submitted no payload or an invalid one. The result's errors show the latter.
+        except ValueError:
             call = Call()
         result = stored_result(declared, self.alias, info, call)
         add_state(client, result, info)

@@ -53,8 +53,10 @@ class Engine(testing.Engine):
         self.eager = eager
         self._lock = threading.RLock()
         self._unstarted: list[tuple[Worker, bool]] = []
+        """The workers that wait for the server to start, each with its `rerun` option."""
         self._has_own_workers = self._is_closed = False
         self._waits = 0
+        """The number of calls in progress that wait for tasks. While there is one, new tasks are sent at once."""
         self._held: list[tuple[Any, Callable[[], None]]] = []
         """The result of each Django task that waits for `advance`, and the function that sends it."""
         with ExitStack() as self._stack:
@@ -68,6 +70,8 @@ class Engine(testing.Engine):
             self._stack = self._stack.pop_all()
 
     def _open(self) -> str:
+        """Returns the URL of a relay, which starts the real server at the first connection."""
+
         def target() -> str | None:
             try:
                 return self._server_url if self._is_serving else self._serve()
@@ -81,7 +85,7 @@ class Engine(testing.Engine):
         return relay.url
 
     def _worker_url(self) -> str:
-        """Passes the relay by, because the server runs before any worker."""
+        """Returns the server's own URL. Workers need no relay, because the server is running before they start."""
         return self._server_url
 
     def _serve(self) -> str | None:
@@ -99,6 +103,7 @@ class Engine(testing.Engine):
             return self._server_url
 
     def _start_with_tasks(self, worker: Worker, rerun: bool = False) -> None:
+        """Starts a copy of the worker with Django's tasks added, so that the application's worker is not changed."""
         worker = copy.copy(worker)
         worker._handlers = dict(worker._handlers)
         _workers.add_tasks(worker)
@@ -154,6 +159,7 @@ class Engine(testing.Engine):
             result.refresh()
 
     def _send_held(self) -> None:
+        """Sends the held tasks, highest priority first, because the worker may start each one as it arrives."""
         with self._lock:
             self._held.sort(key=lambda held: -held[0].task.priority)
             while self._held:
@@ -172,13 +178,16 @@ class Engine(testing.Engine):
             self._start_with_tasks(_plain_worker([task.queue_name]))
 
     def _on_own_clock(self, body: Json) -> Json:
-        """Moves a delay by the skipped time, because the application has counted it from the machine's clock."""
+        """Converts `delay_until` from the machine's clock to the test server's, which may have skipped ahead."""
         self._serve()
         now = drive(self._plain.call("server_time_ms", {}))["server_time_ms"]
         return body | {"delay_until": body["delay_until"] + now - time.time_ns() // 1_000_000}
 
     def _run_eagerly(self) -> bool:
-        """Runs what a submit has made due, unless that would wait for the caller itself."""
+        """With `eager`, runs the due tasks and returns true.
+
+        It does nothing where that would deadlock: in a handler, inside `atomic`, or during another wait.
+        """
         if not self.eager or self._waits or _current.ctx.get() or _django.is_in_atomic():
             return False
         self.advance()

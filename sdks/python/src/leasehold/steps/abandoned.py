@@ -2,6 +2,9 @@
 
 The journal records each with a `gave_up` entry. The step then stays pending in later runs, even if its outcome arrives,
 so they take the same path. A `forget` entry can *lift* a `gave_up`, after which the step returns as usual.
+
+To *give up* a step means that the handler stops awaiting it. A *fallback* is a step that the handler starts
+in its place. A *branch* is one of the handler's asyncio tasks or threads, and `seq` is a position in the journal.
 """
 
 from __future__ import annotations
@@ -27,12 +30,15 @@ class Abandoned:
         self._run = run
         self._journal = run.journal
         self._inherited_step = run.journal.last_step
+        """The `seq` of the last step that an earlier run stored."""
         self._causes: dict[str, Sequence[str]] = {}
         """The steps that this run has given up, each with the failure that was raised just before."""
         self._called_before: dict[str, int] = {}
         """The steps that no earlier run had given up, each with the number of steps that were called by then."""
         self._unrecorded: list[str] = []
+        """The abandoned steps whose `gave_up` is not queued yet."""
         self._last_recorded: str | None = None
+        """The step of the last queued `gave_up`. Entries are stored in order, so only this one must be awaited."""
         self._pending: dict[asyncio.Task[Any] | None, int] = {}
         """The tasks that await a step which an earlier run has given up, with the `seq` of its `gave_up`."""
 
@@ -110,9 +116,10 @@ class Abandoned:
         return (task for task, given_up_at in self._pending.items() if given_up_at < seq)
 
     def lift_unreplaced(self) -> bool:
-        """Lets the pending steps go on in whose place no step has started. Returns false if there are none.
+        """Lets each pending step continue if no fallback has started in its place. Returns false if there is none.
 
-        Call it when nothing else can move. A step that this run has called meanwhile is no fallback for them.
+        Call it when nothing else in the handler can move. Only a stored step that this run has not called can be a
+        fallback, because one that it has called runs beside the pending step anyway.
         """
         fallback = self._run.fallbacks.last_uncalled_step()
         lifted = sorted(seq for seq in self._pending.values() if seq > fallback)

@@ -1,4 +1,9 @@
-"""Holds what a run must know if it is the method of a durable actor, or sends messages to actors."""
+"""Holds what a run must know if it is the method of a durable actor, or sends messages to actors.
+
+A method holds up its actor's mailbox while it runs, and its state is stored only when it returns. So some steps are
+forbidden in it, and the bodies of its steps must not change the state. This module connects those checks to the step
+runtime. A *rejection* is a method's own `Permanent` error, which lets the mailbox continue.
+"""
 
 from __future__ import annotations
 
@@ -38,6 +43,7 @@ class ActorRun:
             self.forbid(_HOLDS_KEY)
 
     def note_step_called(self) -> None:
+        """Prepares a method for a step: queues the state's generated defaults, and renews the snapshot of the state."""
         if self.activation:
             self.activation.keep_defaults(self._run)
             # The method may have changed its state since a running body began. That body is not to blame.
@@ -53,7 +59,10 @@ class ActorRun:
         self._messages.add(name)
 
     def read_rejections(self, failure: StepFailed) -> None:
-        """Takes the mark of a rejection out of the stored categories. Outside mailboxes, the mark is ordinary text."""
+        """Removes the prefix that marks a rejection from a failure's categories, and sets `_is_rejection` instead.
+
+        Outside mailboxes the prefix is ordinary text, so it is left alone.
+        """
         for one in failure, *failure.others:
             if (self._run.lease.mailbox or one.name in self._messages) and one.category.startswith(REJECTED):
                 one.category = one.category.removeprefix(REJECTED)

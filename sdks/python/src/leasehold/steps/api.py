@@ -37,11 +37,13 @@ class Steps(ChildSteps, CurrentSteps):
     """The steps of one run. Each returns its stored outcome if the journal has one under its name."""
 
     def _check_body(self, name: Name, body: object) -> None:
+        """Rejects a body that is not a function, unless the step has a stored outcome and so will not call it."""
         record = self._run.journal.records.get(self._full(name))
         if not callable(body) and (not record or record.kind == "backoff"):
             raise TypeError(f"the body of a step must be a function, got {type(body).__name__}; write lambda step: ...")
 
     def _with_defaults(self, options: Mapping[str, Any]) -> Json:
+        """Merges a step's options over the defaults, and expands the name in `undoes` with this scope."""
         merged = self._run.step_defaults | present(**options)
         if "undoes" in merged:
             if not isinstance(merged["undoes"], str | tuple):
@@ -85,6 +87,7 @@ class Steps(ChildSteps, CurrentSteps):
         run = self._run
         full = self._claim(name)
         if record := run.stored_result(full):
+            # With parallel branches, even a stored result must wait for its turn in the journal's order.
             if run.has_branches:
                 await run.outcomes.deliver(full, _at_once, partial(run.journal.place, full))
             return await run.decode(full, record.value, returns, RENAME)
@@ -165,7 +168,8 @@ class Steps(ChildSteps, CurrentSteps):
         full = self._full(name)
         is_new = full not in run.journal.records
         if timeout is None and has_timed_out(run.journal, full):
-            timeout = 0  # Earlier code had one, and the stored outcome stays.
+            # An earlier version of the code had a timeout here, and the journal says that it won. Keep that outcome.
+            timeout = 0
         branches = {"message": self.message(topic, returns)} | ({} if timeout is None else {"timeout": timer(timeout)})
         run.claim(full)
         won = await Choice(run, full, branches).make()

@@ -2,6 +2,10 @@
 
 asyncio has no call for that, so this reads the task's chain of coroutines and the objects that they hold.
 An unknown await counts as outside work, which only delays a park.
+
+A workflow may park only if all its asyncio tasks wait for steps or for each other. Parking cancels the handler, so it
+would cut off a task that is reading a socket or waiting for a thread. This module tells those cases apart, and finds
+the timers that may still wake or cancel a task.
 """
 
 from __future__ import annotations
@@ -22,6 +26,7 @@ _SOCKETS = ("psycopg.waiting", "SocketStream")
 """The code that waits for a socket through an `asyncio.Event`."""
 
 _LIBRARIES = tuple(sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib"))
+"""The folders of the standard library and of installed packages, which hold no application code."""
 
 
 def _chain(task: asyncio.Task[Any]) -> Iterator[tuple[object, FrameType]]:
@@ -56,7 +61,11 @@ def _module(frame: FrameType) -> str:
 
 
 def awaited_by(task: asyncio.Task[Any]) -> Literal["run", "sleep", "outside"]:
-    """Returns `run` for a step or for other tasks, and `outside` for a thread, a socket or the task's next turn."""
+    """Classifies what a task awaits.
+
+    Returns `run` for a step or for other tasks, `sleep` for `asyncio.sleep`, and `outside` for a thread, a socket or
+    the task's next turn on the event loop.
+    """
     frames = [frame for _, frame in _chain(task)]
     waiter = getattr(task, "_fut_waiter", None)
     if task.done():
@@ -70,6 +79,8 @@ def awaited_by(task: asyncio.Task[Any]) -> Literal["run", "sleep", "outside"]:
     if module.startswith(("asyncio.", "anyio.")) and function in _JOINS:
         names = " ".join(f"{_module(frame)} {frame.f_code.co_qualname}" for frame in frames)
         return "outside" if any(name in names for name in _SOCKETS) else "run"
+    # The task awaits another task directly, through `asyncio.gather` (whose future has `_children`), or through
+    # `asyncio.shield`.
     is_join = isinstance(waiter, asyncio.Task) or hasattr(waiter, "_children") or _callback(waiter, "shield.")
     return "run" if is_join or module.startswith("leasehold.steps") else "outside"
 
@@ -93,6 +104,7 @@ def timers_of(task: asyncio.Task[Any]) -> set[float]:
 
 
 def _timers(held: Any) -> Iterator[float]:
+    """Yields the due times of the timers behind an object that a coroutine holds, such as an `asyncio.timeout`."""
     # The type alone is looked at, because a user's object may be a lazy proxy.
     kind = type(held)
     if kind is MethodType:  # The exit of a with block.

@@ -26,6 +26,8 @@ D = TypeVar("D")
 
 
 class _OnLoop:
+    """The base of the blocking classes. It runs each call on the event loop, while the handler's thread waits."""
+
     def __init__(self, run: RunState) -> None:
         self._run = run
 
@@ -37,6 +39,7 @@ class _OnLoop:
                 run.misuse(
                     "", "steps cannot be called from a thread that you started; run parallel branches with steps.gather"
                 )
+            # While this thread waits in a step, it runs no code of the handler, and must not keep the run from parking.
             run.branches.count(threads=-1)
             try:
                 return await work
@@ -94,6 +97,7 @@ class SyncSteps(_OnLoop, CurrentSteps):
             try:
                 return await asyncio.gather(*tasks)
             except Exception:
+                # Let the running bodies finish first, so that their results are stored.
                 await self._run.calm()
                 for task in tasks:
                     task.cancel()
@@ -257,6 +261,8 @@ class SyncSteps(_OnLoop, CurrentSteps):
     timer = staticmethod(Steps.timer)
 
     def _now(self, function: Callable[[], T]) -> T:
+        """Runs a synchronous method of `Steps` on the event loop, the only thread that may touch the run's state."""
+
         async def called() -> T:
             return function()
 

@@ -1,4 +1,8 @@
-"""Tracks the bodies of a run that have started and not ended."""
+"""Tracks the bodies of a run that have started and not ended.
+
+A run must not park or end while a body is running, because its outcome would be lost. A body is *late* if the handler
+has stopped waiting for it, but it may still finish so that its result and its undo are stored.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ from typing import Any
 
 
 class Bodies:
-    """Its length is the number of bodies that the handler awaits. Late bodies (see `Body`) are counted apart."""
+    """Its length is the number of bodies that the handler awaits. Late bodies are counted separately."""
 
     def __init__(self) -> None:
         self._running: dict[object, asyncio.Task[Any] | None] = {}
@@ -45,5 +49,6 @@ class Bodies:
         del self._late[body]
 
     def cut_off_late(self) -> None:
+        """Ends the grace period of all late bodies at once."""
         for cut_off in list(self._late.values()):
             cut_off()

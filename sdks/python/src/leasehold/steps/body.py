@@ -1,4 +1,8 @@
-"""Runs a body in a task of its own, so that its caller can go on without it."""
+"""Runs a step's body in its own asyncio task, so that the handler can continue without it.
+
+That is needed when the body has a timeout, and when it must be allowed to finish although the handler was cancelled. A
+body that was cut off between its side effect and its result would never get its undo.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +37,7 @@ class Body:
 
     @property
     def is_late(self) -> bool:
+        """True while the body is still running although its caller has stopped waiting."""
         return self._run.bodies.is_late(self)
 
     async def outcome(self, work: Coroutine[Any, Any, Outcome], timeout: float | None) -> Outcome | None:
@@ -46,6 +51,7 @@ class Body:
         context = copy_context()
         context.run(current_body.set, self)
         context.run(shield.set, self._shield)
+        # In a blocking handler, a body with a timeout needs its own thread, so that the handler's thread can return.
         context.run(detach, has_own_thread=timeout is not None)
         self._task = asyncio.create_task(work, context=context)
 

@@ -2,6 +2,10 @@
 
 A workflow parks only when all of its asyncio tasks are waiting. To track those tasks, the worker installs a task
 factory on the event loop, which wraps any factory that you have already set.
+
+A *branch* is one of those tasks or threads. A *move* is anything that the handler does, such as calling a step or
+starting a task, and the handler is *quiet* once it makes no more moves. The *driver* is the loop that writes the run's
+entries and parks it.
 """
 
 from __future__ import annotations
@@ -27,7 +31,9 @@ READY_MAX = 128
 """The ready callbacks of the event loop that are searched for one of the handler."""
 
 current_body: ContextVar[object | None] = ContextVar("current_body", default=None)
+"""The body of the step in which the caller runs, if any."""
 _owner: ContextVar[Branches | None] = ContextVar("owner", default=None)
+"""The branches of the run to which the caller belongs. New asyncio tasks inherit it."""
 
 
 class _Factory:
@@ -40,18 +46,20 @@ class _Factory:
         context = copy_context() if options.get("context") is None else options["context"]
         branches = context.get(_owner)
         step: Any = context.get(_current.step)
+        # A task that a step's body creates gets a position, by which agents inside that body are told apart.
         if branches and step and options.get("context") is None:
             context.run(body_task.set, branches.in_bodies[step.name, step.retry_count].add(work))
             options["context"] = context
 
         task = self._earlier(loop, work, **options) if self._earlier else asyncio.Task(work, loop=loop, **options)
+        # Tasks in a step's body are not branches, and neither are the calls of a handler's thread (a guest).
         if branches and not context.get(current_body) and not context.get(guest):
             branches.add(task)
         return task
 
 
 class Branches:
-    """The tasks and threads of one run."""
+    """The tasks and threads of one run. Setting `changed` wakes the driver."""
 
     def __init__(self, changed: asyncio.Event) -> None:
         self._changed = changed
@@ -72,6 +80,7 @@ class Branches:
         self._moved = asyncio.Event()
 
     def start(self, handler: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Starts the handler in a new task, and installs the task factory if the loop lacks it."""
         if not isinstance(earlier := self._loop.get_task_factory(), _Factory):
             self._loop.set_task_factory(_Factory(earlier))
         context = copy_context()
@@ -79,6 +88,7 @@ class Branches:
         return asyncio.create_task(handler, context=context)
 
     def add(self, task: asyncio.Task[Any]) -> None:
+        """Registers a task as a branch that the current task has created."""
         if task not in self.tasks:
             self.tasks[task] = asyncio.current_task()
             creator = self.positions.get(self.tasks[task])
@@ -92,6 +102,7 @@ class Branches:
         self.count()
 
     def count(self, threads: int = 0, holds: int = 0) -> None:
+        """Records a move, and adds to the numbers of threads and holds."""
         self.threads += threads
         self.holds += holds
         self.moves += 1
@@ -108,6 +119,7 @@ class Branches:
 
     @contextmanager
     def hold(self) -> Iterator[None]:
+        """Keeps the run from parking during the block."""
         self.count(holds=1)
         try:
             yield
@@ -123,7 +135,10 @@ class Branches:
         return timers
 
     async def settle(self, *, is_thorough: bool = False) -> None:
-        """Returns once the event loop has gone round without a move of the handler."""
+        """Returns once the event loop has gone round without a move of the handler.
+
+        Without `is_thorough`, it also returns as soon as the loop has no ready callback of this handler.
+        """
         quiet = 0
         while quiet < QUIET_TURNS and (is_thorough or self._may_be_ready()):
             moves = self.moves
@@ -131,7 +146,10 @@ class Branches:
             quiet = quiet + 1 if self.moves == moves else 0
 
     def _may_be_ready(self) -> bool:
-        """Spares the quiet turns on asyncio's own loop, which shows its ready callbacks."""
+        """Returns false if the event loop certainly has no ready callback of this handler.
+
+        Only asyncio's own loop shows those callbacks. On any other loop this returns true.
+        """
         ready = getattr(self._loop, "_ready", None)
         # Threads append to it, so it is copied.
         return ready is None or len(ready) > READY_MAX or any(one._context.get(_owner) is self for one in ready.copy())

@@ -2,6 +2,10 @@
 
 A handler may catch any failure, so the failure is stored and raised first. The journal marks it as a bug, which lets
 any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
+
+Here a park waits for a deploy that fixes the code, instead of failing the workflow and running its undos. A *bug* is an
+error such as `NameError` that only new code can fix. To *forget* a step is to append an entry that makes later runs
+ignore its stored outcome.
 """
 
 from __future__ import annotations
@@ -27,7 +31,10 @@ def is_programming_error(error: BaseException) -> bool:
 
 
 def marked_as_bug(reason: str, error: BaseException) -> str:
-    """Returns the reason with its prefix. If that is too long, it loses frames and keeps the note at its end."""
+    """Returns the reason with the prefix that marks a bug.
+
+    If that is too long, it loses stack frames. The error's *note*, text that an adapter has appended, stays whole.
+    """
     note: str = vars(decisive(error)).get(NOTE, "")
     return fitted(BUG_PREFIX + reason.removesuffix(note), REASON_BYTES_MAX - len(note)) + note
 

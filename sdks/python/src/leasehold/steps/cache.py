@@ -1,4 +1,9 @@
-"""Keeps journals between the runs of their executions, so that a worker reads each entry once."""
+"""Keeps journals between the runs of their executions, so that a worker reads each entry once.
+
+A workflow runs again from its first line after each wait, and needs its whole journal each time. Without the cache, a
+long workflow would download its growing journal on every run. An entry's `seq` is its position. The *floor* is the
+first entry that `steps.restart` has not deleted.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +22,10 @@ HANDOVER_MAX = 1
 
 
 async def read(lease: Lease, after: int) -> list[Json]:
+    """Reads a page of the entries after position `after`."""
     page = await lease.repeat("list_steps", {"execution_id": lease.id, "after": after})
-    # A restart after the claim is another worker's. The steps behind it need a seed that this lease does not have.
+    # Stop before a restart (an entry with a floor) that happened after this claim. It is another worker's, and the
+    # steps after it need a seed for their idempotency keys that this lease does not have.
     claimed = lease.task["steps"]["length"]
     return list(takewhile(lambda entry: entry["seq"] <= claimed or entry.get("floor") is None, page["items"]))
 
@@ -37,12 +44,16 @@ async def catch_up(lease: Lease, journal: Journal) -> list[Json]:
 
 
 class Cache:
-    """A run takes its journal out and puts it back. The one that has rested longest is dropped first."""
+    """A least-recently-used cache of up to `size_max` bytes.
+
+    A run takes its journal out, and puts it back afterwards.
+    """
 
     def __init__(self, size_max: int) -> None:
         self._room = size_max
         self._journals: OrderedDict[tuple[str, int], Journal] = OrderedDict()
         self._lent: dict[tuple[str, int], tuple[Lease, asyncio.Future[None]]] = {}
+        """The journals that runs have taken, each with a future that is resolved when the journal returns."""
 
     async def take(self, lease: Lease) -> Journal:
         """Returns the journal as of the claim. `put` must follow."""
@@ -51,6 +62,7 @@ class Cache:
         floor = steps["floor"]
         length = steps["length"]
         items = steps.get("items") or []
+        # This worker may claim a workflow again before its previous run has finished parking. Wait for that journal.
         if (lent := self._lent.get(key)) and lent[0].is_ending:
             await asyncio.wait([lent[1]], timeout=HANDOVER_MAX)
 
@@ -70,6 +82,7 @@ class Cache:
         return journal
 
     def put(self, lease: Lease, journal: Journal | None) -> None:
+        """Returns a run's journal to the cache. `None` only ends the loan, for a workflow that has completed."""
         key = _key(lease)
         if (lent := self._lent.get(key)) and lent[0] is lease:
             self._lent.pop(key)[1].set_result(None)

@@ -1,4 +1,8 @@
-"""The steps that create children: tasks, and messages to actors."""
+"""Implements the steps that create child executions: `spawn` and `call` for tasks, `ask` and `tell` for actors.
+
+Each queues a `spawn` entry in the journal. The server creates the child when it stores that entry, so the child is
+created exactly once. When the child finishes, the server appends an `ended` entry with its outcome.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +74,8 @@ class Spawned(Generic[Out]):
         try:
             id = await run.until(name, check)
         except StepFailed:
-            await self.result()  # Raises the refusal in its turn.
+            # The child was rejected. `result` raises that failure in the journal's order, as for any other outcome.
+            await self.result()
             raise
         seq = run.journal.records[name].seq
         await run.outcomes.turn(name, lambda: (seq, math.inf))
@@ -99,9 +104,11 @@ class ChildSteps:
         self._prefix = prefix
 
     def _full(self, name: Name) -> str:
+        """Returns a step's name with the prefix of this scope."""
         return self._prefix + ("/".join(map(str, name)) if isinstance(name, tuple) else name)
 
     def _claim(self, name: Name) -> str:
+        """Reserves a step's name for this call, and returns its full name."""
         self._run.claim(full := self._full(name))
         return full
 
@@ -135,7 +142,10 @@ class ChildSteps:
         detached: bool = False,
         is_message: bool,
     ) -> Spawned[Any]:
-        """Builds the requests only for a child that is not stored yet."""
+        """Queues the entry that creates a child, unless the journal has it.
+
+        Only then does it call the `build` functions.
+        """
         run = self._run
         full = self._claim(name)
         run.actor.note_step_returned()
@@ -160,6 +170,8 @@ class ChildSteps:
                     child["policy"] = {"trace_context": trace, **child.get("policy", {})}
                 if not run.lease.has_steps_3 and request.options.keys() & {"group", "start_within", "start_by"}:
                     run.lease.warn_once(None, _NEEDS_FORMAT_6)
+                # If this step was forgotten after it had created a child, name that child so that the server can reuse
+                # it.
                 former = run.journal.former_children.get(full) if run.lease.has_steps_2 else None
                 members = present(kind="spawn", name=full, child=child, of=former, undo=undo)
                 run.write(Entry(members, child_size=2 * size if undo else size, needs_now=request.needs_now))
@@ -177,6 +189,7 @@ class ChildSteps:
         """Waits for every child, and wakes once. Returns the results in order, or raises the first failure."""
         journal = self._run.journal
         children = list(children)
+        # The number of leading children that are known to have ended, so that each check continues from there.
         ended = 0
         sources = [("spawn", child._name) for child in children]
 

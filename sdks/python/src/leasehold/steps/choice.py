@@ -1,4 +1,10 @@
-"""Waits for a time, for a child, or for the first of several branches."""
+"""Waits for a time, for a child, or for the first of several messages, timers and children.
+
+`steps.first` and `steps.receive` make a *choice*, and store the label of the winner as their result, so that every
+later run takes the same path. The winner is the branch whose deciding entry comes first in the journal. A *branch* here
+is one alternative of a choice. A `Need` says what a step is still waiting for, and a step's *turn* is its permission to
+return, which is given in the journal's order.
+"""
 
 from __future__ import annotations
 
@@ -54,6 +60,7 @@ def _time(when: When) -> Json:
 
 
 def slept(journal: Journal, name: str) -> Need | None:
+    """Returns `None` once the sleep of this name has ended, and otherwise what it needs."""
     record = journal.records.get(name)
     if record and record.kind != "sleep":
         raise other_kind(name, record)
@@ -67,6 +74,7 @@ def has_timed_out(journal: Journal, name: str) -> bool:
 
 
 def child_result(journal: Journal, name: str) -> bytes | Need | None:
+    """Returns a child's result, or what is needed until it has ended. Raises `StepFailed` if it did not succeed."""
     record = journal.records.get(name)
     if record and record.kind != "child":
         raise other_kind(name, record)
@@ -87,9 +95,11 @@ class Choice:
             label: (branch.kind, f"{name}/{label}" if branch.kind == "sleep" else branch.name)
             for label, branch in branches.items()
         }
+        """What each branch waits for, by label."""
         self._decider = name
         """The step that has decided the choice. The choice takes its turn at that step's place."""
         self._sleeps = [] if name in run.journal.records else new_sleeps(run.journal, self._timers)
+        """The entries of the timers that are not queued yet. They are written only if no branch has ended already."""
 
         for timer in self._timers:
             run.claim(timer)
@@ -104,6 +114,7 @@ class Choice:
             run.misuse(name, f"a topic must be 1 to {NAME_BYTES_MAX} bytes long")
 
     async def make(self) -> Won:
+        """Returns the winner with its decoded value."""
         label, value = await self._run.outcomes.deliver(
             self._name, self._made, lambda: self._run.journal.place(self._decider)
         )
@@ -125,6 +136,7 @@ class Choice:
         return await run.until(name, self._check)
 
     def _check(self) -> tuple[str, bytes | None] | Need:
+        """Returns the stored winner and its value, or waits until the choice is stored."""
         if not (record := self._run.journal.records.get(self._name)):
             return Need("write", self._name)
         if record.kind != "result":
@@ -136,6 +148,7 @@ class Choice:
             raise
 
     def _await_branch(self) -> Need | None:
+        """Returns `None` once a branch has ended. Otherwise it starts the timers, and returns what it waits for."""
         if need := self._run.abandoned.unstored():  # A step that was given up may free a message.
             return need
         if self._earliest():
@@ -156,6 +169,7 @@ class Choice:
         return min(ended, default=None)
 
     def _choose(self, label: str, seq: int) -> None:
+        """Queues the choice. For a message, the entry's `of` is the message's position, which marks it as taken."""
         run = self._run
         entry = Entry({"kind": "result", "name": self._name}, encode(label))
         if self._branches[label].kind == "message":
@@ -169,6 +183,7 @@ class Choice:
         run.write(entry)
 
     def _stored(self, choice: bytes | None, of: int | None) -> tuple[str, bytes | None] | Need:
+        """Reads a stored choice. Raises `Misuse` if it does not fit the branches of the current code."""
         journal = self._run.journal
         label = None
         with suppress(ValueError):

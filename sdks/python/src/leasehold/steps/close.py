@@ -1,4 +1,8 @@
-"""Closes a topic, and takes the messages that are left."""
+"""Implements `steps.close`, which closes a topic and takes the messages that are left.
+
+A message that arrived just before a workflow completed would otherwise be accepted and never read. After the `close`
+entry, the server rejects further messages on the topic. A message's `seq` is its position in the journal.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +32,7 @@ async def close(run: RunState, name: str, topic: str, returns: Any) -> list[byte
 
     # The `close` is stored first, so that no message can arrive after the rest has been taken.
     if name not in journal.records:
+        # The 21 bytes leave room for a slash and a `seq` of up to 20 digits.
         if not 1 <= len(topic.encode()) <= NAME_BYTES_MAX or len(name.encode()) > NAME_BYTES_MAX - 21:
             run.misuse(
                 name,
@@ -60,6 +65,7 @@ async def close(run: RunState, name: str, topic: str, returns: Any) -> list[byte
     if rest:
         await run.outcomes.keep_turn(f"{name}/{rest[-1]}")
 
+    # Build the answer from the journal, so that a later run returns the same messages.
     seqs = (seq for seq, message in journal.messages.items() if message[0] == topic)
     seen = {seq: one for seq in seqs if (one := journal.records.get(f"{name}/{seq}"))}
     for seq in seen:

@@ -1,4 +1,10 @@
-"""Drives one run: sends its writes one at a time, reads news, and parks it when all its branches wait."""
+"""Drives one run: sends its writes one at a time, reads news, and parks it when all its branches wait.
+
+Steps only queue entries and block. The driver is the one place that sends those entries to the server, so that parallel
+steps share writes and the journal has one order. A *branch* is one of the handler's asyncio tasks or threads. *News*
+are the entries that others add: messages, the ends of children, and proof that a time has come. A *misuse* is a fault
+in the handler's code, for which the execution parks until a deploy fixes it.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +33,14 @@ NEWS_PAUSE = 0.5
 """The seconds between two reads for news, in a run that waits but cannot park."""
 
 NEWS = ("ended", "message", "woke")
+"""The kinds of entries that are news. A `woke` entry only records the server's time, which ends due sleeps."""
 
 
 async def drive(run: RunState) -> Ending:
-    """Returns a report, `Parked` or `Rerun`. The handler is then unwinding, unless it has ended."""
+    """Drives a run to its end, and returns a report, `Parked` or `Rerun`.
+
+    The handler has then either ended or been cancelled.
+    """
     driver = _Driver(run)
     lease = run.lease
     try:
@@ -138,7 +148,11 @@ class _Driver:
                 run.learn(entries)
 
     async def _look(self) -> list[Json] | None:
-        """Returns new entries, or none if the server's clock has reached a sleep's time. An entry must prove that."""
+        """Pauses, and then returns the journal's new entries.
+
+        Returns `None` if the server's clock has reached a sleep's time. The caller then writes a `woke` entry, because
+        a sleep ends only through an entry with a later time.
+        """
         due = wake_at(self._run)
         left = NEWS_PAUSE if due is None else (due - self._lease.now()) / 1000
         await asyncio.sleep(min(max(left, NEWS_PAUSE / 10), NEWS_PAUSE))
@@ -147,10 +161,12 @@ class _Driver:
         return await read(self._lease, self._journal.length)
 
     def drop_news(self) -> None:
+        """Cancels the pending read for news. The response to a write brings the news too."""
         if news := self._news:
             self._news = None
             if not news.cancel() and not news.cancelled():
-                news.exception()  # The next call meets the same error.
+                # Retrieve the error so that asyncio does not log it. The next call will meet the same error.
+                news.exception()
 
     async def write(self, write: Write) -> Ending | None:
         """Sends a write and learns its answer. Returns the end of the run, if this is it."""
@@ -167,7 +183,8 @@ class _Driver:
             self._thaw()
             return self._refused(write.entries, refusal)
         except (LeaseLost, LeaseholdError):
-            run.writes.requeue(write.entries)  # A lease that lingers can still store them.
+            # After a cancellation, the server may still accept these entries for a while (see `_worker/linger.py`).
+            run.writes.requeue(write.entries)
             raise
 
         if not run.writes.has_journal:
@@ -188,9 +205,10 @@ class _Driver:
         return None
 
     def _restore_values(self, items: list[Json], written: list[Entry]) -> Json | None:
-        """Puts the values of a write into its answer, which omits them. Returns the last spawn that adopted a child.
+        """Copies the values of a write into its response, which omits them.
 
-        Apart from news, the answer has exactly the entries of this write, in order.
+        Apart from news, the response has exactly the entries of this write, in order. Returns the last `spawn` that
+        reused the child of a forgotten step, if any.
         """
         lease = self._lease
         own = (item for item in items if item["kind"] not in NEWS)
@@ -224,6 +242,7 @@ class _Driver:
 
         lease.writes += 1
         members = [entry.json() for entry in entries]
+        # `sequence` lets the server recognise a repeated write. `seen` tells it which entries this run already has.
         write = present(sequence=lease.writes, seen=self._journal.length, entries=members, park=park)
         return dict(await lease.call("write_steps", write, sum(entry.size + 300 for entry in entries)))
 

@@ -1,4 +1,8 @@
-"""Logs what a run leaves behind when it parks or completes."""
+"""Logs what a run leaves behind when it parks or completes.
+
+These are warnings about likely mistakes that the SDK cannot fix: an effect that will not be undone, unread messages, or
+a run that took another path than an earlier one.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,7 @@ from .state import RunState
 
 
 def log_leftovers(run: RunState) -> None:
-    """Names the effects and messages that a completed handler has not seen."""
+    """Warns if a handler completes with unread messages, or without an abandoned step that took effect after all."""
     lease = run.lease
     records = run.journal.records
     for name in run.journal.given_up.keys() | run.abandoned.steps():
@@ -27,6 +31,7 @@ def log_leftovers(run: RunState) -> None:
 
 def log_other_path(run: RunState) -> None:
     """Warns of a stored result that this run has not reached. That suggests a race which the journal cannot order."""
+    # Without parallel branches there is no race, so a skipped step just means that the code has changed.
     if not run.order.has_had_turns:
         return
 

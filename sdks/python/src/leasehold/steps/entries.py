@@ -1,4 +1,8 @@
-"""The types that the parts of a run share: new entries, the needs of branches, and the ends of a run."""
+"""Defines the types that all parts of the step runtime share.
+
+An `Entry` is something that the run wants to append to the journal. A `Need` says why a *branch*, one of the handler's
+asyncio tasks or threads, is blocked. An `Ending` is the reason why a run ends.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +17,10 @@ from .journal import Record
 
 VALUE_BYTES_MAX = 8 << 20
 FORGET_NAMES_MAX = 256
+"""The most step names in one `forget` entry."""
 
 SAVED_WAIT = "leasehold.wait/"
-"""With a step's key, the name of a wait's outcome that was stored before its step."""
+"""The prefix under which a wait's outcome is saved if the run has not reached that wait. The step's key follows."""
 
 DEFAULTS = "leasehold.defaults"
 """The name of the result that keeps the unstable defaults of an actor's state for later runs of a message."""
@@ -47,6 +52,7 @@ class Need:
 
     @classmethod
     def one(cls, kind: str, name: str) -> Need:
+        """Returns the need for a single source."""
         return cls("any", name, [(kind, name)])
 
 
@@ -60,6 +66,7 @@ class Entry:
     members: Json
     value: Encoded | None = None
     child_size: int = 0
+    """The bytes of the payloads of its child or its undo, which count toward the size of a write."""
     needs_now: bool = False
     """True while the `delay_until` of its child is a duration, to which the write adds the server's time."""
 
@@ -69,6 +76,7 @@ class Entry:
 
     @property
     def is_final_error(self) -> bool:
+        """True for an error after which the step is not retried. An error with `sleep_ms` starts a backoff."""
         return self.members["kind"] == "error" and "sleep_ms" not in self.members
 
     def json(self) -> Json:
@@ -106,6 +114,8 @@ class StepBug(Misuse):
 
 @dataclass(frozen=True)
 class Restart:
+    """Ends the run for `steps.restart`. `carried` is the value for the next run."""
+
     carried: Encoded
 
 
@@ -121,7 +131,10 @@ Ending = Report | Misuse | Restart | Rerun | Parked
 
 
 def other_kind(name: str, record: Record) -> StepFailed | Misuse:
-    """Answers a call that finds an entry of another kind. A final error fits every call."""
+    """Returns the error for a step that finds a record which is not its own kind of outcome.
+
+    A stored final error is raised for any kind of step. Anything else means that the code has changed under the name.
+    """
     if record.kind == "failed" and record.failure:
         failure = StepFailed(name, *record.failure)
         failure._tries = record.errors

@@ -1,4 +1,9 @@
-"""Follows the final errors of steps: from the body to the journal, to the handler, and to being forgotten."""
+"""Follows the final errors of steps: from the body to the journal, to the handler, and to being forgotten.
+
+A *final* error is one after a step's last retry. It is first held back while other bodies run, then stored, and then
+raised in the handler. If it ends the handler, the step is *forgotten*, so that a retry or a replay runs it again. If
+the handler catches it and calls another step, it stays.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +19,7 @@ class Failures:
         self._held_back: dict[str, Entry] = {}
         """Final errors are queued only once no body runs, so that they follow the results of their siblings."""
         self._unraised: set[str] = set()
+        """The steps whose final error has not reached the handler yet."""
         self._seen: list[str] = []
         self._last: Sequence[str] = ()
         self._to_forget: set[str] | None = None

@@ -2,6 +2,8 @@
 
 A fallback is the first step after the handler has received a failure or cancelled a step. A body or a wait is only
 stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
+
+To *give up* a step is to stop awaiting it. An entry's `seq` is its position in the journal.
 """
 
 from __future__ import annotations
@@ -49,6 +51,7 @@ class Fallbacks:
         self._given_up_at = 0
 
     def note_give_up(self, name: str) -> None:
+        """Notes that the handler has abandoned a step, which makes the next step that it calls a fallback."""
         stored = self._journal.given_up.get(name)
         if self._run.lease.has_steps_2:
             self._given_up_at = max(self._given_up_at, stored.seq if stored else self._journal.length + 1)

@@ -1,4 +1,15 @@
-"""Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing."""
+"""Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing.
+
+The server stores a journal as a list of entries, each with a position (`seq`) and the server's time. Replaying them
+here gives one `Record` for each step name, which is all that a run needs to skip finished steps. The entries are:
+
+* `result`, `error`, `sleep`, `spawn` and `close`: written by steps. An `error` with `wake_at` starts a backoff, and one
+  without a name records a park for a fault in the code.
+* `message` and `ended`: added by the server for a sent message and for a finished child.
+* `gave_up`: the handler stopped awaiting a step.
+* `forget`: makes steps run again, lifts a `gave_up`, or with a `floor` restarts the workflow.
+* `spawn` with `undoes`: a step's undo has started. `kept` restores the step's result after that.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +29,10 @@ ENTRY_BYTES = 400
 """The memory of an entry beside its value, roughly."""
 
 VOID_MAX = 1000
-"""The most forgotten steps whose frames are withdrawn at once. More marks would push text out of the stream."""
+"""The most forgotten steps whose streamed output is withdrawn at once.
+
+Each takes a frame in the stream, and more of those would push text out of it.
+"""
 
 TIMED_OUT = "step_timeout"
 
@@ -36,17 +50,20 @@ class Record:
     kind: Literal["result", "failed", "backoff", "sleep", "child", "close"]
     seq: int
     errors: int
+    """The number of the step's failed tries."""
     ended_by: int | None = None
     """The `seq` that has decided it."""
     value: bytes | None = None
     failure: tuple[str, str] | None = None
     """The reason and the category."""
     of: int | None = None
+    """The `seq` of the message that this step has taken."""
     wake_at: int | None = None
     child_id: str | None = None
     has_undo: bool = False
     topic: str | None = None
     is_bug: bool = False
+    """True for a failure that only new code can fix, and for which the execution may park."""
     reverses: Sequence[str] = ()
     """The steps that a result has reversed, with `undoes`."""
 
@@ -83,16 +100,21 @@ class Journal:
         self.is_begun = False
         """True once a worker has written to it."""
         self.last_step = 0
+        """The `seq` of the last entry that gave a step a record."""
         self.rewound_at = 0
         """The time of the last restart, or replay from a step."""
         self.carried: bytes | None = None
+        """The value of the last `steps.restart`."""
         self.messages: dict[int, tuple[str, bytes | None]] = {}
+        """The topic and the value of each message, by `seq`."""
         self._untaken: dict[str, dict[int, None]] = defaultdict(dict)
+        """The `seq` of each message that no step has taken, by topic and in order."""
         self._last: tuple[object, ...] | None = None
+        """Identifies the last entry, for `is_continued_by`."""
         self._reset(0)
 
     def _reset(self, restart: int) -> None:
-        """Keeps only the untaken messages."""
+        """Clears everything but the untaken messages. `restart` is the `seq` of the restart, or 0 at the beginning."""
         self.records: dict[str, Record] = {}
         self.messages = {seq: message for seq, message in self.messages.items() if seq in self._untaken[message[0]]}
         self.size = sum(ENTRY_BYTES + len(value or b"") for _, value in self.messages.values())
@@ -139,6 +161,7 @@ class Journal:
         return name in self.records and self.records[name].is_bug
 
     def generation(self, name: str) -> Generation:
+        """Returns the values that make a step's idempotency key change after a restart or a forgotten result."""
         return self._forgotten.get(name) or Generation(self._restart, 0)
 
     def label(self, name: str) -> str:
@@ -151,9 +174,11 @@ class Journal:
         return set(map(self.label, names[:VOID_MAX]))
 
     def ended_by(self, name: str) -> int | None:
+        """Returns the `seq` of the entry that decided a step, or `None` if it is still open."""
         return record.ended_by if (record := self.records.get(name)) else None
 
     def place(self, name: str) -> Place:
+        """Returns the position by which a step's outcome is ordered among those of parallel steps."""
         record = (name in self.given_up and self.given_up[name].error) or self.records.get(name)
         if not record:
             return 0, 0
@@ -182,6 +207,10 @@ class Journal:
         return min((next(iter(seqs)) for seqs in self._untaken.values() if seqs), default=self.length + 1)
 
     def _pass_time(self, now: int) -> list[str]:
+        """Ends the sleeps and backoffs that are due at an entry's time, and returns their names.
+
+        Time passes only through entries, so every run sees a sleep end at the same position.
+        """
         ended = []
         while self._timers and self._timers[0][0] <= now:
             _, seq, name = heapq.heappop(self._timers)
@@ -249,6 +278,7 @@ class Journal:
             self._forget(name)  # The handler has not seen the message, so another step may take it.
 
     def _forget_from(self, since: int) -> None:
+        """Forgets everything from position `since` on, for a replay from a step."""
         for name in [name for name, record in self.records.items() if record.seq >= since]:
             self._forget(name)
         for name, one in self.given_up.items():
@@ -277,7 +307,7 @@ class Journal:
         self.last_step = record.seq
 
     def _forget(self, name: str) -> None:
-        """Makes a step run again. A result gives up its key and its message."""
+        """Makes a step run again. After a result, it gets a new idempotency key, and its message becomes untaken."""
         earlier_tries = self.parked_steps.pop(name, 0)
         if not (record := self.records.pop(name, None)):
             return
@@ -297,6 +327,7 @@ class Journal:
 
     def _end_child(self, entry: Json, value: bytes | None) -> str | None:
         name = self._spawns.pop(entry["of"], None)
+        # The parent's own end cancelled this child, so a replay must create the child again.
         if name and entry.get("by_parent"):
             self._forget(name)
         elif name:

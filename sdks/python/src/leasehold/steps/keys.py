@@ -1,4 +1,8 @@
-"""Derives the idempotency keys of steps. All SDKs must get the same results."""
+"""Derives the idempotency keys of steps. All SDKs must get the same results.
+
+A step's body passes its key to an outside service, which can then drop the repeats of retried tries. The key is a
+UUIDv5 of a *seed* that the server sends with the task, and of the step's name.
+"""
 
 from __future__ import annotations
 
@@ -26,4 +30,5 @@ class KeySeed:
         return "" if self._payload is None else _unkeyed_digest(self._payload)
 
     def key(self, name: str, forgotten_results: int) -> str:
+        """Returns a step's key. It changes each time that a stored result of the step is forgotten, as by a replay."""
         return key_of(self._seed, self._digest, forgotten_results, name)

@@ -1,4 +1,7 @@
-"""Tracks which step names a run has used."""
+"""Tracks which step names a run has used.
+
+A step finds its stored outcome by name, so a second step with the same name would silently get the first one's.
+"""
 
 from __future__ import annotations
 

@@ -7,6 +7,9 @@ error is on its way. A handler without branches takes no turns.
 A failure waits for running bodies. A failure is *inherited* if an earlier attempt stored it, and that attempt's worker
 may have died in the middle of a shielded body. So shielded bodies start first, and their undos get stored. Their
 results will follow the failure in the journal, so the failure still wins a race.
+
+A *branch* is one of the handler's asyncio tasks or threads. A body is *shielded* if it has an undo or a transaction, or
+reverses a step, so that its result must be stored. An outcome's *place* is its position in the journal.
 """
 
 from __future__ import annotations
@@ -45,6 +48,11 @@ PAUSE = 0.005
 
 
 class _Turn(NamedTuple):
+    """One waiting step. Turns sort by `place` and then by `ticket`, the order of the calls.
+
+    `locate` computes the current place, and `served` is resolved when the step may return.
+    """
+
     place: Place
     ticket: int
     serial: int
@@ -73,6 +81,7 @@ class Order:
         self._inherited = run.journal.length if run.lease.task["attempt_index"] else -1
         """The last `seq` that an earlier attempt may have left."""
         self._shielded: list[asyncio.Future[None]] = []
+        """The turns of the shielded bodies that wait to start."""
 
     @property
     def is_empty(self) -> bool:
@@ -110,6 +119,7 @@ class Order:
             self.advance()
 
     def advance(self) -> None:
+        """Starts serving turns, unless that is already under way."""
         if self._turns and not self._serving:
             # This bypasses the loop's task factory, because an eager one would run the task before this assignment.
             self._serving = asyncio.Task(self._serve(), context=Context())
@@ -161,6 +171,7 @@ class Order:
         return may_overtake and not self._is_urgent()
 
     def _start_shielded(self) -> bool:
+        """Lets the waiting shielded bodies start out of turn. Returns true if there were any."""
         waiting = [served for served in self._shielded if not served.done()]
         self._shielded = []
         for served in waiting:
@@ -173,10 +184,12 @@ class Order:
         return self._run.loop.time() + CATCH_UP_MAX
 
     def _is_busy(self) -> bool:
+        """Returns true if a branch is doing something other than waiting for a step, and so may still call one."""
         branches = self._branches
         return branches.threads > 0 or branches.holds > 0 or "outside" in map(awaited_by, branches.tasks)
 
     async def _settle(self) -> None:
+        """Waits until the handler is quiet. Its threads get up to `THREAD_PATIENCE` to reach their next step."""
         branches = self._branches
         clock = self._run.loop.time
         await branches.settle()
@@ -187,6 +200,7 @@ class Order:
         self._slow_threads = max(branches.threads, 0)
 
     def _earliest(self) -> _Turn | None:
+        """Returns the first turn. It drops turns that were served or cancelled, and re-sorts those that have moved."""
         while self._turns:
             turn = self._turns[0]
             if turn.served.done():
@@ -198,12 +212,16 @@ class Order:
         return None
 
     def _follows_a_limit(self, turn: _Turn) -> bool:
-        """Returns true if the time limit of another branch ran out before this outcome, and has not yet in this run."""
+        """Returns true if another branch's timeout must fire first.
+
+        An earlier run abandoned that branch's step before this outcome arrived, and this run must see the same order.
+        """
         earlier = self._run.abandoned.pending_before(turn.place[0])
         return any(self._branches.limits(task) - self._branches.limits(turn.task) for task in earlier)
 
     @cached_property
     def _uncalled(self) -> list[tuple[int, str]]:
+        """The stored steps that `_follows_a_busy_branch` has not checked yet, with the earliest one last."""
         records = self._run.journal.records.items()
         steps = ((record.seq, name) for name, record in records if not name.startswith((INNER, FALLBACK)))
         return sorted(steps, reverse=True)

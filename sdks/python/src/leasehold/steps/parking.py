@@ -1,4 +1,9 @@
-"""Decides if a run whose steps all wait may park, or has a branch that can still go on."""
+"""Decides if a run whose steps all wait may park, or has a branch that can still go on.
+
+Parking cancels the handler. A *branch*, one of its asyncio tasks, may still be awaiting a socket, a thread or a short
+timer, so the park is delayed for a few seconds. This module also notices a run that nothing could ever wake, and ends
+it as a fault in the code.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,7 @@ def spare_time(lease: Lease) -> float:
 
 
 def hold_max(lease: Lease) -> float:
+    """Returns the seconds for which a park may be delayed without risking the attempt's timeout."""
     return min(HOLD_MAX, spare_time(lease))
 
 
@@ -74,6 +80,10 @@ class Parking:
         return self._waits_for_closed_topics()
 
     def _waits_for_closed_topics(self) -> bool:
+        """Ends the run if it waits only for messages on topics that it has closed.
+
+        Returns true if the run is ending.
+        """
         run = self._run
         sources = {source for need in run.waiters.waits() for source in need.sources}
         if any(kind != "message" for kind, _ in sources):
@@ -84,6 +94,7 @@ class Parking:
         return run.ending is not None
 
     def _log_stall(self, before: tuple[int, int]) -> None:
+        """Warns if the run has made no progress since the last check, and is neither in a body nor in a wait."""
         run = self._run
         if run.bodies or run.bodies.has_late or run.is_waiting or before != self._steps():
             self._watch = run.loop.call_later(STALL, self._log_stall, self._steps())

@@ -1,4 +1,8 @@
-"""Tracks the messages that `receive`, `first` and `close` have chosen, until that is stored."""
+"""Tracks the messages that `receive`, `first` and `close` have chosen, until that is stored.
+
+Two parallel steps could otherwise take the same message while the first one's write is in flight. A message's `seq` is
+its position in the journal.
+"""
 
 from __future__ import annotations
 
@@ -18,4 +22,5 @@ class PendingChoices:
         self._messages.add(seq)
 
     def note_stored(self, entries: list[Json]) -> None:
+        """Forgets the messages that these stored entries have taken. An entry's `of` is the `seq` of its message."""
         self._messages.difference_update(entry.get("of") for entry in entries)

@@ -1,4 +1,9 @@
-"""Decides what the next write of a run holds, and whether it parks."""
+"""Decides what the next write of a run holds, and whether it parks.
+
+A park travels in the same write as the run's last entries, which saves a request. It tells the server when to wake the
+execution: once the journal has reached `until_length` entries, or at the time `wake_at`. A *source* is something that
+can end a wait: a sleep, a backoff, a child or a topic. A *misuse* is a fault in the handler's code.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +43,10 @@ def next_write(run: RunState, *, is_quiet: bool) -> Write | None:
 
 
 def misuse_write(run: RunState, misuse: Misuse, forgets: list[Entry]) -> Write:
-    """Returns the write that records a misuse. Only its time ends the park, and that doubles up to an hour."""
+    """Returns the write that records a misuse and parks until new code may have been deployed.
+
+    No entry ends this park, only its time, which doubles with each misuse up to an hour.
+    """
     entry = error_entry(None, str(misuse), "step_misused")
     entry.members["sleep_ms"] = min(1000 << min(run.journal.misuses, 16), 3_600_000)
     return Write([*forgets, entry], {"until_length": 2**64 - 1, "waits_for": [{"kind": "error", "name": ""}]})

@@ -1,4 +1,8 @@
-"""Gives each task of a handler a position that does not depend on how fast the other tasks run."""
+"""Gives each asyncio task of a handler a position that is the same in every run, however fast the tasks are.
+
+The agent adapters need this. Agents that run in parallel have no step names of their own, and must find their stored
+steps again by the task that started them.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +13,7 @@ from typing import NamedTuple
 from weakref import WeakSet
 
 _FACTORY = "leasehold.steps.branches"
+"""The module of the task factory, whose frames `_creating_module` skips."""
 
 
 class Position:
@@ -23,6 +28,7 @@ class Position:
         """The module that created the task, if it is in the body of a step."""
         self._counts: dict[str, int] = {}
         self._reserved: dict[object, Position] = {}
+        """The positions of coroutines that `asyncio.as_completed` was given, and has not started yet."""
 
     def line(self) -> Iterator[Position]:
         """Yields this position and those of its creators, without the handler's own."""
@@ -32,9 +38,10 @@ class Position:
             position = position.creator
 
     def child(self, coroutine: object) -> Position:
-        """Call it while the task of `coroutine` is being created."""
+        """Returns the position for a new task of this one. Call it while the task of `coroutine` is being created."""
         if coroutine not in self._reserved and (given := _given_to_as_completed()) is not None:
-            # That function puts its arguments into a set, which orders them by their memory addresses.
+            # `as_completed` puts its arguments into a set, which orders them by their memory addresses. So number them
+            # in the caller's order, if the caller's collection has one.
             ordered = given if isinstance(given, Sequence | Mapping) else ()
             self._reserved |= {one: self._next(one) for one in ordered if inspect.iscoroutine(one)}
             self._reserved.setdefault(coroutine, Position(self, _function(coroutine), None))
@@ -48,11 +55,12 @@ class Position:
 
 
 class BodyTasks:
-    """The positions of the tasks in one try of a step. Inner agents are told apart by them."""
+    """The positions of the tasks that one try of a step creates. They tell agents inside that step apart."""
 
     def __init__(self) -> None:
         self._root = Position()
         self.open: WeakSet[Position] = WeakSet()
+        """The positions of the tasks that still exist."""
 
     def current(self) -> Position:
         own = body_task.get()
@@ -74,6 +82,7 @@ body_task: ContextVar[BodyTask | None] = ContextVar("body_task", default=None)
 
 
 def _creating_module() -> str:
+    """Returns the name of the module that is creating a task, skipping the frames of asyncio and AnyIO."""
     frame = inspect.currentframe()
     while frame and frame.f_globals.get("__name__", "").startswith(("asyncio.", "anyio.", __name__, _FACTORY)):
         frame = frame.f_back

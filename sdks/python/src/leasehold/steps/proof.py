@@ -1,6 +1,14 @@
-"""The statements of `transact` in each database: the fence, the proof of a result, and the transaction's identity.
+"""The SQL with which `steps.transact` commits a body's changes exactly once, for PostgreSQL and for SQLite.
 
-A library's own flag misses autocommit and a body's `COMMIT`, so only the database's answer counts.
+A worker can die after the application's transaction has committed and before the journal has the result. So the result
+is also inserted into `leasehold_steps` in that same transaction. That row is the *proof*, and a later try returns it
+instead of running the body.
+
+The *fence* is the execution's row in `leasehold_fences`, with the highest lease epoch so far. Updating it waits for an
+earlier lease's open transaction, and fails for a lease that has been superseded.
+
+The module also checks that the connection stays in one transaction. A library's own flag misses autocommit and a body's
+`COMMIT`, so only the database's answer counts.
 """
 
 from __future__ import annotations
@@ -15,6 +23,7 @@ FENCE = (
     "INSERT INTO leasehold_fences (execution, epoch) VALUES (?, ?) ON CONFLICT (execution) "
     "DO UPDATE SET epoch = excluded.epoch WHERE leasehold_fences.epoch <= excluded.epoch RETURNING "
 )
+"""Raises the stored epoch, and returns a row unless that epoch is higher already. The caller appends the column."""
 INSERT = "INSERT INTO {}leasehold_steps (execution, key, value) VALUES (?, ?, ?)"
 
 
@@ -28,6 +37,7 @@ class _Proof:
         self._task = task
         self._key = key
         self._execution = f"{task['execution_id']}@{task['created_at']}"
+        """Includes the creation time, because an id can be used again after its execution is deleted."""
 
     async def mark(self) -> None:
         """Prepares `is_intact` and `has_committed`, just before the body."""
@@ -44,6 +54,7 @@ class PostgresProof(_Proof):
 
     async def fence(self) -> bool:
         """Shuts out earlier leases. Returns false if a later one has shut this one out."""
+        # The idle timeout ends the transaction of a worker that hangs, which would otherwise block the next lease.
         ((_, self._id, self._upserts, self._schema),) = await self.sql.rows(
             "SELECT set_config('idle_in_transaction_session_timeout', ?, true), txid_current(), "
             "current_setting('transaction_isolation') = 'serializable' AND has_table_privilege(c.oid, 'UPDATE'), "
@@ -53,6 +64,7 @@ class PostgresProof(_Proof):
             "leasehold_steps",
         )
         rows = await self.sql.rows(FENCE + "txid_current()", self._execution, self._task["lease_epoch"])
+        # Two statements with different transaction ids show that the connection is in autocommit mode.
         if rows and rows != [(self._id,)]:
             raise NoTransaction
         return bool(rows)
@@ -88,6 +100,7 @@ class SqliteProof(_Proof):
 
     async def fence(self) -> bool:
         rows = await self.sql.rows(FENCE + "epoch", self._execution, self._task["lease_epoch"])
+        # SQLite accepts BEGIN only outside a transaction.
         if await self._accepts("BEGIN", "within a transaction"):
             await self.sql.rows("ROLLBACK")
             raise NoTransaction
@@ -110,6 +123,7 @@ class SqliteProof(_Proof):
         await self.sql.rows(update, self._key, value, self._execution, self._mark)
 
     async def _accepts(self, statement: str, refusal: str) -> bool:
+        """Runs a statement. Returns false if it fails with the message `refusal`."""
         try:
             await self.sql.rows(statement)
         except Exception as error:

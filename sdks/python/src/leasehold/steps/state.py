@@ -1,4 +1,9 @@
-"""Holds the state of one run. Each part guards its own fields, and the rules here connect several parts."""
+"""Holds the state of one run of a workflow's handler, which all its steps and the driver share.
+
+`RunState` consists of parts that each own their fields, and the methods here are the rules that involve several parts.
+The *driver* is the loop that writes the run's entries and parks it. A *branch* is one of the handler's asyncio tasks or
+threads. A *misuse* is a fault in the handler's code, for which the execution parks until a fix.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +44,7 @@ class Settings:
     is_stopping: Callable[[], bool]
     grace: float
     reruns: bool = False
+    """Set by the test kit, to run the handler again after each step."""
     skips_time: bool = False
     """Set by a test, whose clock skips a backoff only if the run parks."""
     on_misuse: Callable[[str], object] | None = None
@@ -89,6 +95,7 @@ class RunState:
         self.actor = ActorRun(self)
 
     def start(self, handler: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Starts the handler in a new asyncio task, and connects the lease's callbacks to this run."""
         task = self._handler = self.branches.start(handler)
         self.lease.hold = self.branches.hold
         self.lease.on_interrupt = self.close
@@ -132,10 +139,11 @@ class RunState:
             await self.until("", lambda: CALM)
 
     def misuse(self, name: str, reason: object) -> None:
+        """Ends the run for a fault in the use of the step `name`. The execution then parks."""
         self.end(Misuse(f'step "{fitted(name, NAME_BYTES_MAX)}"{users_line()}: {reason}'))
 
     def claim(self, name: str) -> None:
-        """Reserves a name for one call."""
+        """Reserves a step's name for one call, and checks the name. This has nothing to do with claiming a task."""
         self._check_caller(name)
         self.branches.moves += 1
         self.fallbacks.note_call(name, self.failures.seen)
@@ -180,7 +188,10 @@ class RunState:
         return error_entry(name, str(reason), "step_refused")
 
     async def until(self, name: str, check: Callable[[], T | Need]) -> T:
-        """Repeats `check` whenever its need may be met. It may also raise `StepFailed` or `Misuse`."""
+        """Calls `check` until it returns something other than a `Need`, and blocks on each need in between.
+
+        `check` may raise `StepFailed` or `Misuse`. It is not called while the run is ending or may be parking.
+        """
         while True:
             self._check_caller(name)
             self.branches.moves += 1
@@ -218,6 +229,7 @@ class RunState:
             self.waiters.wake(None)
 
     def end_body(self, body: object) -> None:
+        """Notes that a body has ended. After the last one, failures may be raised and the run may park or end."""
         self.bodies.end(body)
         if not self.bodies:
             self.order.advance()
@@ -225,6 +237,7 @@ class RunState:
             self.changed.set()
 
     async def in_thread(self, function: Callable[[], T], *, is_fresh: bool = False) -> T:
+        """Runs the handler's code in a thread, and counts that thread so that the run does not park meanwhile."""
         self.branches.count(threads=1)
         try:
             return await in_thread(function, is_fresh=is_fresh)

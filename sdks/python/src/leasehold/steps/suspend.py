@@ -1,4 +1,14 @@
-"""Stores the outcome of a `Wait` as a step."""
+"""Implements `steps.wait`, which suspends the execution until signals arrive, and stores the outcome as a step.
+
+The run that reaches the wait creates a suspension, and ends. A later run finds that suspension closed, and stores its
+signals as the step's result. The server keeps only the last suspension, so it carries a *pointer*, the key of its step,
+by which a run recognises it.
+
+A wait with the option `tell` must *notify* the senders of its waitpoints. That takes two `suspend` calls: the first
+creates the waitpoints and keeps the lease, and the second releases the lease after the notification. A crash in between
+thus lets another worker notify again. If a wait has several waitpoints, the first call already frees the task's share
+of its quota, so the run may start no further step.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +41,7 @@ KEY_LENGTH = 36
 
 
 async def _read_last(lease: Lease) -> Json | None:
+    """Returns the execution's last suspension, or `None` if it has had none."""
     try:
         return dict(await lease.repeat("read_suspension", {"execution_id": lease.id}))
     except Refused as refusal:
@@ -79,6 +90,7 @@ class Suspension:
         self._name = name
         self._wait = wait
         self._known: Json | None = None
+        """The wait's outcome, if it has already ended."""
 
     async def outcome(self) -> Resumed:
         resumed: Resumed = await Tries(self._run, self._name, Resumed, {}).outcome(self._try, self._prepare)
@@ -101,7 +113,8 @@ class Suspension:
         if earlier := run.journal.records.get(SAVED_WAIT + step.key()):
             self._known = self._known or decode(earlier.value)
         if not (self._known or run.ending):
-            self._wait._suspension(self._name, 0)  # Refuses a time without a zone.
+            # Build the request only to validate it, so that a time without a zone is rejected now.
+            self._wait._suspension(self._name, 0)
             _save_outcome(run, task["suspension"] or {})
 
         def alone() -> Need | None:
@@ -110,6 +123,7 @@ class Suspension:
         await run.until(self._name, (lambda: None) if self._known else alone)
 
     async def _try(self, step: Step) -> Encoded:
+        """Serves as the step's body. Returns the wait's outcome, or suspends the execution."""
         try:
             outcome = self._known or outcome_of(await self._suspend(step.key()), step.key())
         except Refused as refusal:
@@ -153,6 +167,7 @@ class Suspension:
         # The suspension that came with the task is about to change. Another try must read it again.
         lease.task.pop("suspension", None)
         try:
+            # The server responds with `AlreadySatisfied` whenever the worker keeps its lease.
             opened = (await self._send(request | {"notification": "started"}))["AlreadySatisfied"]
         except asyncio.CancelledError:
             await self._handle_cancellation(request, None)
@@ -260,6 +275,7 @@ class Suspension:
             lease.log.warning("cannot suspend at wait %r, so its notification will run again: %s", self._name, error)
 
     async def _close(self, request: Json) -> None:
+        """Closes the waitpoint of a wait that the handler has cancelled."""
         lease = self._lease
         try:
             await self._send(request | {"notification": "failed"})
@@ -287,6 +303,7 @@ class Suspension:
         return suspended
 
     async def _notify(self, primary: Json) -> None:
+        """Passes the waitpoints to the wait's `tell` function."""
         if tell := self._wait.options.get("tell"):
             await invoke(tell, [self._waitpoint(one) for one in (primary, *primary.get("additional_waitpoints", ()))])
 
@@ -311,7 +328,7 @@ class Suspension:
         return suspended
 
     async def _send(self, request: Json) -> Json:
-        """Makes a timeout that has passed due at once. The server refuses one in the past."""
+        """Sends a `suspend` call. The server rejects a timeout in the past, so such a timeout is moved to now."""
         lead = 0
         while True:
             try:
@@ -327,6 +344,10 @@ class Suspension:
             lead = 2 * lead + 1000  # The request itself may be slow.
 
     async def _tell_first(self, fresh: Json) -> Json:
+        """Creates a waitpoint ahead of its suspension, and notifies the sender.
+
+        Returns how the suspension refers to it.
+        """
         lease = self._lease
         created = (await lease.call("create_waitpoint", {**fresh, "expires_in_ms": PENDING_MS}))["Created"]
         try:

@@ -1,4 +1,9 @@
-"""One try of `transact`: the body and the proof of its result commit together, behind a fence."""
+"""Runs one try of `steps.transact`, whose changes to the application's database commit exactly once.
+
+The body's changes commit together with a *proof*, a row with the step's result. If the worker dies before the journal
+has that result, the next try finds the proof and does not run the body. Each transaction first passes a *fence*, a row
+that shuts out workers with an earlier lease. `proof.py` has the SQL for both.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +39,7 @@ CONFLICTS_MAX = 100
 
 
 def _states(error: BaseException) -> set[str | None]:
-    """Returns the SQLSTATE of an error, which a library may have wrapped."""
+    """Returns the SQLSTATE codes of an error and of its cause, because a library may wrap the driver's error."""
     return {getattr(cause, name, None) for cause in (error, error.__cause__) for name in ("sqlstate", "pgcode")}
 
 
@@ -54,10 +59,12 @@ class Transaction:
         self._tries = tries
         self._is_stopping = run.is_stopping
         self._is_committing = False
+        """True once only the commit is left. After an error from then on, the outcome is unknown."""
         self._in_doubt: Proof | None = None
         """The transaction of a body that may have committed it."""
 
     async def tried(self, step: Step) -> Encoded:
+        """Serves as the step's body, and returns the committed result."""
         value = await self._committed(step)
         if self._tries.is_decided or self._tries.is_abandoned:
             self._lease.log.warning(
@@ -68,6 +75,7 @@ class Transaction:
         return value
 
     async def _committed(self, step: Step) -> Encoded:
+        """Runs the transaction, and repeats it after a serialization failure or a deadlock without using a retry."""
         conflicts = 0
         while True:
             self._is_committing = False
@@ -99,12 +107,15 @@ class Transaction:
         return (SqliteProof if sql.dialect == "sqlite" else PostgresProof)(sql, self._lease.task, step.key())
 
     async def _commit(self, step: Step) -> Encoded:
+        """Runs one transaction: the fence, then the body and its proof unless a proof exists, and then the commit."""
         async with transaction(self._database) as sql:
             proof = self._proof(sql, step)
             if not (value := await self._fence(proof, step)):
                 value = result_of(await self._call_body(proof), self._returns, self._lease, step.name)
                 await proof.store(value.data.decode())
-                if not self._lease.is_shielded:  # The undos or the next try may have begun.
+                # The body has outlasted its grace period, or the worker is shutting down. The undos or the next try may
+                # have begun, so roll back.
+                if not self._lease.is_shielded:
                     raise Halt(GIVE_BACK)
                 if self._tries.is_decided:
                     raise Permanent("the step has already timed out, so its transaction is rolled back")
@@ -112,6 +123,7 @@ class Transaction:
         return value
 
     async def _call_body(self, proof: Proof) -> object:
+        """Calls the application's body, and checks that it has neither committed nor rolled back."""
         await proof.mark()
         self._in_doubt = proof
         try:
@@ -130,7 +142,8 @@ class Transaction:
         if not (proof.sql.is_in_transaction() and await proof.is_intact()):
             raise _ended_by_body()
         self._in_doubt = None
-        if self._lease.reason == "shutdown":  # The body may have obeyed, and left half its work undone.
+        # The body may have seen the shutdown and returned early, with half of its work undone.
+        if self._lease.reason == "shutdown":
             raise Halt(GIVE_BACK)
         return result
 
@@ -144,6 +157,7 @@ class Transaction:
             remedy = "turn off autocommit on the connection that you pass to transact"
             raise Halt(Misuse(f'step "{step.name}": the connection did not begin a transaction; {remedy}')) from None
         except Exception as error:
+            # 42P01 is PostgreSQL's code for a missing table.
             if "42P01" in _states(error) or "no such table" in str(error):
                 remedy = "call leasehold.transact.create_tables once"
                 raise Halt(
@@ -158,6 +172,8 @@ class Transaction:
         return None if value is None else Encoded(value.encode())
 
     async def _has_committed(self, proof: Proof, step: Step) -> bool:
+        """Checks in a new transaction whether a body that failed had committed by itself."""
+
         async def look() -> bool:
             async with transaction(self._database) as sql:
                 return await proof.has_committed(sql)

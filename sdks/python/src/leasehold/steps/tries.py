@@ -2,6 +2,10 @@
 
 Each round asks the journal what to do, and then runs one try. A try only queues its entry. The handler gets the outcome
 from the journal, so the first run sees the same as all later runs.
+
+A body is *shielded* if it has an undo or a transaction, or reverses a step. It may then finish *late*, after the
+handler has stopped waiting for it, and its result is still stored. A *bug* is an error that only new code can fix, and
+for which the execution may park. *Frames* are the output that a body writes to the execution's stream.
 """
 
 from __future__ import annotations
@@ -105,6 +109,7 @@ def result_of(value: Any, returns: Any, lease: Lease, name: str) -> Encoded:
 
 
 def step_of(run: RunState, name: str, retry_count: int = 0) -> Step:
+    """Returns the `Step` that a body of this name receives, from which its idempotency key derives."""
     task = run.lease.task
     generation = run.journal.generation(name)
     return Step(
@@ -145,6 +150,7 @@ class Tries:
         self._body: Body | None = None
         self._output: Output | None = None
         self._line = users_line() if run.actor.activation else ""
+        """The place of the call in an actor's method, for the error if the body changes the state."""
         self.is_decided = False
         """True once a try has produced the step's result or its final error."""
         self.is_abandoned = False
@@ -155,11 +161,13 @@ class Tries:
         run = self._run
         name = self._name
         found = await run.outcomes.deliver(name, lambda: self._stored(body, prepare), lambda: run.journal.place(name))
+        # The test kit can run the handler again after each new step, to expose code that differs between runs.
         if self._queued and run.settings.reruns:
             await run.halt(Rerun())
         return await run.decode(name, found, self._returns, RENAME)
 
     async def _stored(self, body: Try, prepare: Callable[[Step], Awaitable[None]] | None) -> bytes | None:
+        """Runs tries until the journal has the step's result, and returns it. Raises its final error."""
         run = self._run
         try:
             while isinstance(found := await run.until(self._name, self._next), Step):
@@ -186,6 +194,7 @@ class Tries:
         return found
 
     def _fault_of_undoes(self) -> str | None:
+        """Returns what is wrong with the option `undoes`, if anything."""
         run = self._run
         undone = self._options.get("undoes")
         if undone is None:
@@ -228,6 +237,7 @@ class Tries:
 
         limit = ms(self._options.get("timeout", 0), "timeout") / 1000 or None
         self._body = Body(run, step.name, self._end_late if self._is_shielded else None)
+        # A mark is a frame that withdraws the step's earlier frames, here those of an earlier attempt.
         owes_mark = bool(run.lease.mailbox) and run.lease.task["attempt_index"] > 0
         # The try before a park was final, so it has not withdrawn its frames.
         owes_mark |= step.name in run.journal.parked_steps
@@ -256,6 +266,7 @@ class Tries:
             self._output.is_void = True
 
     async def _call(self, step: Step, body: Try) -> Outcome:
+        """Calls the body with the step's context variables set, and turns its result or exception into an outcome."""
         run = self._run
         task = asyncio.current_task()
         token = current_body.set(self._body)
@@ -299,7 +310,10 @@ class Tries:
             raise mapped from error
 
     async def _flush_before(self, result: Entry) -> None:
-        """Waits for the frames of a finished body. A lapse meanwhile cancels the wait, and keeps the result."""
+        """Waits until a finished body's frames are stored, so that they precede its result.
+
+        If the lease expires on this machine's clock meanwhile, the wait is cancelled, but the result is still queued.
+        """
         lease = self._run.lease
         if lease.has_lapsed:
             return
@@ -316,6 +330,7 @@ class Tries:
             lease.on_lapse.discard(keep)
 
     def _store(self, entry: Entry) -> None:
+        """Queues a try's entry, and decides whether a backoff is short enough to wait for without parking."""
         run = self._run
         name = self._name
         took = time.monotonic() - self._began
@@ -336,6 +351,7 @@ class Tries:
         self._queued = _Queued(after=record.seq if record else None, need=need)
 
     def _end_late(self, outcome: Outcome | None) -> None:
+        """Receives a late body's outcome, or `None` if its grace period has run out."""
         if outcome:
             self._store_late(outcome)
         self._withdraw()
@@ -350,6 +366,7 @@ class Tries:
             self._store(outcome)
 
     def _result(self, value: Encoded) -> Entry:
+        """Builds the `result` entry, with the step's undo or the name of the step that it reverses."""
         entry = Entry({"kind": "result", "name": self._name}, value)
         if undone := self._options.get("undoes"):
             entry.members["names"] = [undone]
@@ -405,6 +422,7 @@ class Tries:
         retries_used = step.retry_count - parked_steps.get(step.name, 0)
         is_bug = self._run.parks_on_bug and retries > 0 and is_programming_error(error)
 
+        # A step that has parked the execution before is marked at once, because its retries have already failed.
         if is_bug and (retries_used >= retries or step.name in parked_steps):
             entry.members["reason"] = marked_as_bug(entry.members["reason"], error)
         elif retries_used < retries:

@@ -1,4 +1,7 @@
-"""Queues the entries that a run has not stored yet, and cuts them into writes."""
+"""Queues the entries that a run has not stored yet, and cuts them into writes.
+
+The run's *driver* sends one write at a time, so the entries that steps queue meanwhile share the next request.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +14,7 @@ from .entries import VALUE_BYTES_MAX, Entry
 
 ENTRIES_MAX = 256
 SPAWNS_MAX = 96
+"""The most children that one write creates."""
 
 
 class Writes:
@@ -42,6 +46,10 @@ class Writes:
         return self._requires_journal and not self._has_journal
 
     def require_journal(self) -> None:
+        """Asks for a write even if no entry is queued.
+
+        After a cancellation, the server waits for running bodies only if the execution has a journal.
+        """
         self._requires_journal = True
 
     def extend(self, entries: Iterable[Entry]) -> None:
