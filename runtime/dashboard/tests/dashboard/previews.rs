@@ -58,6 +58,8 @@ async fn the_envelope_of_a_codec_gets_a_label() {
     for (envelope, label) in [
         (r#"{"$leasehold":{"codec":"aes-256-gcm","data":"AAAA","key":"k1"}}"#, "Encrypted"),
         (r#"{"$leasehold":{"codec":"stored","name":"0a1b"}}"#, "In object storage"),
+        (r#"{"payload":{"$leasehold":{"codec":"stored","name":"0a1b"}}}"#, "Contains encrypted or stored values"),
+        (r#"{"reason":"{\"$leasehold\":{\"codec\":\"aes-256-gcm\"}}"}"#, "Contains encrypted or stored values"),
     ] {
         site.advance(Duration::from_secs(1));
         // The SDK's client would escape the envelope, but the form stores it as it is.

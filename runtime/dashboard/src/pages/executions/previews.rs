@@ -52,6 +52,8 @@ impl Preview {
     fn of(payload: &[u8]) -> Self {
         match envelope::parse(payload).as_ref().map(|(codec, _)| codec.as_str()) {
             Some("stored") => return Self::Label("In object storage".to_owned()),
+            // The engine puts other executions' values inside the payload of a failure hook or a flow's member.
+            None if contains_envelope(payload) => return Self::Label("Contains encrypted or stored values".to_owned()),
             // A `plain` envelope only escapes a value that looks like an envelope.
             Some("plain") | None => {}
             Some(_) => return Self::Label("Encrypted".to_owned()),
@@ -73,6 +75,12 @@ impl Preview {
             None => Self::Text(line),
         }
     }
+}
+
+/// Returns true if an envelope occurs within the part of a payload that could be parsed, also inside a JSON string.
+fn contains_envelope(payload: &[u8]) -> bool {
+    let start = String::from_utf8_lossy(&payload[..payload.len().min(PARSED_BYTES_MAX)]);
+    start.contains(r#"{"$leasehold":{"codec":""#) || start.contains(r#"{\"$leasehold\":{\"codec\":\""#)
 }
 
 /// The previews for the rows of one page.
