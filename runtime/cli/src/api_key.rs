@@ -334,7 +334,7 @@ pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Resul
     }
 
     if page.items.is_empty() {
-        let names = "; --operation expects an operationId from docs/openapi.json, such as cancel_execution";
+        let names = "; --operation expects the name of an operation, such as cancel_execution";
         output::note(&format!("no entry matches{}", if names_operation { names } else { "" }));
     } else {
         output::data(&table.to_string());
