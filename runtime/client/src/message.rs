@@ -1,4 +1,5 @@
-//! Requests and responses.
+//! Defines the HTTP client's request, its buffered response and its streamed download, and bounds the time and the size
+//! of a response's body.
 
 use crate::error::Error;
 use crate::overload::retry_after_ms;

@@ -4,6 +4,8 @@
 //! more tasks while a suspect starts. `State::isolates` is true during that pause.
 //!
 //! A *poll* is a request to the engine for tasks, and a *credit* asks for one task.
+//!
+//! A *reclaim* is the next claim of an execution after a lost lease.
 
 use crate::pool::Pool;
 use crate::suspects::Pause;

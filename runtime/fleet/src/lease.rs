@@ -12,6 +12,10 @@
 //!
 //! *Steady time* is the host's clock that never jumps. A *slot* is the capacity for one handler, the *prefetch* is
 //! the queue of tasks that wait for one, and the *token* is the handler's cancellation token.
+//!
+//! The same moment has two names: a lease *expires* on the engine's clock, and *lapses* in steady time. A *stop* is a
+//! shutdown of the fleet. `settling` means that the outcome is being reported, and is unrelated to a settled execution.
+//! A prefetch is *configured* if the application sets its size, and *adaptive* if the fleet does.
 
 use crate::Host;
 use crate::pausing::Pausing;
@@ -219,21 +223,25 @@ impl Lease {
         let stage = self.timing().stage;
         match stage {
             Stage::Started => true,
-            // Whatever delays giving the task back may also delay a renewal.
+            // The task is being given back unstarted. Whatever delays that may also delay a renewal until after the
+            // timeout, so renew only during the first half of the timeout.
             Stage::Withdrawn => self.limits.halfway().is_none_or(|at| by < at),
             Stage::Waiting | Stage::Scheduled { .. } => !self.limits.has_reached_timeout(by),
         }
     }
 
-    /// Marks a renewal as started if the handler still runs after its time limit. On true, the caller must renew.
+    /// Marks a renewal as started if the handler still runs after its time limit. On true, the caller must renew. The
+    /// purpose of that renewal is to end the attempt: the engine times it out at the first renewal after its limit.
     pub(crate) fn begin_enforcement(&self, now: TimestampMs) -> bool {
         let is_due = self.timing().take_enforcement(now);
         is_due && !self.has_returned() && !self.renewing.swap(true, Ordering::AcqRel)
     }
 
-    /// Ends a started renewal and returns true, if sending it could time out a healthy handler. The engine would
-    /// time the attempt out on receiving it, although the handler has returned in time or is making up for lost
-    /// time.
+    /// Ends a started renewal and returns true, if sending it could time out a healthy handler.
+    ///
+    /// The engine times an attempt out at the first renewal after its limit. That would be wrong if the handler has
+    /// returned in time and is still reporting. It would also be wrong if the handler lost time in the prefetch or an
+    /// outage: the fleet gives that time back by sending no renewal for as long.
     pub(crate) fn skip_harmful_renewal(&self, now: TimestampMs) -> bool {
         let has_returned = self.returned().is_some_and(|returned| !matches!(returned, Returned::Overdue(_)));
         let is_harmful = self.timing().must_skip_renewal(&self.limits, has_returned, now);
@@ -251,7 +259,8 @@ impl Lease {
         self.renewing.store(false, Ordering::Release);
     }
 
-    /// Returns the steady time from which `cancel_grace` counts. The first call sets it.
+    /// Returns the steady time from which `cancel_grace`, the time that a cancelled handler gets to stop, counts. The
+    /// first call sets it.
     pub(crate) fn lingering_since(&self, now: TimestampMs) -> TimestampMs {
         *self.lingering_since.get_or_init(|| now)
     }
@@ -326,6 +335,8 @@ impl Lease {
     /// Notes that the handler has returned. The first call of a run counts.
     pub(crate) fn note_return(&self, host: &dyn Host) -> Returned {
         *self.returned().get_or_insert_with(|| {
+            // First come the cases in which the handler may have cut its work short, because its outcome cannot be
+            // trusted then, whether or not it was in time.
             if self.is_presumed_lost() && (self.may_have_stopped_early() || self.is_cut_off.load(Ordering::Acquire)) {
                 return Returned::Expired;
             }
@@ -393,7 +404,7 @@ impl Lease {
         self.lapses_at_ms.store(until.0, Ordering::Release);
     }
 
-    /// Returns true if the lease is known to be lost.
+    /// Returns true if the lease is lost or presumed lost. [`Self::is_presumed_lost`] tells the two apart.
     pub(crate) fn is_lost(&self) -> bool {
         self.lost.load(Ordering::Acquire)
     }

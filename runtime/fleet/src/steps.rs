@@ -2,6 +2,10 @@
 //!
 //! The SDK's workflows are built on these calls. Each write has a sequence number, by which the engine recognises a
 //! retry. A `seq` is a position in the journal.
+//!
+//! The *token* is the handler's cancellation token. `Until::Refused` retries a call until the engine rejects the lease,
+//! even after it has expired on this worker's clock. Writes run `in_background`, on a runtime where no other handler
+//! can delay them.
 
 use crate::context::{HandlerContext, unless_full};
 use crate::retry::Until;
@@ -42,8 +46,10 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         entries: Vec<NewEntry>,
         park: Option<StepPark>,
     ) -> EngineResult<StepsWritten> {
-        // The handler may have dropped a wait while it was notifying others of it. Some such waits end the run, and
-        // the others must be closed before a park releases the lease.
+        // A handler can drop a wait, as in a timeout, while the application is still announcing it, for example by an
+        // email to an approver. If that wait has several waitpoints, it has already freed its quota slot, so the run
+        // ends here and the execution is suspended. A wait with one waitpoint is only closed. That needs the lease, so
+        // it must happen before a park releases it.
         dropped_wait::leave_if_needed(&self.lease).await;
         if park.is_some() {
             dropped_wait::close(&self.pool, &self.lease).await;
@@ -64,6 +70,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         let written = written.inspect_err(|_| *sequence -= 1)?;
 
         if written.outcome == WriteOutcome::Parked {
+            // Record that the run has ended in a park, so that no outcome is reported for it.
             self.lease.pausing.parked();
             self.lease.lose();
         }

@@ -2,6 +2,22 @@
 //!
 //! One call of a macro must get all rows. So each file adds its own to those before it, and calls the next file.
 //! Where several topics share one trait, the file of the last topic declares the trait around all their rows.
+//!
+//! Rows are grouped as `concern: Trait { rows }`, where the concern is their area of the API and the trait gets their
+//! methods. A row is `kind name(Arguments) -> Outcome: METHOD "path" [attributes];`, as `derived_operations!` explains.
+//!
+//! The attribute `needs(Scope, Subject)` gives the scope that an API key must have, and the thing that the call acts
+//! on. The subject `Server` means all namespaces at once, so a key that is confined to one is refused. The other
+//! attributes are builder methods of `Operation`, and are documented there. The common ones are:
+//!
+//! * `added`: the operation is newer than its trait, so its method has a default body that returns `unavailable`.
+//! * `grows`: it adds data, so a full store refuses it.
+//! * `reads`: it changes no record, although its method is not `GET`.
+//! * `repeatable`: a caller may send the same arguments again after an unknown outcome.
+//! * `issues_key`: its response contains the secret of an API key.
+//! * `at_address`: its route has a body, and also takes a mailbox's `key` and `namespace` in the query.
+//! * `cli("words")`: the name of its CLI command.
+//! * `topic(name)`: it is listed under this name instead of its concern.
 
 mod access;
 mod actors;

@@ -1,6 +1,8 @@
 //! The first, deprecated API for in-memory actors, in which an actor has one message type and one `handle` method.
 //!
 //! It is kept for released programs, as a thin layer over [live actors](super::live).
+//!
+//! To *ask* is to send a message and wait for its result, and to *tell* is to send one without waiting.
 
 #![expect(deprecated, reason = "this module implements the deprecated trait")]
 

@@ -2,6 +2,8 @@
 //!
 //! Renewals are answered before they are stored, so a lease may outlast its stored expiry. An entry not yet
 //! marked as lapsed is listed only if the expiry promised by its owner has also passed.
+//!
+//! *Lapsed* means that the stored record already marks the lease as expired.
 
 use crate::engine::EngineHandle;
 use futures::{StreamExt, TryStreamExt};

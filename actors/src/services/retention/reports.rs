@@ -1,5 +1,9 @@
-//! Sends a node's new ends and cleanup markers to the owner of the system partition, which sweeps for the whole
-//! cluster.
+//! Tells the owner of the system partition, which deletes old data for the whole cluster, that this node has new work
+//! for it.
+//!
+//! An *end* is the time at which an execution finished. A *cleanup marker*, called a reminder in this code and
+//! unrelated to an actor's reminders, is a stored time at which a partition has something else to clean up. A *rule*
+//! here is a retention setting, which says how much to keep.
 
 use super::sweep;
 use crate::engine::{EngineHandle, remote_calls};
@@ -9,7 +13,7 @@ use leasehold_core::retention::Keep;
 use leasehold_core::time::TimestampMs;
 use serde::{Deserialize, Serialize};
 
-/// The reports of one node since its last ones.
+/// The changes on one node since it last sent a report.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Report {
     /// The earliest time at which an execution has finished.
@@ -32,13 +36,16 @@ impl Report {
 
 /// Sends the reports, and returns the rule of the event logs.
 pub(super) async fn send(engine: &EngineHandle) -> EngineResult<Keep> {
+    // The error for when no peer is known to own the system partition, or the call does not reach its owner.
     let away = crate::write::router::unserved(Partition::SYSTEM);
     let shared = &engine.env.retention;
+    // This flag cuts the retention loop's wait short. Clear it, because the response brings the current rule.
     shared.reports().rules_changed = false;
     let peer = engine.router.peer_of(Partition::SYSTEM).ok_or_else(|| away.clone())?;
     let report = {
         let mut reports = shared.reports();
         Report {
+            // `true` also clears the time, so that it is reported only once.
             first_end: shared.first_end(true),
             reminders: Vec::from_iter(std::mem::take(&mut reports.reminders)),
             inherited: std::mem::take(&mut reports.inherited),
@@ -56,10 +63,12 @@ pub(super) async fn send(engine: &EngineHandle) -> EngineResult<Keep> {
 pub(crate) async fn take_report(engine: &EngineHandle, report: Report) -> EngineResult<Keep> {
     let shared = &engine.env.retention;
     let mut plan = shared.plan.lock().await;
+    // Called only for its check that this node owns the system partition.
     engine.router.handle(Partition::SYSTEM)?;
     report.file(engine);
     let rule = sweep::rules(engine, &mut plan).await?.events;
-    // With a limit by count, this node trims the peer's logs too.
+    // With a limit by count, this node trims the peer's logs too. They may have grown, so wake the retention loop as a
+    // local commit would.
     if rule.max_count.is_some() {
         shared.report_commit();
     }

@@ -6,6 +6,9 @@
 //! The stream's `StreamHead`, which summarises it, is read in one snapshot with the attempt, which says whether the
 //! stream is closed. Frames never change, so later loads agree with that snapshot, except that trimmed frames are
 //! absent.
+//!
+//! A *frame* is one piece of an attempt's output. The head has one *track* of counters for each mode. A `Run` here is
+//! the unread frames of one mode, and not a run of a handler.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, FrameVisibility, StreamFrames};
@@ -101,6 +104,7 @@ struct Run {
     loaded: VecDeque<Arc<StoredFrame>>,
 }
 
+/// Reads the frames that the query asks for, oldest first, until the page has its limit of frames or bytes.
 pub(super) async fn read(engine: &EngineHandle, query: &Query) -> EngineResult<Page> {
     let (head, mut page) = open::<StreamHead>(engine, query.stream).await?;
     let Some(head) = head else { return Ok(page) };
@@ -144,11 +148,13 @@ pub(super) async fn read(engine: &EngineHandle, query: &Query) -> EngineResult<P
 /// range by loading several frames at once.
 async fn seek(engine: &EngineHandle, head: &StreamHead, mode: StreamMode, from: FrameId) -> EngineResult<Range<u64>> {
     let visible = head.visible(mode, engine.env.time.now());
+    // No frame has a lower id, so the reader wants all of them.
     if from.ms == 0 && from.seq <= 1 {
         return Ok(visible);
     }
 
-    // The guess is exact if no frame of another mode follows `from`.
+    // Count back from this mode's end by the number of frames from `from` to the stream's newest. The guess is exact if
+    // no frame of another mode follows `from`.
     let guess = visible.end.saturating_sub((head.last_id().seq + 1).saturating_sub(from.seq)).max(visible.start);
     let mut low = visible.start;
     let mut high = visible.end;

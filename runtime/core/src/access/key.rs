@@ -6,6 +6,8 @@
 //!
 //! A *rotation* replaces the key's secret. The secrets are numbered by *generation*, and the previous one can stay
 //! valid for a while, so that clients can switch without an outage.
+//!
+//! A key's *terms* are the settings that can change after its creation.
 
 use super::secret::PREFIX;
 use super::{ApiKeyId, Role, Scopes, SecretDigest};

@@ -2,6 +2,8 @@
 //! must succeed before it may run. The join *fires* once that is decided, either way.
 //!
 //! `PolicySpec` is the JSON that callers write, and `EdgeGroupPolicy` is its validated form.
+//!
+//! *Edge group* is the API's name for a join.
 
 use crate::error::EngineError;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,7 @@
 //! Maps the idempotency key of a `suspend` call to its outcome. The first call releases the lease, so a retry would be
 //! rejected otherwise, and the worker would never learn the tokens of its waitpoints.
+//!
+//! `suspend_by_triple` is the form of `suspend` that proves the lease with its fence instead of a handle.
 
 use crate::handle::HandlePayload;
 use crate::ids::{SuspensionId, WaitpointId};

@@ -27,7 +27,8 @@ pub struct EndedCounts {
     pub counts: BTreeMap<(LaneId, PublicState), u64>,
     /// The unreversed executions. They are listed by id, because reporting them to operators needs their records.
     pub unreversed: BTreeSet<ExecutionId>,
-    /// Some of their lanes, kinds and namespaces, each with a lower bound of its number. Metrics start these at zero.
+    /// The combinations of lane, kind and namespace among the finished executions, each with a lower bound of its
+    /// count. Only a limited number are kept. After a restart, the metrics of these combinations start at zero.
     pub series: BTreeMap<(LaneId, Arc<str>, Namespace), u64>,
 }
 
@@ -81,6 +82,7 @@ impl Named for EndedCounts {
 impl Execution {
     /// Returns true if it has ended without success and keeps a step whose undo has failed.
     pub fn is_unreversed(&self) -> bool {
+        // `is_lost` means that it has ended without success, and is unrelated to a lost lease.
         self.is_lost() && self.kept_steps().is_ok_and(|kept| !kept.is_empty())
     }
 }

@@ -97,6 +97,7 @@ pub(crate) async fn command(
         delay_until: request.delay_until.map(Into::into),
         execution_deadline_at: request.execution_deadline_at.map(Into::into),
     };
+    // `changes_holder` is true under `replace` and `debounce`, which act on the execution that already has the key.
     if request.refuse_different && command.changes_holder() {
         let detail = "refuse_different: cannot be combined with `replace` or `debounce`, \
                       which expect requests to differ; leave it out";

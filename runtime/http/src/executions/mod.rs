@@ -28,20 +28,28 @@ use leasehold_wire::{
 requests!(ChangePriorityRequest, ExpireExecutionRequest, ProgressRequest, SetExecutionTagRequest);
 requests!(optional: ReplayExecutionRequest);
 
+// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
+// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
+// the response is the outcome as JSON. `Target` is the execution's id in the path. With `= body.field`, a body that
+// names another id is refused.
 handlers! {
     api;
 
+    // Change the priority of a waiting or delayed execution.
     change_priority(Target(execution_id = body.execution_id), Body<ChangePriorityRequest>(body))
         calls(ChangePriority { execution_id, new_priority: ids::priority("new_priority", body.new_priority)? })
         -> Json<ChangePriorityAnswer>;
 
+    // Expire an execution whose attempt timeout or deadline has passed.
     expire_execution(Target(execution_id = body.execution_id), Body<ExpireExecutionRequest>(body))
         calls(ExpireExecution { execution_id, phase: phase(&body.phase)?, attempt_index: body.attempt_index })
         -> Json<ExpireExecutionAnswer>;
 
+    // Show one tag of an execution.
     get_execution_tag(Target(id), Segments<(String, String)>((_, key))) calls(id, &key)
         -> Json<TagAnswer> = |value| Json(TagAnswer { key, value: value.ok_or_else(no_tag)? });
 
+    // Report the progress of a running attempt.
     progress(Target(id = body.execution_id), Body<ProgressRequest>(body))
         calls(
             &api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?,
@@ -50,10 +58,12 @@ handlers! {
         )
         -> Json<ProgressAnswer>;
 
+    // Run a finished execution again.
     replay_execution_with_warnings(Target(execution_id = body.execution_id), Body<ReplayExecutionRequest>(body))
         calls(ReplayExecution { execution_id, requested_by: body.requested_by, reason: body.reason })
         -> Json<ReplayWithWarningsAnswer>;
 
+    // Set one tag of an execution.
     set_execution_tag(
         Target(execution_id = body.execution_id),
         Segments<(String, String)>((_, key)),

@@ -35,11 +35,17 @@ use leasehold_wire::{
 
 requests!(AddExecutionToFlowRequest, CancelFlowHeaderRequest, SetFlowTagRequest);
 
+// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
+// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
+// the response is the outcome as JSON. `Target` is the execution's id in the path. `FlowTarget` is the flow's id in the
+// path. With `= body.field`, a body that names another id is refused.
 handlers! {
     api;
 
+    // Record that a member of a cancelled flow has been ended.
     ack_cancel_member(FlowTarget(flow), Target(member), NoBody) calls(flow, member) -> NoContent = |()| NoContent;
 
+    // Add an execution to a flow.
     add_execution_to_flow(FlowTarget(flow = body.flow_id), Body<AddExecutionToFlowRequest>(body))
         calls(flow, ids::parse("execution_id", &body.execution_id)?)
         -> (StatusCode, Json<AddExecutionToFlowAnswer>) = |outcome| {
@@ -47,6 +53,7 @@ handlers! {
             (if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(outcome))
         };
 
+    // Mark a flow as cancelled, and list the members to end.
     cancel_flow_header(FlowTarget(flow_id = body.flow_id), Body<CancelFlowHeaderRequest>(body))
         calls(CancelFlowHeader {
             flow_id,
@@ -56,12 +63,15 @@ handlers! {
         })
         -> Json<CancelFlowHeaderAnswer>;
 
+    // Show a flow with its state, counts and joins.
     describe_flow(FlowTarget(flow)) calls(flow)
         -> Json<DescribeFlowAnswer> = |flow| Json(flow.ok_or_else(|| EngineError::not_found(Entity::Flow))?.into());
 
+    // Show one tag of a flow.
     get_flow_tag(FlowTarget(flow), Segments<(String, String)>((_, key))) calls(flow, &key)
         -> Json<TagAnswer> = |value| Json(TagAnswer { key, value: value.ok_or_else(no_tag)? });
 
+    // List the members of a flow with their states and reasons.
     list_member_statuses(FlowTarget(flow), Query<ListFlowMembersQuery>(query))
         calls(flow, query.cursor, query.limit.unwrap_or(PAGE_DEFAULT))
         -> Json<ListFlowMembersAnswer> = |page| Json(ListFlowMembersAnswer {
@@ -69,12 +79,15 @@ handlers! {
             next_cursor: page.next_cursor,
         });
 
+    // Check whether a flow has members to count.
     project_flow_summary(FlowTarget(flow), NoBody) calls(flow)
         -> Json<ProjectFlowSummaryAnswer> = |projected| Json(ProjectFlowSummaryAnswer { projected });
 
+    // Show the flow of an execution.
     resolve_execution_flow_id(Target(id)) calls(id)
         -> Json<ResolveExecutionFlowIdAnswer> = |flow_id| Json(ResolveExecutionFlowIdAnswer { flow_id });
 
+    // Set one tag of a flow.
     set_flow_tag(
         FlowTarget(flow_id = body.flow_id),
         Segments<(String, String)>((_, key)),

@@ -1,6 +1,9 @@
-//! `POST /v1/executions/{execution_id}/block`: put an eligible execution aside
-//! for a reason of admission; without a reason because no worker fits. The
-//! body may be empty.
+//! `POST /v1/executions/{execution_id}/block`: blocks a ready execution, so that no worker claims it. The route
+//! `unblock` makes it ready again.
+//!
+//! *Admission* is the check that an execution may start. The request's `reason` says why it may not, such as a budget,
+//! a quota or an operator's pause. Without a reason, or with an empty body, the reason is that no capable worker
+//! exists.
 
 use crate::api::Api;
 use crate::body::Body;
@@ -19,6 +22,7 @@ pub(crate) async fn handle(
     target: Target,
     Body(request): Body<BlockRequest>,
 ) -> Result<Json<BlockAnswer>, Refusal> {
+    // The body may repeat the path's id, but must not name another.
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let outcome = match request.reason {
         None => api.engine.block_route(execution_id, request.detail).await?,

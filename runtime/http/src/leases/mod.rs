@@ -33,13 +33,19 @@ use leasehold_wire::{
 requests!(DelayRequest, LeaseRequest);
 requests!(optional: MarkLeaseExpiredIfDueRequest, UnblockExecutionRequest);
 
+// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
+// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
+// the response is the outcome as JSON. `Target` is the execution's id in the path. With `= body.field`, a body that
+// names another id is refused.
 handlers! {
     api;
 
+    // Release a lease, and continue the same attempt at a later time.
     delay(Target(id = body.execution_id), Body<DelayRequest>(body))
         calls(&api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?, body.delay_until.into())
         -> Json<DelayAnswer>;
 
+    // List the running executions whose lease has expired.
     list_expired_leases(Query<ListExpiredLeasesQuery>(query))
         calls(ListExpiredLeases {
             as_of: query.as_of.map(Into::into),
@@ -49,6 +55,7 @@ handlers! {
         })
         -> Json<ListExpiredLeasesAnswer>;
 
+    // Mark a lease as expired if its time has passed.
     mark_lease_expired_if_due(Target(execution_id = body.execution_id), Body<MarkLeaseExpiredIfDueRequest>(body))
         calls(MarkLeaseExpired { execution_id })
         -> Json<MarkLeaseExpiredIfDueAnswer> = |outcome| Json(match outcome {
@@ -58,6 +65,7 @@ handlers! {
             }
         });
 
+    // Make a blocked execution ready again.
     unblock_execution(Target(execution_id = body.execution_id), Body<UnblockExecutionRequest>(body))
         calls(UnblockExecution {
             execution_id,
@@ -65,6 +73,7 @@ handlers! {
         })
         -> Json<UnblockExecutionAnswer>;
 
+    // Release a lease, and wait until the execution's dependencies have finished.
     wait_children(Target(id = body.execution_id), Body<LeaseRequest>(body))
         calls(&api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?) -> Json<DelayAnswer>;
 }

@@ -22,15 +22,22 @@ const GRACE_MAX_MS: u64 = 60_000;
 
 requests!(optional: ShutdownPrepareRequest);
 
+// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
+// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
+// the response is the outcome as JSON.
 handlers! {
     api;
 
+    // Check that the store is reachable.
     ping() calls() -> Json<PingAnswer> = |()| Json(PingAnswer { backend: api.engine.backend_label().to_owned() });
 
+    // Bring the store's schema up to date.
     prepare(NoBody) calls() -> Json<PrepareAnswer>;
 
+    // Show the store's clock.
     server_time_ms() calls() -> Json<ServerTimeMsAnswer> = |server_time_ms| Json(ServerTimeMsAnswer { server_time_ms });
 
+    // Stop taking new work, and wait for the calls in progress.
     shutdown_prepare(Body<ShutdownPrepareRequest>(body)) calls(grace(body.grace_ms)?)
         -> Json<ShutdownPrepareAnswer> = |()| Json(ShutdownPrepareAnswer::Ok);
 }

@@ -15,9 +15,13 @@ use crate::path::Target;
 use axum::Json;
 use leasehold_wire::{CompareExecutionAnswer, CreateExecutionRequest};
 
+// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
+// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
+// the response is the outcome as JSON. `Target` is the execution's id in the path.
 handlers! {
     api;
 
+    // Show how a create request differs from the existing execution.
     compare_execution(Target(existing), Body<CreateExecutionRequest>(body))
         calls(existing, &create_execution::command(body, &api, &mut Policies::default()).await?.0)
         -> Json<CompareExecutionAnswer>

@@ -1,4 +1,8 @@
-//! Suspending executions, sending them signals, and the key ring.
+//! Serves the routes that suspend executions, send them signals, and manage the keys that sign waitpoint tokens.
+//!
+//! Those keys are HMAC secrets, and a `kid` is the id of one. A request proves its lease (`Proof`) with either a
+//! *handle*, the opaque value that the claim returned, or a *fence*, the *triple* of ids that identifies the lease.
+//! `Unstored` marks a response that contains a token, and which no cache may keep.
 
 pub(crate) mod deliver_approval;
 pub(crate) mod deliver_signal;
@@ -37,9 +41,14 @@ use leasehold_wire::{
 requests!(CreateWaitpointRequest);
 requests!(optional: CloseWaitpointRequest, ResumeExecutionRequest);
 
+// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
+// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
+// the response is the outcome as JSON. `Target` is the execution's id in the path. With `= body.field`, a body that
+// names another id is refused.
 handlers! {
     api;
 
+    // Close a waitpoint that no suspension uses yet.
     close_waitpoint(
         Target(execution_id = body.execution_id),
         Segments<(String, String)>((_, waitpoint_id)),
@@ -55,6 +64,7 @@ handlers! {
         })
         -> Json<CloseWaitpointAnswer>;
 
+    // Create a waitpoint before a suspension, to hand out its token first.
     create_waitpoint(Target(id = body.execution_id), Body<CreateWaitpointRequest>(body))
         calls(
             &api.handle_of_attempt(id, api.proof(id, body.handle, body.fence.as_ref())?).await?,
@@ -63,9 +73,11 @@ handlers! {
         )
         -> Unstored<Created<CreateWaitpointAnswer>> = |pending| Unstored(Created(pending.into()));
 
+    // Apply the timeout of a suspension if it has passed.
     expire_suspension(Target(id), NoBody) calls(id) -> Json<ExpireSuspensionAnswer>
         = |outcome| Json(ExpireSuspensionAnswer { outcome: outcome.as_str().to_owned() });
 
+    // List the open waitpoints of an execution.
     list_pending_waitpoints(Target(execution_id), Query<ListPendingWaitpointsQuery>(query))
         calls(ListPendingWaitpoints {
             execution_id,
@@ -75,17 +87,21 @@ handlers! {
         -> Json<ListPendingWaitpointsAnswer>
         = |page| Json(ListPendingWaitpointsAnswer { waitpoints: page.entries, next_cursor: page.next_cursor });
 
+    // List the ids of the keys that sign and verify waitpoint tokens.
     list_waitpoint_hmac_kids(Query<ListWaitpointHmacKidsQuery>(query)) calls(Partition::flow(query.partition))
         -> Json<ListWaitpointHmacKidsAnswer>;
 
+    // List the signals that resumed the running attempt.
     observe_signals(Target(id = body.execution_id), Body<LeaseRequest>(body))
         calls(&api.handle_of_attempt(id, api.proof(id, body.handle, body.fence.as_ref())?).await?)
         -> Json<ObserveSignalsAnswer>
         = |signals| Json(ObserveSignalsAnswer { signals: signals.into_iter().map(Into::into).collect() });
 
+    // Show the current or the last suspension of an execution.
     read_suspension(Target(id)) calls(id)
         -> Json<SuspensionAnswer> = |view| Json(view.ok_or_else(no_suspension)?.into());
 
+    // Resume a suspended execution, whatever its condition.
     resume_execution(Target(execution_id = body.execution_id), Body<ResumeExecutionRequest>(body))
         calls(ResumeExecution {
             execution_id,
@@ -104,6 +120,7 @@ impl Api {
         if !by_fence {
             return Ok(handle);
         }
+        // The tag identifies the store, and is part of every handle.
         let mut payload = handle.decode(self.tag())?;
         payload.attempt_index = self.engine.read_current_attempt_index(target).await?;
         Ok(Handle::encode(self.tag(), HandleKind::Fresh, &payload))

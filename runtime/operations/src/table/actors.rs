@@ -1,4 +1,11 @@
 //! The rows of durable actors.
+//!
+//! Each row declares one operation, from which its trait method, route, client method and CLI command are generated.
+//! `table.rs` has the legend for a row and its attributes.
+//!
+//! The files of this folder form a chain that collects all rows for one call of the macro `$then`. `$earlier` holds the
+//! rows of the previous files. This file adds its own, and calls the next file's macro. `$same_trait` holds earlier
+//! rows that belong to the same trait as this file's.
 
 #[doc(hidden)]
 #[macro_export]

@@ -1,4 +1,10 @@
 //! The rows of quota policies.
+//!
+//! Each row declares one operation, from which its trait method, route, client method and CLI command are generated.
+//! `table.rs` has the legend for a row and its attributes.
+//!
+//! The files of this folder form a chain that collects all rows for one call of the macro `$then`. `$earlier` holds the
+//! rows of the previous files. This file is the last, so it calls `$then`.
 
 #[doc(hidden)]
 #[macro_export]

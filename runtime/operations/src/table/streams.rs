@@ -1,4 +1,10 @@
 //! The rows of streams.
+//!
+//! Each row declares one operation, from which its trait method, route, client method and CLI command are generated.
+//! `table.rs` has the legend for a row and its attributes.
+//!
+//! The files of this folder form a chain that collects all rows for one call of the macro `$then`. `$earlier` holds the
+//! rows of the previous files. This file adds its own, and calls the next file's macro.
 
 #[doc(hidden)]
 #[macro_export]

@@ -5,6 +5,9 @@
 //! stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
 //!
 //! A `seq` is a position in the journal, and a `gave_up` is the entry that records a dropped step.
+//!
+//! A handler *drops* a step when it stops waiting for it, as the loser of a race or after a timeout. To *forget* a
+//! failure is to discard it from the journal, so that the step runs again.
 
 use super::Name;
 use super::entries::{DEFAULTS, FALLBACK, SAVED_WAIT, is_fallback_marker};
@@ -19,7 +22,8 @@ struct Fallback {
     name: Name,
     /// The name of the marker's entry.
     marker: String,
-    /// The `seq` of the failure that it follows, or the lowest one that the `gave_up` can have.
+    /// The `seq` of the failure that it follows. After a dropped step, the `gave_up` may not be stored yet, so this is
+    /// the lowest `seq` that it can get.
     after: u64,
 }
 
@@ -61,6 +65,8 @@ impl Fallbacks {
     /// Queues a marker for each fallback that the journal does not show yet. Call it before a body starts.
     pub fn mark(&mut self, journal: &Journal, writes: &mut Writes) {
         for Fallback { name, marker, after } in std::mem::take(&mut self.unmarked) {
+            // No marker is needed if the fallback has an entry after the failure, if it was itself dropped, or if an
+            // earlier run has stored the marker.
             let is_shown = journal.record(&name).is_some_and(|record| record.seq > after)
                 || journal.given_up.contains_key(&name)
                 || journal.record(&marker).is_some();
@@ -77,16 +83,19 @@ impl Fallbacks {
     }
 }
 
-/// Removes the failures after which an earlier run has started a step that this run has not started. That step was a
-/// fallback, so those failures must stay stored.
+/// Takes the failed steps that the caller wants to run again, and returns those for which that is safe. It leaves out
+/// each failure after which an earlier run started a step that this run has not started. That step was a fallback, so
+/// the failure must stay in the journal.
 pub(super) fn without_handled(journal: &Journal, names: &Names, mut failed: BTreeSet<String>) -> BTreeSet<String> {
     let fallback = last_unstarted_step(journal, names);
     failed.retain(|name| failed_at(journal, name).is_none_or(|seq| seq >= fallback));
     failed
 }
 
-/// Removes the failures after which a step has reversed earlier work. The failed step may rely on that work.
+/// Takes the failed steps that the caller wants to forget, and leaves out each failure after which a step has reversed
+/// earlier work. The failed step may rely on that work, so it must not run again.
 pub(super) fn without_compensated(journal: &Journal, mut failed: BTreeSet<String>) -> BTreeSet<String> {
+    // `reversals` maps the `seq` of a reversing step's result to the `seq` of the step that it reversed.
     let is_compensated = |seq| journal.reversals.range(seq..).any(|(_, reversed)| *reversed < seq);
     failed.retain(|name| !failed_at(journal, name).is_some_and(is_compensated));
     failed
@@ -94,6 +103,8 @@ pub(super) fn without_compensated(journal: &Journal, mut failed: BTreeSet<String
 
 /// Returns the `seq` of the last stored or marked step that this run has not started, or 0.
 pub(super) fn last_unstarted_step(journal: &Journal, names: &Names) -> u64 {
+    // The SDK's own entries are not steps of the handler: an actor's generated defaults, and a wait's outcome that was
+    // stored before the handler reached the wait.
     let is_unstarted = |name: &str| !names.has_started(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
     let marks_unstarted = |name: &str| marked_step(journal, name).is_some_and(|step| !names.has_started(&step));
     journal.last_step_among(|name| is_unstarted(name) || marks_unstarted(name))

@@ -7,6 +7,10 @@
 //! In a durable actor or an ordered task, the payload of a mark is always `{"step":"NAME"}`. Elsewhere, readers may not
 //! know about marks. So a mark is empty after text, which readers concatenate, and repeats the last value after JSON,
 //! which they parse.
+//!
+//! An *ordered task* is one that runs in order with others of its key. Like an actor's method, it is a message in a
+//! mailbox, and `context.actor()` is set for both. A `Site` is one call of a step, and `Coded` is the handler's context
+//! with the codec applied to its calls.
 
 use super::bodies::BodyKind;
 use super::current::RUN;
@@ -35,12 +39,15 @@ tokio::task_local! {
 pub(super) struct TryOutput {
     /// The step's label, which becomes the `correlation_id` of its frames.
     label: String,
-    /// True if a mark must precede its first frame. That holds in a later attempt of a message, whose readers may rely
-    /// on marks alone. It also holds after a park for this step's bug, because a final try withdraws nothing.
+    /// True if the try must write a mark before its first frame, because the step may have earlier frames that nothing
+    /// has withdrawn. There are two cases. In a later attempt of a mailbox's message, readers may rely on marks alone
+    /// to drop an earlier attempt's output. And if the execution has parked because of a bug in this step, the try
+    /// before the park was final, so it wrote no mark.
     owes_mark: bool,
     /// True once the try has appended a frame.
     has_emitted: AtomicBool,
-    /// The payload of its mark outside a mailbox. It stays empty once a frame was not JSON.
+    /// The payload of its mark outside a mailbox. It is `None` until the try writes a frame other than a summary, then
+    /// the last payload while all were JSON, and empty for good once one was not.
     mark_payload: Mutex<Option<String>>,
 }
 
@@ -75,6 +82,7 @@ impl TryOutput {
     /// Tells readers to discard the frames of this try, because another try follows.
     pub async fn withdraw(&self, site: &Site) {
         let context = &site.run.context;
+        // Outside a mailbox, a try that has written only summary frames gets no mark.
         let has_output = context.actor().is_some() || self.mark_payload().is_some();
         if self.has_emitted.load(Ordering::Relaxed)
             && has_output
@@ -107,6 +115,7 @@ pub(crate) async fn append_marked(context: &Coded, mut frames: Vec<Frame>) -> En
     let Ok(this) = TRY.try_with(Arc::clone) else { return append(context, frames).await };
     this.note(&frames);
     if !this.has_emitted.swap(true, Ordering::Relaxed) {
+        // This step writes again, so it must not be withdrawn as forgotten: that mark would cover the new frames too.
         RUN.try_with(|run| run.state().stale_output.note_rewritten(&this.label)).unwrap_or_default();
         if this.owes_mark {
             append(context, vec![this.mark(context)]).await?;
@@ -138,9 +147,9 @@ fn fitting(frames: &[Frame]) -> EngineResult<usize> {
     Ok(frames.len())
 }
 
-/// Appends frames. The first append of an attempt also withdraws the output of the *forgotten* steps, whose outcomes a
-/// retry or a replay has discarded, because they may never run again. Those marks have no value to repeat, so outside a
-/// mailbox they wait for a frame that is not JSON.
+/// Appends frames, and then withdraws the output of the *forgotten* steps, whose outcomes a retry or a replay has
+/// discarded, because they may never run again. Each is withdrawn once, by the first append that may do so. Those marks
+/// have no value to repeat, so outside a mailbox they wait for an append with a frame that is not JSON.
 fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<AppendFrameOutcome>> {
     Box::pin(async move {
         let count = frames.len() as u64;
@@ -148,7 +157,8 @@ fn append(context: &Coded, frames: Vec<Frame>) -> BoxFuture<'_, EngineResult<App
         let may_mark = has_stale && (context.actor().is_some() || !frames.iter().all(is_json));
 
         let outcome = context.append_frames(frames).await?;
-        // The stream holds only these frames, so they are the first of this attempt.
+        // The stream holds only these frames, so they are the first of this attempt. Only the run that writes those
+        // withdraws the forgotten steps.
         if outcome.frame_count == count {
             RUN.try_with(|run| run.state().stale_output.note_stream_opened()).unwrap_or_default();
         }

@@ -2,6 +2,8 @@
 //
 // A *rejection* is a `Permanent` that the application throws while it handles a message of a mailbox. It fails only
 // that message, whereas other failures may pause the whole mailbox.
+//
+// Each class calls `share`, so that `instanceof` also accepts an error from another copy of this package.
 import type { Execution } from "../client/execution.js";
 import { type Duration, ifNegative, toMs } from "./duration.js";
 import { share } from "./share.js";

@@ -1,6 +1,9 @@
 // Implements `steps.close`, which makes the server refuse further messages to a topic, and returns those that are left.
 // A workflow can then finish without losing a message. Each message is taken by a step of its own, named `NAME/SEQ`,
 // where `SEQ` is the message's position in the journal.
+//
+// `site` is this call of the step. Its `claim` takes a step name, and is unrelated to a worker's claim of a task.
+// `choices` holds the messages that steps have reserved, and a result's `of` is the `seq` of the message that it took.
 import { decode, type Schema } from "../core/codec.js";
 import { messageOf } from "../core/errors.js";
 import { postpone, TOO_OLD } from "../worker/outcome.js";
@@ -10,6 +13,7 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
   const { state, name } = site;
   const { journal, lease } = site.state;
   if (typeof topic !== "string" || !isName(topic)) site.misuse("a topic must be 1 to 256 bytes long");
+  // Closing needs the second revision of the steps protocol.
   if (!lease.hasSteps2) return site.end(postpone(lease, `steps.close needs a newer server; ${TOO_OLD}`));
 
   // The `close` is stored first, so that no message can arrive after the rest has been taken.
@@ -54,7 +58,10 @@ function reserve(site: Site, topic: string, seq: number): boolean {
   return true;
 }
 
-/** Parks if the workflow asks for that, because a skipped message is lost even to code that could decode it. */
+/**
+ * Skips a message that cannot be decoded, or parks if the workflow parks on bugs. Parking keeps the message for a fixed
+ * version of the code, whereas a skipped one is lost for good.
+ */
 function reportUndecodable(site: Site, seq: number, error: unknown): void {
   if (site.state.settings.onBug === "park")
     site.misuse(`message ${seq} cannot be decoded by this code: ${messageOf(error)}`);

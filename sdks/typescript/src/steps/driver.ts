@@ -26,6 +26,11 @@
 // JavaScript cannot cancel a promise, or see that a handler has stopped waiting for one. So this SDK has no
 // `abandoned`: it obeys stored `gave_up` entries, but writes none. Nor can it see what else a branch awaits, so it has
 // no `parking` rules beyond `holds`. `wait` has the API that the other SDKs define outside their steps.
+//
+// A *restart* is the handler's request to begin again with a new value and without its earlier steps. A *rerun* only
+// starts the handler again on the same journal. `LEAVE` is the outcome that gives the task back. *Holds* are reasons
+// not to park yet. In an *adoption*, a replay has forgotten a spawn, and the server reuses the earlier child because
+// the new spawn asks for the same work.
 import type { Wire } from "../api/types.js";
 import { type Encoded, toBase64 } from "../core/codec.js";
 import { isBeyondKey, isDenied, isOutage, isRefused, messageOf } from "../core/errors.js";
@@ -60,7 +65,9 @@ export async function drive(
 ): Promise<Outcome> {
   const driver = new Driver(lease, cache);
   let state: RunState, stop: Stop;
+  // While steps run, a call waits for room in a full store, because its error would fail a step.
   lease.waitsForRoom = true;
+  // Forgotten steps may never run again, so readers of the output stream must be told to drop their frames.
   if (lease.task.attempt_index > 0) lease.frames.voidLabels = journal.voidLabels();
 
   do {
@@ -83,6 +90,7 @@ export async function drive(
     if (stop.failed) write.entries.unshift(...forgetBugs(state, stop.failed));
     outcome = (await driver.write(state, write)) ?? LEAVE;
   } else if (stop.type === "restart") {
+    // The entries below the floor are deleted. It is as high as it can be without losing an untaken message.
     const entries: NewEntry[] = [{ kind: "forget", floor: journal.nextFloor(), value: stop.value }];
     outcome = (await driver.write(state, { entries })) ?? LEAVE;
   } else {
@@ -175,10 +183,12 @@ class Driver {
       } catch (error) {
         news.apply = () => this.#leave(error);
       }
+      // Wake the driver's loop, which applies the news.
       state.touch();
     };
 
-    // If the server's clock lags, the pauses double from the time that was due.
+    // Look just after the next wake time, or after `NEWS_MS` at most. If that time has passed here but not on the
+    // server, `Math.abs` makes the pause as long as the time since then, so the pauses double.
     const pauseMs = Math.min(NEWS_MS, Math.abs((wakeAt(state) ?? Infinity) - this.lease.now()) + 2);
     const news: News = (this.#news = { timer: setTimeout(() => void look(), pauseMs) });
   }
@@ -186,6 +196,7 @@ class Driver {
   /** Sends a write and learns its answer. Returns an outcome if the run is over. */
   async write(state: RunState, write: Write): Promise<Outcome | undefined> {
     const { lease } = this;
+    // No step moves during a write that may end the lease, because a body could then run without one.
     state.isFrozen = mayEndLease(write);
     if (state.isFrozen) {
       this.handOver = this.cache.announce(lease);
@@ -230,6 +241,7 @@ class Driver {
 
   /** Returns at most one adoption in a run, because each check costs a read. */
   #adoptionToCheck(items: Entry[], write: Write): Entry | undefined {
+    // The check warns of a child whose payload was stored before encryption was on, so it needs a codec with layers.
     if (this.#hasCheckedAdoption || this.lease.codec.layers.length === 0) return undefined;
     const adopted = findAdoption(items, write.entries);
     this.#hasCheckedAdoption = adopted !== undefined;

@@ -1,7 +1,11 @@
 // Passes a claimed task and the calls under its lease through the worker's *codec*, which encrypts values and moves
-// large ones to object storage. The time spent waiting for that storage does not count toward the task's timeout.
+// large ones to object storage. The time spent waiting for that storage does not count toward the task's timeout:
+// `losingTime` wraps such a wait.
 //
-// In a batch of an actor's messages, the *front* is the claimed message, and the *followers* are those behind it.
+// In a batch of an actor's messages, the *followers* are those behind the claimed one. A *layer* is one transformation
+// of the codec, such as encryption. `ownerOf` supplies the id of the engine's store, which is noted as the owner of new
+// objects. A lease `isDropped` once its worker has let go of it, and `mayLinger` if the server may wait for it after a
+// cancel.
 import { olderCodecMessage } from "../api/older.js";
 import type { Wire } from "../api/types.js";
 import { decodeAnswer, encodeRequest, needsEncoding, STORED } from "../codec/calls.js";
@@ -25,13 +29,15 @@ export class UndecodedSignal extends CodecError {}
  */
 function waiterOf(lease: Lease, operation?: string): Waiter {
   return {
-    // A request is repeated once half of the task's time has passed, but not sooner than after a sixth of the lease.
-    // Past its timeout the lease is not renewed, as a renewal would time the task out, so the retry must come before it
-    // expires.
+    // The time to wait for the storage before repeating a request: until half of the task's time limit has passed, but
+    // at least a sixth of the lease. Past its timeout the lease is not renewed, as a renewal would time the task out,
+    // so the retry must come before the lease expires.
     patienceMs: () => Math.max(lease.limitMs / 2 - lease.ageMs, lease.task.lease_ttl_ms / 6),
     waiting: (wait) => lease.losingTime(wait),
+    // Returns true once nobody needs the transfer, so that it is given up.
     hasLeft(stalls) {
-      // After a cancel, the server still takes the result of a step, whose undo must run.
+      // After a cancel, the server still takes the result of a step, whose undo must run. That write is given up only
+      // at its second stall.
       const isNeeded = lease.mayLinger && operation === "write_steps" && stalls < 2;
       return lease.isDropped || (lease.isLost && !isNeeded);
     },
@@ -95,6 +101,7 @@ async function patiently<T>(lease: Lease, encode: () => Promise<T>): Promise<T> 
       if (failures > 0) await show(lease);
       return encoded;
     } catch (error) {
+      // A call that fails after the lease has run out lets the application see that, and it may then stop early.
       lease.mayHaveNoticed ||= lease.hasLapsed;
       // The server may still accept a report, so this must not look like a value that can never be stored.
       if (lease.hasLapsed) throw new Unreachable(messageOf(error), { cause: error });
@@ -135,6 +142,8 @@ export async function openTask(lease: Lease): Promise<void> {
   }
 
   const { actor } = task;
+  // A stale state must be written again with the current key. With layers, that holds for a state that is not encoded
+  // at all. For an encoded one, `codec.open` decides below.
   lease.hasStaleState = codec.layers.length > 0;
   if (actor?.stored?.includes("$leasehold")) {
     const { state, ...rest } = JSON.parse(actor.stored) as Holder;
@@ -152,6 +161,7 @@ async function openParts(lease: Lease, payload: Uint8Array): Promise<Uint8Array>
   const { codec } = lease;
   const whole = JSON.parse(toText(payload)) as Record<string, Holder | null | undefined>;
   await decodeAnswer(codec, whole, { payload: ["json", "value"], reason: ["text", "reason"] }, true, waiterOf(lease));
+  // A decoded payload that is not JSON is in `payload_base64`, so clear the member that held its envelope.
   if (whole.payload_base64) whole.payload = null;
   const results = Object.entries(whole.results ?? {}).map(([name, value]): Holder & { name: string } => ({
     name,
@@ -186,6 +196,7 @@ export async function show(lease: Lease, error?: unknown): Promise<void> {
   const send = (message: string, cause?: string) =>
     lease.call("progress", { handle: lease.task.handle, message: fitted(message, 4096), cause });
   try {
+    // The cause says which report this is, so it is also sent with the empty message that clears the report.
     await send(report, "codec_failing");
   } catch (refusal) {
     // The log has it too, so a refusal does no harm.

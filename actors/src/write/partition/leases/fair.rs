@@ -8,6 +8,13 @@
 //! the queue's progress. A *group* is the ready executions of one lane that require the same worker capabilities. An
 //! execution's *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first. A
 //! *band* is the range of ranks of one priority.
+//!
+//! `vector()` is an execution's state. It is *runnable* while it waits to be claimed, *eligible* if nothing delays or
+//! blocks it as well, and *active* once claimed. A lane's *shares* are its fairness settings. `self.generation` is the
+//! partition's in-memory state since it last loaded.
+//!
+//! In the table of rounds, `take` reserves a position in a round, `enter` and `leave` count the waiting executions,
+//! `advance` moves the queue's current round forward, and `inherit` accounts for a stored backlog.
 
 use crate::env::Env;
 use crate::write::dispatcher::{DispatcherHandle, Rounds};
@@ -47,7 +54,9 @@ pub(crate) async fn read_current_rounds(
             if let Some(round) = first.round().filter(|_| !first.is_aged()) {
                 dispatcher.rounds(partition, |rounds| rounds.inherit(&first, round));
             }
-            // Priority 0 is the last to read. Otherwise, continue after all ranks of this priority.
+            // Priorities are read from the highest down, so 0 is the last. An aged execution sorts ahead of all
+            // priorities whatever its own, so others may still follow it. Otherwise, continue after all ranks of this
+            // band.
             if first.priority == 0 && !first.is_aged() {
                 break;
             }
@@ -85,6 +94,7 @@ impl State {
             let lane_id = execution.lane_id.clone();
             let fairness = Fairness::default();
             self.env.workers.saw_fair_key(&lane_id);
+            // No settings are known for the lane, so use the defaults under the lowest version.
             self.note_shares(Arc::new(LaneShares { lane_id, version: 0, fairness, extensions: Extensions::default() }));
             return true;
         }
@@ -96,6 +106,8 @@ impl State {
         for change in &mut set.changes {
             let Some(Record::Execution(new)) = &mut change.new else { continue };
             let old = change.old.as_ref().and_then(Record::as_execution).map(Arc::as_ref);
+            // This says whether the lane is fair now. `new.is_fair()` says whether it was when the execution last
+            // became ready.
             let is_fair = self.is_fair(new);
             let before = old.zip(old.and_then(waiting_round));
             // Skip an execution that neither leaves a fair queue nor enters one, unless it has an old round to clear.
@@ -122,7 +134,8 @@ impl State {
         }
     }
 
-    /// Returns the round of a ready execution. It keeps its previous round only if it has stayed in the same queue.
+    /// Returns the round of a ready execution. It keeps its previous round if its lane, requirements and priority are
+    /// unchanged, and it either was still waiting or has been given back as never claimed.
     fn round_for(
         &self,
         rounds: &mut Rounds<'_>,
@@ -156,6 +169,7 @@ impl State {
         }
 
         let Some((old, round)) = before else { return };
+        // A claim shows that the queue has reached this round, unless the execution jumped ahead by its age.
         if new.vector().is_active() && !old.is_aged() {
             rounds.advance(old, round, is_counted(&round));
         }

@@ -93,11 +93,13 @@ impl DecideFlow for ApplyDependencyToChild {
         }
 
         let edge = view.find_edge(FlowKey::Edge(flow_id, self.edge_id))?.ok_or_else(|| invalid("not staged"))?;
+        // A repeat succeeds before the remaining checks, because the join may have fired or the flow ended since.
         if edge.downstream == child && view.member(flow_id, child)?.inbound.slot(edge.slot) != Some(SlotState::Staged) {
             return Ok(ApplyOutcome::AlreadyApplied);
         }
         self.check_staged(&edge)?;
-        // Called only for its check: the flow must be sealed and not cancelled.
+        // Called only for its check: the flow must be sealed and not cancelled. A flow is unsealed only while it is
+        // being built from a declaration. Sealing ends that phase, and does not stop the flow from growing afterwards.
         view.growing_flow(flow_id)?;
 
         let mut member = (*view.member(flow_id, child)?).clone();
@@ -107,24 +109,32 @@ impl DecideFlow for ApplyDependencyToChild {
         member.inbound.apply(edge.slot)?;
         member.last_flow_graph_revision = self.graph_revision;
         if execution.vector().is_runnable() {
+            // `running()` counts the applied dependencies that are unresolved. `parking::block` marks the execution as
+            // blocked by them, and is unrelated to a workflow's park.
             let detail = format!("{} dep(s) unresolved incl {}", member.inbound.running(), self.edge_id);
             let before = parking::block(view, &execution, detail, on.context)?;
-            // Save its hold or delay only at the first block. After that, `beneath` already has it.
+            // `beneath` keeps the delay or block that applies in addition to the dependencies. Save it only at the
+            // first block, because after that the execution's state shows only the dependencies.
             if execution.vector().eligibility_state() != EligibilityState::BlockedByDependencies {
                 member.beneath = before;
             }
         }
 
         let outcome = view.execution(edge.upstream)?.vector().terminal_outcome();
+        // Some verdicts need every staged dependency to be applied, such as that all upstreams have succeeded, or that
+        // too few can. Applying the last one can therefore fire the join.
         let resolution = member.inbound.evaluate(on.context.now);
         let mut cascade = Cascade::open(view, on.context, on.limits, flow_id, Vec::new())?;
+        // Write the changed member, and unblock or skip it if its join has fired.
         cascade.settle(member, resolution)?;
-        // `Bucket::of` returns `None` while the upstream is unfinished.
+        // A `Bucket` is the category in which the join counts an outcome. It is `None` while the upstream is
+        // unfinished.
         if let Some(bucket) = Bucket::of(outcome) {
             let out =
                 OutEdge { edge_id: edge.edge_id, downstream: child, slot: edge.slot, passes_data: edge.passes_data() };
             cascade.resolve(edge.upstream, &out, bucket)?;
         }
+        // Pass the consequences on to further members, as far as one commit has room.
         cascade.run()?;
         Ok(ApplyOutcome::Applied { unsatisfied_count: view.member(flow_id, child)?.inbound.running() })
     }

@@ -2,6 +2,8 @@
 //! execution can be reclaimed.
 //!
 //! A *reclaim* is the next claim after a lost lease, and starts a new attempt.
+//!
+//! An execution's `vector()` is its state, with one value for each aspect, such as its phase and its ownership.
 
 use super::leasing;
 use crate::command::ExecutionRule;

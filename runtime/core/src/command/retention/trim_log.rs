@@ -2,6 +2,8 @@
 //!
 //! Retention sends this command. The record `LogStart` stores how far the log has been trimmed, so that a reader
 //! can tell that it has missed entries.
+//!
+//! Its `removed_through` is the id of the last removed entry, and `removed_until` is the latest time of any.
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};

@@ -32,9 +32,14 @@ requests!(
     IssueGrantAndClaimRequest
 );
 
+// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
+// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
+// the response is the outcome as JSON. `Target` is the execution's id in the path. With `= body.field`, a body that
+// names another id is refused.
 handlers! {
     api;
 
+    // Use a grant to start a new attempt.
     claim_execution(Target(execution_id = body.execution_id), Body<ClaimExecutionRequest>(body))
         calls(ClaimExecution {
             execution_id,
@@ -51,6 +56,7 @@ handlers! {
         })
         -> Json<ClaimAnswer> = |claimed| Json(ClaimAnswer::Claimed(claimed.into()));
 
+    // Find a ready execution and permit the worker to claim it.
     claim_for_worker(Segments<String>(worker_id), Body<ClaimForWorkerRequest>(body))
         calls(ClaimForWorker {
             lane_id: ids::parse("lane_id", &body.lane_id)?,
@@ -61,6 +67,7 @@ handlers! {
         })
         -> Maybe<ClaimForWorkerAnswer> = |grant| Maybe(grant.map(Into::into));
 
+    // Use a grant to continue an interrupted attempt.
     claim_resumed_execution(Target(execution_id = body.execution_id), Body<ClaimResumedExecutionRequest>(body))
         calls(ClaimResumedExecution {
             execution_id,
@@ -74,6 +81,7 @@ handlers! {
         })
         -> Json<ClaimAnswer> = |claimed| Json(ClaimAnswer::Claimed(claimed.into()));
 
+    // Permit one worker to claim one execution.
     issue_claim_grant(Target(execution_id = body.execution_id), Body<IssueClaimGrantRequest>(body))
         calls(IssueClaimGrant {
             execution_id,
@@ -88,6 +96,7 @@ handlers! {
         })
         -> Json<IssueClaimGrantAnswer>;
 
+    // Claim one named execution as an operator.
     issue_grant_and_claim(Target(execution_id = body.execution_id), Body<IssueGrantAndClaimRequest>(body))
         calls(IssueGrantAndClaim {
             execution_id,
@@ -98,6 +107,7 @@ handlers! {
         })
         -> Json<ClaimAnswer> = |claimed| Json(ClaimAnswer::Claimed(claimed.into()));
 
+    // List the ready executions of a lane in one partition.
     scan_eligible_executions(Segments<(u16, String)>((partition, lane)), Query<ScanEligibleExecutionsQuery>(query))
         calls(&ids::parse::<LaneId>("lane_id", &lane)?, Partition::flow(partition), query.limit.unwrap_or(PAGE_DEFAULT))
         -> Json<ScanEligibleExecutionsAnswer> = |executions| {

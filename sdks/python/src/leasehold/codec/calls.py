@@ -7,6 +7,12 @@ An *envelope* is the JSON object `{"$leasehold": {...}}` that replaces an encode
 *object* in the codec's store, which is object storage such as S3 and not the engine's store. A *holder* is the JSON
 object that contains a value. The *salt* is an input to the encoding that is the same when a request is repeated, so
 that the engine sees the same bytes and recognises the duplicate.
+
+A *layer* is one transformation of the codec, such as encryption. A place's `form` is how the API spells the value:
+`json`, `base64` or `text`. Its `role` is how the codec treats it. A `value` passes the layers, and becomes an object if
+it is large. A `payload` also gets *digests*, hashes by which the engine compares it with an earlier submit. An `inline`
+value never becomes an object. A `state` is an actor's state, and a `reason` is an error message. `changed` walks a
+call's JSON, and returns a copy with the values at such places replaced.
 """
 
 from __future__ import annotations
@@ -71,12 +77,14 @@ class Coder:
             return work(cls(codec, may_block=False))
 
         store_id = await owner() if owner and codec._store is not None else None
+        # The second pass may always block: either the caller allows that, or the pass runs in a thread.
         new_coder = partial(cls, codec, may_block=True, owner=store_id)
         if may_block:
             return work(new_coder())
         if codec._store is None:
             return await asyncio.to_thread(work, new_coder())
         # Each try needs its own coder, so that all of them choose the same salts.
+        # `hedged` starts another try in parallel whenever the store stalls.
         return await transfers.hedged(lambda: work(new_coder()), waiter())
 
     @property
@@ -135,6 +143,7 @@ class Coder:
     def _salt(self, arguments: Json, holder: Json, place: Place) -> bytes:
         """Returns a value's salt, which is the same in a repeat of the request and differs for any other value."""
         if place.role == "payload":
+            # Here `owner` is the flow or execution that has the payload. The last 36 characters of its id are the UUID.
             owner = arguments.get("flow_id") or arguments.get("execution_id") or holder.get("execution_id") or ""
             return str(holder.get("idempotency_key") or str(owner)[-36:]).encode()
         # A repeated import may be split into other pages, so its states are salted by address and not by position.
@@ -148,6 +157,8 @@ class Coder:
         """Encodes one value as its role requires. Returns `data` itself if the value needs no change."""
         codec = self._codec
         if place.role == "reason":
+            # Reasons are encoded only on request, or to escape one that looks like an envelope. The SDK's own message
+            # about an undecodable value stays readable.
             if not (codec._reasons or data.startswith(MARK)) or data.startswith(UNDECODED.encode()):
                 return data
             # Shorten the text until its encoded form fits.
@@ -156,6 +167,8 @@ class Coder:
             return new
         if not self._may_block and codec._inline_size(len(data)) > INLINE_BYTES_MAX:
             raise _Slow
+        # `_inline` applies the layers. `_placed` then moves a large result to the store, and `_payload` does the same
+        # and adds the digests.
         inline = codec._inline(data, salt)
         if place.role == "inline":
             return inline

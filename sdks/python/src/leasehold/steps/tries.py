@@ -6,6 +6,11 @@ from the journal, so the first run sees the same as all later runs.
 A body is *shielded* if it has an undo or a transaction, or reverses a step. It may then finish *late*, after the
 handler has stopped waiting for it, and its result is still stored. A *bug* is an error that only new code can fix, and
 for which the execution may park. *Frames* are the output that a body writes to the execution's stream.
+
+A `Need` says why a step cannot go on: `write` waits until one of the run's entries is stored, and `any` waits until one
+of its sources ends, here the backoff after an `error` entry. A `seq` is a position in the journal. An *activation* is
+set when the handler is a method of a durable actor. `has_steps_2` and `has_steps_3` say that the server supports the
+second and third revision of the steps protocol.
 """
 
 from __future__ import annotations
@@ -111,6 +116,7 @@ def result_of(value: Any, returns: Any, lease: Lease, name: str) -> Encoded:
 def step_of(run: RunState, name: str, retry_count: int = 0) -> Step:
     """Returns the `Step` that a body of this name receives, from which its idempotency key derives."""
     task = run.lease.task
+    # The generation makes the key change after a restart or a forgotten result.
     generation = run.journal.generation(name)
     return Step(
         name,
@@ -177,6 +183,8 @@ class Tries:
                     run.misuse(self._name, fault)
                     await run.halt(GIVE_BACK)
                 if run.actor.activation:
+                    # Store the generated defaults of the actor's state, such as a random id, before a body can use
+                    # them.
                     await run.until(self._name, run.actor.activation.unstored_defaults)
 
                 if prepare:
@@ -215,17 +223,24 @@ class Tries:
         """Returns the next try, the stored value, or the reason to wait. Raises the stored final error."""
         run = self._run
         name = self._name
+        # If an earlier run cancelled the step, use the error that it had then, if any.
         record = (name in run.journal.given_up and run.journal.given_up[name].error) or run.journal.records.get(name)
+        # `of` is set if the result took a message, so that it belongs to another kind of step.
         if record and record.kind == "result" and record.of is None:
             return record.value
         if record and record.kind != "backoff":
             raise other_kind(name, record)
+        # The final entry exists, but is not stored yet.
         if self.is_decided:
             return Need("write", name)
+        # This call has queued an error. Wait while the journal still has only the previous entry, or until the new
+        # backoff has ended. `ended_by` is the `seq` of the entry that ended it.
         if self._queued and (self._queued.after == (record and record.seq) or not run.journal.ended_by(name)):
             return self._queued.need
+        # An earlier run has stored a backoff, which has not ended yet.
         if record and not record.ended_by:
             return Need.one("error", name)
+        # The retry count includes the tries before a park for a bug.
         return step_of(run, name, run.journal.parked_steps.get(name, 0) + (record.errors if record else 0))
 
     async def _try(self, step: Step, body: Try) -> None:
@@ -273,6 +288,7 @@ class Tries:
         outer = output.set(self._output)
         shown = _current.step.set(step)
         if run.actor.activation:
+            # Note the actor's state, so that `end_body` can tell whether the body has changed it.
             run.actor.activation.mark()
         try:
             with _tracing.step_span(step.name):
@@ -299,6 +315,7 @@ class Tries:
         try:
             return await body(step)
         except Exception as error:
+            # In an exception group, the first `Permanent` decides, or else the first error.
             cause = decisive(error)
             is_of_worker = isinstance(cause, LeaseholdError) and cause._lease_call
             if not (on_error := self._options.get("on_error")) or is_of_worker or isinstance(cause, Delay | Permanent):
@@ -324,6 +341,7 @@ class Tries:
         lease.on_lapse.add(keep)
         try:
             await lease.frames.flush()
+            # The lease has lapsed meanwhile, and `keep` has queued the result.
             if keep not in lease.on_lapse:
                 raise asyncio.CancelledError
         finally:
@@ -343,6 +361,8 @@ class Tries:
 
         # A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
         pause = entry.members.get("sleep_ms", 0) / 1000
+        # `terms` are the task's time limits. `spare_time` is half of what its timeout leaves, and `hold_max` is the
+        # longest that a park may be delayed.
         may_stay = run.lease.terms and not run.settings.skips_time
         is_short = may_stay and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
         # A backoff already counts as a wait, so that its entry and the park share a write.
@@ -385,6 +405,7 @@ class Tries:
         run = self._run
         options = self._options
         if isinstance(error, LeaseholdError) and error._lease_call:
+            # A call under the lease has failed. Unless the server rejected its content, give the task back for later.
             if not is_for_content(error):
                 return later(run.lease, f"{error._lease_call} failed in step {step.name!r}: {error}")
             if error._lease_call == "append_frame":
