@@ -1,5 +1,7 @@
 //! Defines the HTTP client's request, its buffered response and its streamed download, and bounds the time and the size
 //! of a response's body.
+//!
+//! The *advice* of a 429 is the time to wait before a retry.
 
 use crate::error::Error;
 use crate::overload::retry_after_ms;

@@ -36,6 +36,7 @@ impl Pool {
         match self.suspects.pause(self.host.steady_now()) {
             // The suspect's start calls this function again, so no timer is needed.
             Some(Pause::UntilStart) => {}
+            // Set a timer for the end of the pause.
             Some(Pause::Until(end)) => self.check_limits_at(&mut state, Some(end)),
             None => {
                 state.isolates = false;

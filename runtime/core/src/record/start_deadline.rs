@@ -121,6 +121,7 @@ impl Execution {
         self.has_extension::<StartOptions>() || (!self.has_extension::<StartDeadline>() && self.replay_count == 0)
     }
 
+    // This is the computed deadline, and not the caller's option of the same name.
     /// Returns the time by which its first attempt must start, also after that has happened.
     #[doc(hidden)]
     pub fn start_by(&self) -> Option<TimestampMs> {

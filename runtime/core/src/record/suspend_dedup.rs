@@ -2,6 +2,8 @@
 //! rejected otherwise, and the worker would never learn the tokens of its waitpoints.
 //!
 //! `suspend_by_triple` is the form of `suspend` that proves the lease with its fence instead of a handle.
+//!
+//! "Given back" below means that the lease is released, and not that the task returns to the queue.
 
 use crate::handle::HandlePayload;
 use crate::ids::{SuspensionId, WaitpointId};

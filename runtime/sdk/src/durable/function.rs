@@ -97,8 +97,8 @@ where
 pub(super) type Opened =
     Box<dyn FnOnce(Invocation, Bytes) -> BoxFuture<'static, Result<Changes, HandlerOutcome>> + Send>;
 
-/// Reads a state, or returns the reason why this code must not touch it. A method with steps passes the [`Drawn`]
-/// defaults of its journal.
+/// Reads a state, or returns the reason why this code must not touch it. A method with steps passes [`Drawn`], the
+/// generated defaults of the state, such as a random id. Its journal keeps them, so that every run sees the same.
 type Open = dyn Fn(&ActorSnapshot, Option<&mut Drawn>) -> Result<Opened, String> + Send + Sync;
 
 /// A method of a worker.
@@ -176,6 +176,7 @@ fn argument<I: DeserializeOwned>(payload: &[u8]) -> Result<I, HandlerOutcome> {
 fn lane<A: DurableActor, I, O>(method: &Method<A, I, O>) -> EngineResult<LaneId> {
     let invalid =
         |cause: &str| EngineError::invalid_input(format!("the method {}.{}: {cause}", A::NAME, method.name()));
+    // Called only to validate the actor's name. The key and the namespace are placeholders.
     MailboxPolicy::actor(A::NAME, "key").address(&Namespace::new("default"))?;
     if method.name().is_empty() || A::SCHEMA == 0 {
         return Err(invalid("the method name must not be empty, and the actor's SCHEMA must be at least 1"));

@@ -36,6 +36,7 @@ def ms(duration: Duration, option: str) -> int:
     seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
     if not isinstance(seconds, int | float) or not 0 <= seconds < 1e12:
         raise ValueError(f"{option} must be a non-negative duration, in seconds or as a timedelta, got {duration!r}")
+    # Round first, so that a floating-point error does not add a whole millisecond.
     return math.ceil(round(seconds * 1000, 3))
 
 
@@ -153,6 +154,7 @@ def encode(value: Any, declared: Any = Any) -> Encoded:
             schema = _schema(declared)
             value = schema.adapter.validate_python(value)
             data = schema.adapter.dump_json(value, by_alias=True, round_trip=True)
+        # Check that the value loses nothing on its way through JSON.
         _losses.check(schema, value, data)
     except (ValueError, pydantic_core.PydanticSerializationError) as error:
         raise _misfit(error) from None

@@ -116,7 +116,7 @@ class Options(TypedDict, total=False):
     ordered_by: str | int | UUID
     """Runs the executions of this key one at a time, in order, over all kinds."""
     mailbox: str
-    """The name under which the keys of `ordered_by` count. The default is `ordered`."""
+    """Names the mailbox. Equal keys of `ordered_by` are ordered only within one name. The default is `ordered`."""
     on_failure: Literal["pause", "skip"]
     """The fate of its mailbox if it fails without a `Permanent`. An ask is skipped by default, and others pause."""
     spread: bool
@@ -387,6 +387,7 @@ def hook_of(given: Task[Any, Any] | str) -> Request:
 def policy_of(options: Mapping[str, Any]) -> Json:
     """Converts options into the policy of the HTTP API, including `after_failure`."""
     policy = own_policy(options)
+    # The hook is the execution that `after_failure` starts when this one fails.
     if (hook := options.get("after_failure")) is not None:
         policy["after_failure"] = hook_of(hook).body()
         del policy["after_failure"]["payload"]

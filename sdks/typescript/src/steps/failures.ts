@@ -63,7 +63,10 @@ export class Failures {
     this.#isRaising = true;
   }
 
-  /** Call it once the handler has had time to react. Returns true if a failure was thrown since the last call. */
+  /**
+   * Call it after a turn of the event loop, in which the handler can react to a failure. Returns true if a failure was
+   * thrown since the last call.
+   */
   endRaising(): boolean {
     const wasRaising = this.#isRaising;
     this.#isRaising = false;
