@@ -76,7 +76,7 @@ async fn change(
 ) -> Result<PlacementOverrides, CommandError> {
     let changed = PlacementOverrides::change(access.store(), |overrides| {
         // Another operator may have drained a node that is newer than the view.
-        overrides.drained.retain(|node| view.member(*node).is_some() || !view.overrides.drained.contains(node));
+        overrides.drained.retain(|node| view.member(*node).is_some() || !view.wishes.drained.contains(node));
         edit(overrides);
     });
     in_time(changed).await

@@ -65,8 +65,7 @@ pub(super) fn nodes(view: &View) -> Shown {
     summary.extend(record.map(|version| format!("all nodes read record version {version}")));
     let mut lines = vec![if view.members.is_empty() { "no node is running".to_owned() } else { table.to_string() }];
     lines.push(summary.join("    "));
-    lines
-        .extend(view.overrides.hold.iter().map(|hold| printable(&format!("held by {}: \"{}\"", hold.by, hold.reason))));
+    lines.extend(view.wishes.hold.iter().map(|hold| printable(&format!("held by {}: \"{}\"", hold.by, hold.reason))));
     if view.format < FORMAT {
         lines.push(format!(
             "the store has format {} and has not been upgraded to format {FORMAT}; run `leasehold migrate` once all \
@@ -86,7 +85,7 @@ pub(super) fn nodes(view: &View) -> Shown {
         "record_version": record,
         "format": view.format,
         "awaits_switch": view.format < FORMAT,
-        "hold": view.overrides.hold,
+        "hold": view.wishes.hold,
     });
     Shown { text: lines.join("\n"), json }
 }
@@ -97,7 +96,7 @@ fn moving(report: &ClusterReport) -> String {
 }
 
 fn cells(view: &View, member: &Member) -> [Option<String>; HEADINGS.len()] {
-    let (info, report) = (member.info.as_ref(), member.report.as_ref());
+    let (info, report) = (member.card.as_ref(), member.report.as_ref());
     [
         Some(short(member.node)),
         info.map(|info| info.label.clone()),
@@ -117,7 +116,7 @@ fn cells(view: &View, member: &Member) -> [Option<String>; HEADINGS.len()] {
 }
 
 fn fields(view: &View, member: &Member) -> Value {
-    let (info, report) = (member.info.as_ref(), member.report.as_ref());
+    let (info, report) = (member.card.as_ref(), member.report.as_ref());
     json!({
         "node": member.node,
         "label": info.map(|info| &info.label),
@@ -149,7 +148,7 @@ pub(super) fn partitions(view: &View) -> Shown {
         let member = owner.and_then(|owner| view.member(owner.node)).filter(|member| member.lease_ms > 0);
         let (node, label) = (member.map(|it| it.node), member.and_then(Member::live_info).map(|info| &info.label));
         let (name, state) = (spelled(partition), if member.is_some() { "owned" } else { "free" });
-        let (epoch, pin) = (owner.map(|owner| owner.epoch), view.overrides.pins.get(&partition.number()));
+        let (epoch, pin) = (owner.map(|owner| owner.epoch), view.wishes.pins.get(&partition.number()));
         items
             .push(json!({"partition": name, "state": state, "node": node, "label": label, "epoch": epoch, "pin": pin}));
         let epoch = epoch.map(|epoch| epoch.to_string());

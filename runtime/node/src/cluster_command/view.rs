@@ -32,8 +32,8 @@ pub enum Asking {
 /// A node that is registered in the store, and has not been marked as dead.
 pub struct Member {
     pub node: NodeId,
-    /// `None` if the node runs outside the cluster.
-    pub info: Option<NodeInfo>,
+    /// The addresses, weight and versions that the node has published, or `None` if it runs outside the cluster.
+    pub card: Option<NodeInfo>,
     /// The rest of its lease; 0 once that has lapsed.
     pub lease_ms: u64,
     pub report: Option<ClusterReport>,
@@ -57,7 +57,8 @@ pub struct View {
     /// The oldest first.
     pub members: Vec<Member>,
     pub owners: BTreeMap<Partition, Owner>,
-    pub overrides: PlacementOverrides,
+    /// The operator's pins, drains and hold.
+    pub wishes: PlacementOverrides,
     /// The store's format.
     pub format: u32,
     /// The placement among the live members.
@@ -81,13 +82,13 @@ pub fn tenths(thousandths: u64, unit: &str) -> String {
 impl Member {
     /// Returns its node info while its lease holds.
     pub fn live_info(&self) -> Option<&NodeInfo> {
-        self.info.as_ref().filter(|_| self.lease_ms > 0)
+        self.card.as_ref().filter(|_| self.lease_ms > 0)
     }
 
     /// Returns its name in a sentence.
     pub fn name(&self) -> String {
         let id = short(self.node);
-        self.info.as_ref().map_or_else(|| format!("node {id}"), |info| format!("node {id} ({})", info.label))
+        self.card.as_ref().map_or_else(|| format!("node {id}"), |info| format!("node {id} ({})", info.label))
     }
 
     async fn ask(&mut self, endpoint: &Endpoint, asking: Asking) {
@@ -124,7 +125,7 @@ impl View {
 
         let member = |one: &leasehold_backend::Member| Member {
             node: one.row.node,
-            info: one.card.as_deref().and_then(NodeInfo::decode),
+            card: one.card.as_deref().and_then(NodeInfo::decode),
             lease_ms: one.row.expires_at.since(roster.now),
             report: None,
             silence: None,
@@ -133,16 +134,16 @@ impl View {
         let mut members: Vec<_> = roster.members.iter().map(member).collect();
 
         let live = members.iter().filter(|one| one.lease_ms > 0);
-        let roles = live.map(|one| (one.node, NodeRole::of(one.node, one.info.as_ref(), &overrides))).collect();
+        let roles = live.map(|one| (one.node, NodeRole::of(one.node, one.card.as_ref(), &overrides))).collect();
         let pins = placement::pins(&overrides, members.iter().filter_map(|one| Some((one.node, one.live_info()?))));
         let table = PlacementTable::new(&access.partitions, roles, |at| owners.get(&at).map(|owner| owner.node), pins);
 
-        members.sort_by_key(|one| one.info.as_ref().map(|info| info.started_at));
+        members.sort_by_key(|one| one.card.as_ref().map(|info| info.started_at));
         if asking != Asking::Nobody {
             let endpoint = access.endpoint().await?;
             futures::future::join_all(members.iter_mut().map(|one| one.ask(&endpoint, asking))).await;
         }
-        Ok(Self { now: roster.now, config: access.partitions, members, owners, overrides, format, table })
+        Ok(Self { now: roster.now, config: access.partitions, members, owners, wishes: overrides, format, table })
     }
 
     pub fn member(&self, node: NodeId) -> Option<&Member> {
@@ -161,7 +162,7 @@ impl View {
 
     /// Returns true if there are members with a weight above 0, and all their leases have expired.
     pub fn has_lapsed(&self) -> bool {
-        let weighs = |one: &&Member| one.info.as_ref().is_some_and(|info| info.weight > 0.0);
+        let weighs = |one: &&Member| one.card.as_ref().is_some_and(|info| info.weight > 0.0);
         self.members.iter().filter(weighs).map(|one| one.lease_ms).max() == Some(0)
     }
 
@@ -171,8 +172,8 @@ impl View {
 
     /// Returns the word for a member's state.
     pub fn state(&self, member: &Member) -> &'static str {
-        let is_drained = self.overrides.drained.contains(&member.node);
-        match &member.info {
+        let is_drained = self.wishes.drained.contains(&member.node);
+        match &member.card {
             _ if member.lease_ms == 0 => "lapsed",
             None => "outside",
             Some(info) if info.leaving => "leaving",

@@ -32,7 +32,7 @@ pub fn troubles(view: &View) -> Vec<Reason> {
         if member.lease_ms == 0 {
             reasons
                 .push(("lapsed", format!("the lease of {name} has expired: it has crashed or cannot reach the store")));
-        } else if member.info.is_none() {
+        } else if member.card.is_none() {
             let cause = "it has no cluster.listen, or runs an older version. Other nodes cannot reach its partitions";
             reasons.push(("outside", format!("{name} is outside the cluster: {cause}")));
         }
@@ -61,7 +61,7 @@ fn losses(view: &View) -> Vec<Reason> {
 
 /// Returns the causes that operators have chosen, or that pass by themselves.
 fn waits(view: &View) -> Vec<Reason> {
-    let hold = view.overrides.hold.iter();
+    let hold = view.wishes.hold.iter();
     let mut reasons: Vec<_> = hold.map(|hold| ("held", format!("held by {}: \"{}\"", hold.by, hold.reason))).collect();
 
     let has_receiver = view.members.iter().any(|member| view.is_sharing(member.node));
@@ -71,7 +71,7 @@ fn waits(view: &View) -> Vec<Reason> {
         reasons.push(("no_share", format!("{} is {state} and has {owned} partitions{stuck}", member.name())));
     }
 
-    for (number, label) in &view.overrides.pins {
+    for (number, label) in &view.wishes.pins {
         let Some(partition) = Partition::from_number((*number).into()) else { continue };
         let has_label = |member: &&Member| member.live_info().is_some_and(|info| info.label == *label);
         if !view.members.iter().filter(has_label).any(|member| view.is_sharing(member.node)) {
