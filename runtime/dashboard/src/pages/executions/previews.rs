@@ -80,7 +80,8 @@ impl Preview {
 /// Returns true if an envelope occurs within the part of a payload that could be parsed, also inside a JSON string.
 fn contains_envelope(payload: &[u8]) -> bool {
     let start = String::from_utf8_lossy(&payload[..payload.len().min(PARSED_BYTES_MAX)]);
-    start.contains(r#"{"$leasehold":{"#) || start.contains(r#"{\"$leasehold\":{"#)
+    let mark = String::from_utf8_lossy(envelope::MARK);
+    start.contains(&*mark) || start.contains(&mark.replace('"', "\\\""))
 }
 
 /// The previews for the rows of one page.
