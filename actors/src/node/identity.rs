@@ -1,6 +1,6 @@
 //! Holds the node's current id, for claims made in its name.
 //!
-//! The id changes with each *incarnation*: the node registers anew after it has lost its lease in the store, or after
+//! The id changes with each *incarnation*: the node registers again after it has lost its lease in the store, or after
 //! an essential component has failed. The leases of local workers record the id, so that other nodes can tell when
 //! those workers have died.
 

@@ -57,7 +57,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.repeat_until(Until::Expired, call).await
     }
 
-    /// Retries a call during an outage until `until` is reached. If the outage outlasts the retries, the lease is
+    /// Retries a call during an outage until `until` is reached. If the retries end before the outage, the lease is
     /// marked as cut off, so that a failure of the handler is not blamed on the handler.
     pub(crate) async fn repeat_until<T, F: Future<Output = EngineResult<T>>>(
         &self,

@@ -103,7 +103,7 @@ fn was_running_at_cancel(execution: &Execution) -> bool {
     is_foreign && execution.attempt.as_ref().is_some_and(was_running)
 }
 
-/// Returns the blocker for a lease that outlasts a cancellation or a timeout, because its handler may still be running.
+/// Returns the blocker for a lease that is kept after a cancellation or timeout, while its handler may still run.
 fn lingering(execution: &Execution) -> Option<Blocker> {
     Some(match execution.lingers_until().transpose()? {
         Ok(until) => {

@@ -25,7 +25,7 @@ pub const RUNTIME_NO_HANDLER: &str = "runtime_no_handler";
 /// The ractor actor that ran the task has ended, or has dropped the task without replying.
 pub const ACTOR_DIED: &str = "actor_died";
 
-/// An actor's method does what a method must not. Its message fails for good.
+/// An actor's method does what a method must not. Its message fails permanently.
 pub const ACTOR_MISUSED: &str = "actor_misused";
 
 /// The handler waits in a way that cannot work.

@@ -1,7 +1,7 @@
 //! `release_hold`: removes an operator's hold, so that the execution can start.
 //!
 //! While an execution is finished, or waits for its dependencies or its mailbox, its state cannot show a hold. The
-//! hold is then saved in a `Beneath` value, together with any start date, which outlasts the release.
+//! hold is then saved in a `Beneath` value, together with any start date, which stays after the release.
 
 use super::saved_hold;
 use crate::command::execution_rule::InFlow;

@@ -1,5 +1,5 @@
 //! `fail_execution`: ends the attempt in failure. The retry policy then schedules another attempt, or the execution
-//! fails for good.
+//! fails permanently.
 //!
 //! A worker that gets no response sends the call again, and receives the first call's outcome. `vector()` is the
 //! execution's state, and a *group* is a name under which executions are cancelled together.

@@ -141,7 +141,7 @@ impl Suspend {
             .map(WaitpointBinding::waitpoint_id)
     }
 
-    /// Returns the lifetime of the idempotency key, which should outlast the suspension.
+    /// Returns the lifetime of the idempotency key, which should be longer than the suspension.
     fn dedup_ttl_ms(&self) -> u64 {
         self.timeout_at.map_or(DEDUP_MS_MAX, |at| at.since(self.now).saturating_add(DEDUP_MARGIN_MS).min(DEDUP_MS_MAX))
     }
