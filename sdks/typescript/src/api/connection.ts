@@ -24,7 +24,7 @@ import { type ForwardProxy, readProxy } from "./proxy.js";
 import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
 import type { Answer, Arguments, Operation, Wire } from "./types.js";
 
-export const VERSION = "0.5.0";
+export const VERSION = "0.6.0";
 
 export interface ConnectionOptions {
   /**
