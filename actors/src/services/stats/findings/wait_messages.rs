@@ -59,7 +59,7 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
         Cause::BudgetSpent => (format!("The budget {name} is spent."), vec![limit, "show", id]),
         Cause::LimitStopped => (format!("The {limit} {name} is stopped."), vec![limit, "resume", id]),
         Cause::StepMisused => {
-            (format!("{kind} uses a step incorrectly, and is waiting for you to deploy a fix."), search)
+            (format!("{kind} has a bug or misuses a step, and is waiting for you to deploy a fix."), search)
         }
         Cause::CodecFailing => {
             detail += " An encryption key or the storage for large values is unavailable; `leasehold explain` shows \
