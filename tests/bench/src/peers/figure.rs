@@ -22,7 +22,8 @@ pub(super) enum Language {
 }
 
 impl Language {
-    pub const ALL: [Self; 3] = [Self::Node, Self::Python, Self::Rust];
+    /// In the order of the tables. Most readers write Rust.
+    pub const ALL: [Self; 3] = [Self::Rust, Self::Node, Self::Python];
 
     pub const fn title(self) -> &'static str {
         match self {
@@ -128,9 +129,9 @@ impl Figure {
             Self::P99 => "p99 latency under steady load",
             Self::Processor => "CPU time per job under steady load",
             Self::Steps => "Ten-step workflows completed",
-            Self::Ask => "Sequential calls to one actor",
-            Self::HotKey => "Queued messages processed by one actor",
-            Self::Keys => "Calls to new actors",
+            Self::Ask => "Sequential calls to one durable actor",
+            Self::HotKey => "Queued messages processed by one durable actor",
+            Self::Keys => "Calls to new durable actors",
         }
     }
 

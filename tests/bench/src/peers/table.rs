@@ -11,9 +11,13 @@ const COLUMNS: &str = "our default | our best | best peer | ratios |";
 /// The number of rows in the README.
 const SAMPLED: usize = 8;
 
-/// The README has these figures from Node, won or lost.
-const ALWAYS: [(BackendName, Figure); 2] =
-    [(BackendName::Postgres, Figure::Drain), (BackendName::Sqlite, Figure::Steps)];
+/// The README has these figures from Rust, won or lost. They cover jobs, workflows and actors, and every store.
+const ALWAYS: [(BackendName, Figure); 4] = [
+    (BackendName::Postgres, Figure::Drain),
+    (BackendName::Redis, Figure::Drain),
+    (BackendName::Sqlite, Figure::Steps),
+    (BackendName::Sqlite, Figure::Ask),
+];
 
 /// One figure on one store, from one language.
 #[derive(Clone, Copy, PartialEq)]
@@ -147,12 +151,12 @@ pub(super) fn score<'a>(rows: &[Row<'a>]) -> String {
 /// Nobody picks the others: they lie at even distances among the losses, the ties and the wins, by their ratios.
 pub(super) fn sample<'a>(rows: &[Row<'a>]) -> BenchResult<Vec<Row<'a>>> {
     let is_fixed = |row: &Row<'_>| {
-        row.default.language == Language::Node && ALWAYS.contains(&(row.default.store, row.default.figure))
+        row.default.language == Language::Rust && ALWAYS.contains(&(row.default.store, row.default.figure))
     };
     let counted: Vec<_> = rows.iter().copied().filter(Row::counts).collect();
     let (mut chosen, mut others): (Vec<_>, Vec<_>) = counted.iter().copied().partition(is_fixed);
     if chosen.len() < ALWAYS.len() {
-        return Err("the README needs the drain on PostgreSQL and ten steps on SQLite, both from Node".into());
+        return Err(format!("the README needs a peer in Rust for each of {ALWAYS:?}").into());
     }
 
     others.sort_by(|one, other| one.default_ratio().total_cmp(&other.default_ratio()));
@@ -166,10 +170,7 @@ pub(super) fn sample<'a>(rows: &[Row<'a>]) -> BenchResult<Vec<Row<'a>>> {
         chosen.extend((0..count).filter_map(|place| group.get((2 * place + 1) * group.len() / (2 * count))));
     }
 
-    // Most readers write Rust.
-    let mut shown: Vec<_> = counted.into_iter().filter(|row| chosen.contains(row)).collect();
-    shown.sort_by_key(|row| row.default.language != Language::Rust);
-    Ok(shown)
+    Ok(counted.into_iter().filter(|row| chosen.contains(row)).collect())
 }
 
 /// Returns the median with its unit.
@@ -212,9 +213,9 @@ mod tests {
         .unwrap();
         let table = mixed(&rows(&sheet));
         let expected = [
+            "| Jobs completed (Rust, Valkey) | 2,500/s |  | B (Node) 1,000/s | (2.50) |",
             "| Jobs completed (Node, Valkey) | 200/s | 4,000/s | B 1,000/s | **0.20**, 4.00 |",
             "| p99 latency under steady load (Node, Valkey) | 25 ms |  | A 50 ms | 2.00 |",
-            "| Jobs completed (Rust, Valkey) | 2,500/s |  | B (Node) 1,000/s | (2.50) |",
         ];
         assert_eq!(table.lines().skip(2).collect::<Vec<_>>(), expected);
         assert_eq!(
@@ -251,7 +252,7 @@ mod tests {
         for (losses, expected) in [(0, 0), (9, 2), (18, 4), (27, 6), (36, 8)] {
             let lines = cases.clone().enumerate().map(|(place, (store, figure))| {
                 let ours = if (place < losses) == figure.is_rate() { 1 } else { 3 };
-                let opening = format!("{store},Node,{}", figure.name());
+                let opening = format!("{store},Rust,{}", figure.name());
                 format!("{opening},Leasehold,default,,,{ours},whole,s\n{opening},A,tuned,,,2,whole,s")
             });
             let sheet = sheet(&lines.collect::<Vec<_>>().join("\n")).unwrap();
@@ -259,8 +260,10 @@ mod tests {
             let lost = sample.iter().filter(|row| row.default_verdict() == Verdict::Loss).count();
             assert_eq!((sample.len(), lost), (SAMPLED, expected));
             let table = mixed(&sample);
-            assert!(table.contains("Jobs completed (Node, PostgreSQL)"));
-            assert!(table.contains("Ten-step workflows completed (Node, SQLite)"));
+            assert!(table.contains("Jobs completed (Rust, PostgreSQL)"));
+            assert!(table.contains("Jobs completed (Rust, Valkey)"));
+            assert!(table.contains("Ten-step workflows completed (Rust, SQLite)"));
+            assert!(table.contains("Sequential calls to one durable actor (Rust, SQLite)"));
         }
     }
 
