@@ -130,7 +130,7 @@ impl Child {
     /// Stores the child in any partition instead of its parent's, so that all nodes coordinate a large fan-out.
     ///
     /// Without this option, one node coordinates all children, although any worker can run them. Measure before you use
-    /// it: spreading needs extra commits, so it does not speed up short children. It also limits the child's payload
+    /// it: spreading needs extra commits, so it can slow down short children. It also limits the child's payload
     /// and result to 192 KiB each.
     pub fn spread(self) -> Self {
         self.with_member("spread", true)
