@@ -66,13 +66,14 @@ end
 -- The functions about nodes share their keys:
 --   1    the store's description
 --   2    the cards
---   3 to 7  the nodes of the format with that number
---   8    the settings
-local OLDEST_FORMAT, NEWEST_FORMAT = 3, 7
+--   3 to 8  the nodes of the format with that number
+--   9    the settings
+local OLDEST_FORMAT, NEWEST_FORMAT = 3, 8
 
 -- Returns the store's format. A store without a description has the newest.
 local function format_of(keys)
-  return ({ ['3'] = 3, ['4'] = 4, ['5'] = 5, ['6'] = 6 })[redis.call('HGET', keys[1], 'schema')] or NEWEST_FORMAT
+  local older = { ['3'] = 3, ['4'] = 4, ['5'] = 5, ['6'] = 6, ['7'] = 7 }
+  return older[redis.call('HGET', keys[1], 'schema')] or NEWEST_FORMAT
 end
 
 -- Returns the key that holds the nodes now.

@@ -9,7 +9,7 @@
 --   entry, and its card or nothing.
 
 local function roster(keys, args)
-  local found = { decimal(clock(args[1])), redis.call('HGET', keys[8], 'wishes') }
+  local found = { decimal(clock(args[1])), redis.call('HGET', keys[9], 'wishes') }
   local nodes = redis.call('HGETALL', nodes_key(keys))
   for at = 1, #nodes, 2 do
     if string.sub(nodes[at + 1], -2) ~= ' 1' then

@@ -18,7 +18,7 @@ class Question:
 TURNS = "turns"
 answer = Task("answer", Question, str, quota=TURNS)
 digest = Task("digest")
-worker = Worker("agent", step_defaults={"retries": 8, "timeout": 120}, on_bug="park")
+worker = Worker("agent", step_defaults={"retries": 8, "timeout": 120})
 
 
 def budget_of(customer: str) -> str:

@@ -10,7 +10,7 @@ export interface Order {
 }
 
 // After a bug in the handler, an order waits for new code and is not refunded.
-export const order = task<Order, string>("order", { stepDefaults: { retries: 5 }, onBug: "park" });
+export const order = task<Order, string>("order", { stepDefaults: { retries: 5 } });
 export const ship = task<Order, string>("ship");
 export const release = task<string, null>("release");
 export const refund = task<string, null>("refund");

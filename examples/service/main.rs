@@ -9,7 +9,7 @@ mod views;
 use anyhow::Context;
 use config::Config;
 use database::Database;
-use leasehold::{HttpApi, Node, OnBug, PostgresOptions, cluster};
+use leasehold::{HttpApi, Node, PostgresOptions, cluster};
 use std::io::{IsTerminal, stderr};
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -54,7 +54,6 @@ async fn serve(config: &Config, node: &Node, database: Database, stop_signal: im
 
     node.worker("shop")
         .slots(16)
-        .on_bug(OnBug::Park)
         .data(database)
         .task(orders::CHECKOUT, orders::checkout)
         .task(orders::SHIP, orders::ship)

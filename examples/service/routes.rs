@@ -72,6 +72,7 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let status = match self.0 {
             "invalid_input" => StatusCode::BAD_REQUEST,
+            "idempotency_conflict" => StatusCode::CONFLICT,
             "execution_not_found" => StatusCode::NOT_FOUND,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };

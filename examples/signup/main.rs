@@ -8,7 +8,7 @@ mod tests;
 
 use anyhow::Result;
 use leasehold::steps::transact::sqlx::{self, SqlitePool};
-use leasehold::{Data, Node, OnBug, StepDefaults, Steps, TaskDef, TaskHandle, steps::transact};
+use leasehold::{Data, Node, StepDefaults, Steps, TaskDef, TaskHandle, steps::transact};
 use std::time::Duration;
 
 const SIGNUP: TaskDef<String, String> = TaskDef::new("signup");
@@ -47,7 +47,7 @@ async fn start(node: &Node, database: &str) -> Result<SqlitePool> {
         .execute(&db)
         .await?;
     transact::create_tables(&db).await?;
-    let worker = node.worker("accounts").step_defaults(StepDefaults::new().retries(10)).on_bug(OnBug::Park);
+    let worker = node.worker("accounts").step_defaults(StepDefaults::new().retries(10));
     worker.data(db.clone()).task(SIGNUP, signup).start().await?;
     Ok(db)
 }

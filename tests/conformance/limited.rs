@@ -29,6 +29,13 @@ pub async fn budget(case: &Case, hard: u64, soft: u64) {
     assert_eq!(case.engine.create_budget(args).await, Ok(LimitOutcome::Created));
 }
 
+/// Creates a budget and a quota policy with this id, which limit nothing.
+pub async fn unlimited(case: &Case, id: Uuid) -> Uuid {
+    case.engine.create_budget(with(json!({"budget_id": id}))).await.unwrap();
+    case.engine.create_quota_policy(with(json!({"quota_policy_id": id}))).await.unwrap();
+    id
+}
+
 pub async fn status(case: &Case) -> BudgetStatus {
     case.engine.get_budget_status(plain()).await.unwrap()
 }

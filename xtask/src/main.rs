@@ -80,7 +80,7 @@ usage: cargo xtask <command>
   proxies [--backend postgres|redis] [--rounds N] [--debug]
                              three nodes behind nginx and HAProxy, restarted in turn under a load
   upgrade [--older PATH] [--debug]
-                             upgrade from the commit in tests/older-program, rollback, switch
+                             stop the release in tests/older-program under load, migrate, start
   bench NAME|all [--backend sqlite|postgres|redis] [--release] [args...]
                              one benchmark, or each in turn; built as `dist` unless told
   mutants [--list] [NAME..]  apply each patch of tests/mutants and see the tests notice

@@ -18,7 +18,7 @@ pub(crate) fn describe_cluster(engine: &EngineHandle, _: DescribeCluster) -> Rea
     let env = &engine.env;
     let mut view = ClusterDescription::default();
     engine.tag().as_str().clone_into(&mut view.store);
-    view.format = env.format.get();
+    view.format = leasehold_backend::upgrade::FORMAT;
     env!("CARGO_PKG_VERSION").clone_into(&mut view.version);
     view.partitions = env.options.partitions.all().count() as u32;
 

@@ -9,7 +9,7 @@ use crate::engine::EngineHandle;
 use crate::env::Env;
 use crate::node::NodeMsg;
 use crate::write::dispatcher::DispatcherHandle;
-use leasehold_backend::{Membership, Owner, StoreResult, Taken};
+use leasehold_backend::{Membership, Owner, Taken};
 use leasehold_link::Endpoint;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,9 +53,8 @@ impl Member {
         }
     }
 
-    /// Catches up with the time and the store format of newly acquired partitions, because their previous owner may
-    /// have been ahead in both. If it fails, do not serve them.
-    pub async fn note_taken(&self, taken: &[Taken]) -> StoreResult<()> {
+    /// Catches up with the time of newly acquired partitions, because their previous owner may have been ahead.
+    pub async fn note_taken(&self, taken: &[Taken]) {
         let env = self.env();
         // The store's clock may have jumped since our last heartbeat, and the former owner has already seen that.
         if taken.iter().any(|one| one.time > env.time.now().plus(AHEAD_MAX_MS)) {
@@ -67,7 +66,6 @@ impl Member {
         }
 
         crate::node::note_taken(env, taken, env.time.now(), None);
-        env.follow_format().await
     }
 
     /// Starts the actors of acquired partitions, then announces the new owner. `reason` is a metric label.

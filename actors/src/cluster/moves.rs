@@ -332,8 +332,8 @@ async fn take(member: &Member, previous_owner: NodeId, go: Go) -> EngineResult<V
     #[cfg(any(test, feature = "chaos"))]
     env.observe_move(MoveStep::Taken, [previous_owner, incarnation.node], taken.iter().map(|one| one.partition));
 
-    // Catch up with the previous owner's time and format, and then start the actors. "given" labels the metric.
-    member.note_taken(&taken).await.map_err(failed)?;
+    // Catch up with the previous owner's time, and then start the actors. "given" labels the metric.
+    member.note_taken(&taken).await;
     member.serve(&taken, "given").await;
     Ok(taken.iter().map(|one| PartitionEpoch { partition: one.partition, epoch: one.epoch }).collect())
 }

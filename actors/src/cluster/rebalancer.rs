@@ -188,7 +188,6 @@ impl Rebalancer {
         let from_heartbeat = lock(&cluster.heard).take().filter(|(_, sent, _)| *sent > self.roster_sent);
         if let Some((roster, sent, received)) = from_heartbeat {
             self.apply_roster(roster, sent, received).await?;
-            member.env().follow_format().await?;
         }
 
         let has_unreachable_owner = {
@@ -397,7 +396,7 @@ impl Rebalancer {
         // The new epoch is at least the current time in milliseconds.
         let epoch_floor = u64::try_from(env.time.now().0).unwrap_or(0);
         let taken = env.backend.take_partitions(node, member.incarnation.nonce, &wanted, epoch_floor).await?;
-        member.note_taken(&taken).await?;
+        member.note_taken(&taken).await;
         let (own, free): (Vec<_>, Vec<_>) = taken.iter().partition(|one| one.previous_owner == Some(node));
         member.serve(&own, "again").await;
         member.serve(&free, "free").await;

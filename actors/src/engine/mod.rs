@@ -25,6 +25,7 @@ use crate::env::Env;
 pub use crate::services::events::LogTrimmed;
 use crate::services::events::trimmer::Trimmer;
 use crate::shared::finishes::Finishes;
+use crate::shared::known_limits::KnownLimits;
 use crate::shared::relays::Relays;
 use crate::write::router::Router;
 use futures::FutureExt;
@@ -61,6 +62,8 @@ pub struct EngineHandle {
     pub(crate) finishes: Finishes,
     /// The readers behind `watch_actor`. All watchers of one durable actor share one.
     pub(crate) relays: Relays,
+    /// The budgets and quota policies that a submit may name without a read.
+    pub(crate) known_limits: KnownLimits,
 }
 
 impl std::fmt::Debug for EngineHandle {
@@ -81,6 +84,7 @@ impl EngineHandle {
             stranded: Arc::default(),
             finishes: Finishes::default(),
             relays: Relays::default(),
+            known_limits: KnownLimits::default(),
         }
     }
 

@@ -10,6 +10,7 @@ use crate::write::dispatcher::CurrentDispatcher;
 use crate::write::router::Router;
 use crate::write::routes::Routes;
 use leasehold_backend::{StoreError, StoreResult};
+use leasehold_core::envelope::owner_id;
 use leasehold_core::ids::NodeId;
 use leasehold_fleet::FleetHandle;
 
@@ -25,14 +26,12 @@ impl EngineHandle {
     /// Any error of the store; nothing is left running then.
     pub async fn start(env: Env) -> StoreResult<Self> {
         let env = Arc::new(env);
-        let store = env.backend.prepare(&env.options.partitions).await?;
-        // Adopt the store's format. This may wait for older nodes, so it comes before any actor starts. If it has
-        // upgraded the format, give the other nodes time to notice.
-        if env.open_format().await? {
-            env.let_peers_follow_format().await?;
-        }
+        // An upgrade may wait for older nodes, so it comes before any actor starts.
+        let store = env.prepare_store().await?;
         env.log.store.get_or_init(|| store.store_id);
         env.retention.born_format.get_or_init(|| store.born_format);
+        let owner = owner_id(store.store_id, &env.backend.location().await?);
+        env.retention.object_owner.get_or_init(|| owner);
         if let Some(cluster) = &env.cluster {
             cluster.prepare(&env).await?;
         }

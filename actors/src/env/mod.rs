@@ -3,7 +3,7 @@
 //!
 //! | Modules | Job |
 //! |---|---|
-//! | `time`, `format` | The node's time, and the store's format as the node knows it |
+//! | `time`, `format` | The node's time, and the check of the store's format |
 //! | `cache` | One memory limit for the records of all partitions |
 //! | `pace`, `allowance`, `throttle` | Adapt timeouts, the size of calls and the rate of new work to a slow store |
 //! | `store_error`, `store_health`, `stalls` | Classify the store's errors, and track its outages |
@@ -39,7 +39,6 @@ use crate::shared::workers::WorkerState;
 use crate::supervision::{Scope, Tree};
 use cache::Cache;
 use failure_log::FailureLog;
-pub use format::NodeFormat;
 use leasehold_backend::{Backend, Clock, Entropy, Hinter};
 use leasehold_core::access::ApiKeyId;
 use leasehold_core::command::SeedWaitpointHmacSecret;
@@ -194,8 +193,8 @@ pub struct Env {
     pub entropy: Arc<dyn Entropy>,
     /// The time that all partitions of the node use for their decisions. It follows the store's clock.
     pub time: PartitionClock,
-    /// The format of the store, as far as this node knows.
-    pub format: NodeFormat,
+    /// True if the node upgrades an older store although it is in a cluster.
+    pub upgrades_store: bool,
     /// Sizes, times and switches.
     pub options: EngineOptions,
     /// Chooses the partitions of flows whose caller gives no id.
@@ -333,7 +332,7 @@ impl Env {
             outside_writers,
             tails: Arc::default(),
             announcements: Hinter::default(),
-            format: NodeFormat::default(),
+            upgrades_store: false,
             heartbeat_runtime: None,
             keeps_all: false,
             cluster: None,

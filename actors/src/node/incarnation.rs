@@ -19,7 +19,7 @@ use crate::write::gather::Gather;
 use crate::write::partition::{PartitionActor, PartitionArgs, PartitionHandle, PartitionMsg};
 use crate::write::permits::{NodePermits, Permits};
 use crate::write::routes::Routes;
-use leasehold_backend::{StoreResult, StretchedLeases, Taken};
+use leasehold_backend::{StoreResult, StretchedLeases, Taken, upgrade};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
@@ -31,7 +31,8 @@ use tokio_util::sync::CancellationToken;
 /// Registers a node, which starts its lease.
 pub(super) async fn register(env: &Arc<Env>, node: NodeId) -> StoreResult<()> {
     let ttl_ms = u64::try_from(env.options.node_lease.as_millis()).unwrap_or(u64::MAX);
-    env.open_format().await?;
+    // A failover of the store can lose an upgrade that this node has seen.
+    upgrade::switch(&*env.backend, &*env.clock).await?;
     if env.cluster.is_some() {
         // Node info and forwarded deadlines carry partition time, so it is set before the incarnation begins.
         let sent = env.clock.monotonic();

@@ -47,7 +47,7 @@ impl Maintenance for EngineHandle {
     }
 
     async fn store_id(&self) -> EngineResult<Option<String>> {
-        Ok(self.env.log.store.get().map(ToString::to_string))
+        Ok(self.env.retention.object_owner.get().map(ToString::to_string))
     }
 
     fn capabilities(&self) -> Capabilities {

@@ -51,7 +51,7 @@ pub(crate) async fn reconcile_execution_index(
             tags::page(engine, &place, args.dry_run, &mut outcome).await?
         } else {
             let next = audit_page(engine, &place, args.dry_run, &mut outcome, &mut reloads).await?;
-            next.or_else(|| tags::start(engine))
+            next.or_else(|| Some(tags::start()))
         };
         left = left.saturating_sub(PAGE_COST.max(outcome.processed - processed));
         let Some(next) = next else { return Ok(outcome) };

@@ -5,6 +5,7 @@
 pub(crate) mod commit_history;
 pub(crate) mod finishes;
 pub mod hub;
+pub(crate) mod known_limits;
 pub(crate) mod logs;
 pub(crate) mod meters;
 pub(crate) mod relays;

@@ -122,10 +122,9 @@ impl Router {
         self.inner.routes.get(partition).ok_or(unserved(partition))
     }
 
-    /// Returns the command's class of permits. Rejects a command that needs a newer format, that is new work during a
-    /// drain, or that adds work to a full store.
+    /// Returns the command's class of permits. Rejects a command that is new work during a drain, or that adds work to
+    /// a full store.
     fn admit(&self, command: &Command) -> EngineResult<permits::Class> {
-        command.check_format(self.inner.env.format.in_force())?;
         let class = permits::class(command);
         if class == permits::Class::Outside && self.inner.draining.load(Ordering::Acquire) {
             let partition = self.partition_of(command);

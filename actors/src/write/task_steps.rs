@@ -1,9 +1,7 @@
 //! Attaches the step journal to a claimed task, so that the worker can replay the steps that have already run.
 
-use crate::env::Env;
 use leasehold_contract::{STEPS_CAPABILITY, StepEntry, TaskSteps};
 use leasehold_core::capability::CapabilitySet;
-use leasehold_core::format::Format;
 use leasehold_core::record::{Blob, BlobKey, Execution, Record, RecordKey};
 use leasehold_core::steps::{STEPS_2_CAPABILITY, task_steps};
 use leasehold_core::view::Source;
@@ -23,7 +21,6 @@ impl Source for EmptyCache {
 
 /// Returns the steps of a task, if its worker supports steps. Entries come only from the record cache, `memory`.
 pub(crate) fn of_task(
-    env: &Env,
     offered: &CapabilitySet,
     execution: &Execution,
     memory: Option<&dyn Source>,
@@ -43,10 +40,9 @@ pub(crate) fn of_task(
         })
         .ok()?;
 
-    // Tell the worker which version of the step protocol it may use. Version 4 needs format 7. A worker without
-    // `STEPS_2_CAPABILITY` is too old to be told a version.
-    let version = if env.format.in_force() >= Format::SEVEN { 4 } else { 3 };
-    steps.version = offered.contains(STEPS_2_CAPABILITY).then_some(version);
+    // Tell the worker which version of the step protocol it may use. A worker without `STEPS_2_CAPABILITY` is too old
+    // to be told a version.
+    steps.version = offered.contains(STEPS_2_CAPABILITY).then_some(4);
     Some(steps)
 }
 

@@ -65,6 +65,7 @@ async fn a_drain_counts_all_open_work_and_a_wait_ends_with_the_last() {
 async fn a_search_lists_the_work_of_a_limit_the_holders_of_its_slots_and_held_work() {
     let (node, ids) = backlog(at_once(3), 10).await;
     let (budget, plain) = (BudgetId::from_uuid(node.entropy.uuid()), node.create().await);
+    node.engine.create_budget(CreateBudget::new(budget)).await.unwrap();
     let policy_json = Some(json!({"budget_ids": [budget]}).to_string().into());
     let paid = CreateExecution { policy_json, ..job(&node, 0, 0) };
     create(&node, [paid.clone()]).await;

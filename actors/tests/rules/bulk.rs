@@ -272,7 +272,12 @@ async fn the_refused_members_of_a_flow_are_counted_once_and_a_limit_cuts_a_flow(
     let limited = StartBulk::new(BulkAction::Cancel, SearchExecutions { limit: Some(2), ..those("open") });
     let report = end_of(&f, f.engine.start_bulk(limited).await.unwrap().bulk_id).await;
     assert_eq!((report.changed, count(&f, "open").await), (2, 298));
-    let cancel = CancelFlow { flow_id, reason: "over".into(), cancellation_policy: CancellationPolicy::CancelAll };
+    let cancel = CancelFlow {
+        flow_id,
+        reason: "over".into(),
+        cancellation_policy: CancellationPolicy::CancelAll,
+        if_open: false,
+    };
     f.engine.cancel_flow(cancel, CancelWait::Indefinite).await.unwrap();
     let report = end_of(&f, start(&f, BulkAction::Replay, "ended").await).await;
     assert_eq!((report.state, report.matched, report.refused), (BulkState::Completed, 300, 300));

@@ -63,7 +63,7 @@ async fn ends(node: &Fixture, parent: ExecutionId) -> Vec<PublicState> {
 }
 
 async fn replay(node: &Fixture, execution_id: ExecutionId) -> bool {
-    node.engine.replay_execution(ReplayExecution { execution_id, requested_by: None, reason: None }).await.is_ok()
+    node.engine.replay_execution(ReplayExecution::new(execution_id)).await.is_ok()
 }
 
 #[tokio::test]

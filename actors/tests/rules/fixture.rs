@@ -43,7 +43,7 @@ pub fn completion(task: &Task) -> CompleteExecution {
 /// Returns an operator's cancellation.
 pub fn cancellation(execution_id: ExecutionId) -> CancelExecution {
     let source = CommandSource::OperatorOverride;
-    CancelExecution { execution_id, reason: "over".to_owned(), source, fence: FenceTriple::NONE }
+    CancelExecution { execution_id, reason: "over".to_owned(), source, fence: FenceTriple::NONE, if_replays: None }
 }
 
 /// Lets every task run until none can go on.

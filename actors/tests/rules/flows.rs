@@ -127,6 +127,7 @@ async fn a_cancellation_that_needs_more_records_than_the_cache_holds_goes_throug
         flow_id,
         reason: "no longer wanted".to_owned(),
         cancellation_policy: CancellationPolicy::CancelAll,
+        if_open: false,
     };
     fixture.engine.cancel_flow(cancel, CancelWait::NoWait).await.unwrap();
     settle().await;
@@ -230,7 +231,7 @@ async fn a_former_owner_does_not_spin_on_a_flow_that_its_successor_has_finished(
 async fn a_stored_replay_is_not_reported_as_refused_for_overload() {
     let fixture = Fixture::with(|options| options.permits_partition = 1).await;
     let spec = fan(&fixture, Fan::Out, 0);
-    let replay = ReplayFlow { flow_id: spec.flow_id, from: Some("0".to_owned()), requested_by: None, reason: None };
+    let replay = ReplayFlow { from: Some("0".to_owned()), ..ReplayFlow::new(spec.flow_id) };
     fixture.engine.submit_flow(spec).await.unwrap();
     fixture.engine.complete_execution(completion(&fixture.claim().await)).await.unwrap();
     settle().await;

@@ -37,7 +37,7 @@ async fn restart_partition(fixture: &Fixture) {
 }
 
 fn replay(execution_id: ExecutionId) -> ReplayExecution {
-    ReplayExecution { execution_id, reason: None, requested_by: None }
+    ReplayExecution::new(execution_id)
 }
 
 #[tokio::test]

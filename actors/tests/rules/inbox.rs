@@ -242,6 +242,7 @@ async fn a_command_by_id_finds_what_was_committed_before_any_sweep() {
         reason: "changed my mind".to_owned(),
         source: CommandSource::OperatorOverride,
         fence: FenceTriple::NONE,
+        if_replays: None,
     };
     let id = leave(&fixture);
     fixture.engine.cancel_execution(cancel(id)).await.unwrap();

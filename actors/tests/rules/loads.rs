@@ -63,7 +63,8 @@ async fn the_keys_of_500_creates_take_at_most_8_reads_and_their_new_ids_none() {
         let outcomes = fixture.engine.create_under_new_ids(creates).await.unwrap();
         assert!(outcomes.into_iter().all(|one| matches!(one.unwrap(), CreateOutcome::Duplicate { .. }) == is_repeat));
         let reads = fixture.backend.reads() - before;
-        assert!(reads <= 8 && fixture.backend.executions_read() == 0, "{reads}");
+        // A repeat reads the holders of its keys, to compare their kinds.
+        assert!(reads <= 8 && (is_repeat || fixture.backend.executions_read() == 0), "{reads}");
         fixture.crash().await;
     }
 }

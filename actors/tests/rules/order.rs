@@ -4,7 +4,8 @@ use crate::fixture::{Fixture, completion, settle};
 use leasehold_actors::dispatcher::WorkerSpec;
 use leasehold_backend::Clock;
 use leasehold_contract::{
-    ClaimForWorker, ClaimPolicy, CreateExecution, CreateQuotaPolicy, Executions, Leases, PollTasks, Quotas, Task, Work,
+    Budgets, ClaimForWorker, ClaimPolicy, CreateExecution, CreateQuotaPolicy, Executions, Leases, PollTasks, Quotas,
+    Task, Work,
 };
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, LaneId, QuotaPolicyId};
@@ -147,6 +148,7 @@ async fn the_last_room_of_a_quota_goes_to_the_most_urgent_partition() {
     for (urgent, credits, budgets) in [(0, 2, json!([])), (7, 2, json!([QUOTA])), (3, 8, json!([QUOTA]))] {
         let node = node(8, 256).await;
         node.engine.create_quota_policy(an_hour(1)).await.unwrap();
+        node.engine.create_budget(serde_json::from_value(json!({"budget_id": QUOTA})).unwrap()).await.unwrap();
         let policy_json = Some(json!({"quota_policy_id": QUOTA, "budget_ids": budgets}).to_string().into());
         let others = (0..8).filter(|at| *at != urgent).map(|at| limited(job(&node, at, 0)));
         create(&node, others.chain([CreateExecution { policy_json, ..job(&node, urgent, 9000) }])).await;

@@ -84,6 +84,7 @@ async fn a_load_that_fails_is_reported_and_the_next_one_works() {
         reason: "enough".to_owned(),
         source: leasehold_contract::CommandSource::OperatorOverride,
         fence: leasehold_contract::FenceTriple::NONE,
+        if_replays: None,
     };
     let error = fixture.engine.cancel_execution(args.clone()).await.unwrap_err();
     assert_eq!(error.code(), "retry_exhausted");

@@ -150,8 +150,7 @@ async fn a_corrupt_attempt_keeps_its_execution_and_no_other() {
     for _ in 0..9 {
         let handle = fixture.claim().await.claimed.handle(BackendTag::Memory);
         fixture.engine.complete(&handle, None).await.unwrap();
-        let (reason, requested_by) = (None, None);
-        fixture.engine.replay_execution(ReplayExecution { execution_id: damaged, reason, requested_by }).await.unwrap();
+        fixture.engine.replay_execution(ReplayExecution::new(damaged)).await.unwrap();
     }
     fixture.engine.cancel_execution(cancellation(damaged)).await.unwrap();
     fixture.plan.corrupt(Some(Damage::Attempts(damaged)));

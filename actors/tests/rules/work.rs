@@ -98,6 +98,7 @@ async fn a_command_past_its_deadline_is_dropped_with_an_error() {
             reason: "enough".to_owned(),
             source: CommandSource::OperatorOverride,
             fence: leasehold_contract::FenceTriple::NONE,
+            if_replays: None,
         };
         async move { engine.cancel_execution(args).await }
     });

@@ -22,9 +22,33 @@ pub struct Obstacle {
 }
 
 impl Obstacle {
+    /// The remedy for a parameter of a store's URL that Leasehold does not know.
+    pub const UNKNOWN_PARAMETER: &str = "remove it, or correct its spelling";
+
     /// An obstacle.
     pub fn new(what: impl Into<String>, mend: impl Into<String>) -> Self {
         Self { what: what.into(), mend: mend.into() }
+    }
+
+    /// Refuses a store's URL that has these parameters, each given by its name and its remedy.
+    ///
+    /// # Errors
+    ///
+    /// One obstacle that names them all, unless there are none.
+    pub fn unless_supported<'a>(parameters: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<(), Self> {
+        let describe = |(name, remedy): (&str, &str)| {
+            // Any other name may be the rest of a password that contains `?` or `&`.
+            if name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-')) {
+                format!("`{name}`: {remedy}")
+            } else {
+                "A parameter has an invalid name: percent-encode the special characters of the password".to_owned()
+            }
+        };
+        let remedies: Vec<String> = parameters.into_iter().map(describe).collect();
+        if remedies.is_empty() {
+            return Ok(());
+        }
+        Err(Self::new("The store's URL has parameters that Leasehold cannot honour", remedies.join(". ")))
     }
 
     /// A newer version has upgraded the store to a schema that this version cannot use.

@@ -114,10 +114,17 @@ pub trait Lifecycle {
     /// Returns true if having the store open proves that no other node runs, as a local lock file does.
     fn exclusive(&self) -> bool;
 
+    /// Describes where a prepared store is, so that it can be told from a copy. A restart must not change the text.
+    ///
+    /// The default suits a store that cannot be copied.
+    async fn location(&self) -> StoreResult<String> {
+        Ok(String::new())
+    }
+
     /// Brings the schema up to date and checks that the store belongs to this
     /// partition configuration. Idempotent. A store of format 1 or 2 is [converted](upgrade::run),
     /// which waits while a node of an older program lives. A store that nodes can share
-    /// cannot be served below [`upgrade::OLDEST_SERVED_FORMAT`], and needs a [switch](upgrade::switch) first.
+    /// then still needs the [switch](upgrade::switch) to [`upgrade::FORMAT`].
     ///
     /// # Errors
     ///
@@ -125,7 +132,7 @@ pub trait Lifecycle {
     /// settings the engine cannot run on; nothing has been altered then.
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity>;
 
-    /// Reads the format of a prepared store, at most [`upgrade::FORMAT`].
+    /// Reads the format of an existing store, at most [`upgrade::FORMAT`].
     ///
     /// The default suits a store that never needs a switch.
     async fn format(&self) -> StoreResult<u32> {

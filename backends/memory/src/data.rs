@@ -15,7 +15,8 @@ use leasehold_backend::{
 };
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{BlobKey, RecordKey};
+use leasehold_core::record::tag_index::{TagEntry, TagProgress};
+use leasehold_core::record::{BlobKey, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -168,6 +169,22 @@ impl MemoryStore {
             data.format = format;
         });
         self
+    }
+
+    /// Removes the tag index, so that the executions look as if format 6 had stored them.
+    pub fn remove_tag_index(&self) {
+        let stays = |record: &Record| record.named::<TagEntry>().is_none() && record.named::<TagProgress>().is_none();
+        self.with(|data| {
+            for partition in data.partitions.values_mut() {
+                partition.listed.retain(|_, record| stays(record));
+                partition.records.retain(|_, record| stays(record));
+                for record in partition.records.values_mut() {
+                    if let Record::Execution(execution) = record {
+                        *execution = Arc::new(TagEntry::unmarked(execution));
+                    }
+                }
+            }
+        });
     }
 
     /// Registers a node as an older program does. Returns false if the store bars that program.

@@ -1,10 +1,11 @@
 //! Parses the URL of a PostgreSQL store into connection options for each of its hosts.
 //!
 //! People bring URLs that were written for libpq, PostgreSQL's own client. This module adds the forms that sqlx lacks,
-//! such as lists of hosts, and the store's own parameters. An [`Obstacle`] is a problem together with its remedy.
+//! such as lists of hosts, and the store's own parameters. An unknown parameter is refused, because it may be meant to
+//! choose the store or to protect the connection. An [`Obstacle`] is a problem together with its remedy.
 
+use leasehold_backend::Obstacle;
 use leasehold_backend::credentials::{Credentials, read_pem};
-use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use sqlx::ConnectOptions;
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
 use std::fmt::Display;
@@ -23,17 +24,31 @@ const CERTIFICATE: [&str; 2] = ["sslcert", "ssl-cert"];
 const KEY: [&str; 2] = ["sslkey", "ssl-key"];
 
 /// The other parameters that sqlx reads. It would log the value of an unknown one.
-const PASSED_ON: [&str; 9] = [
-    "sslmode",
-    "ssl-mode",
-    "statement-cache-capacity",
-    "hostaddr",
-    "dbname",
-    "user",
-    "password",
-    "application_name",
-    "options",
+const PASSED_ON: [&str; 8] =
+    ["sslmode", "ssl-mode", "statement-cache-capacity", "hostaddr", "dbname", "user", "password", "application_name"];
+
+/// Parameters that only tune other clients, so that an application's URL can be used as it is.
+const IGNORED: [&str; 15] = [
+    "client_encoding",
+    "connection_limit",
+    "fallback_application_name",
+    "keepalives",
+    "keepalives_count",
+    "keepalives_idle",
+    "keepalives_interval",
+    "load_balance_hosts",
+    "pool_max_conns",
+    "pool_timeout",
+    "socket_timeout",
+    "sslcompression",
+    "sslsni",
+    "statement_cache_size",
+    "tcp_user_timeout",
 ];
+
+/// The remedy for a URL that names a schema.
+const SCHEMA: &str = "a schema in the URL has no effect, so remove it to keep an existing store; to choose the schema \
+    of a new store, set store.postgres.schema";
 
 /// The servers of a store, and the credentials for them.
 pub(crate) struct Address {
@@ -48,12 +63,8 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    pub(crate) fn parse(url: &str) -> StoreResult<Self> {
-        let is_ours = |scheme: &str| ["postgres", "postgresql"].iter().any(|ours| scheme.eq_ignore_ascii_case(ours));
-        let Some((_, rest)) = url.trim().split_once("://").filter(|(scheme, _)| is_ours(scheme)) else {
-            return Err(Obstacle::new("The store's URL is not a PostgreSQL URL", FORM).into());
-        };
-
+    pub(crate) fn parse(url: &str) -> Result<Self, Obstacle> {
+        let rest = without_scheme(url.trim())?;
         let shown = without_password(url);
         let rest = rest.split('#').next().unwrap_or_default();
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -68,14 +79,14 @@ impl Address {
         let connect_timeout = seconds.filter(|seconds| *seconds > 0).map(|seconds| Duration::from_secs(seconds as u64));
 
         let mut hosts = hosts(place, &mut query).map_err(|why| unreadable(&shown, why))?;
-        let passed_on = query.passed_on();
+        let passed_on = query.passed_on()?;
         for host in &mut hosts {
             host.query_pairs_mut().extend_pairs(&passed_on);
         }
 
         // Check every host now, so that a mistake does not first show during a failover.
         let address = Self { hosts, shown, credentials, pooler, connect_timeout };
-        (0..address.host_count()).try_for_each(|host| address.options(host).map(drop)).map_err(StoreError::from)?;
+        (0..address.host_count()).try_for_each(|host| address.options(host).map(drop))?;
         Ok(address)
     }
 
@@ -90,8 +101,8 @@ impl Address {
         let has_authority = url.query_pairs().any(|(name, _)| AUTHORITY.contains(&&*name));
 
         let mode = match options.get_ssl_mode() {
-            // With `require` and a CA file, libpq verifies the certificate, but sqlx would ignore the file.
-            PgSslMode::Require if has_authority => PgSslMode::VerifyCa,
+            // In these modes sqlx would ignore the CA file, and accept any server.
+            PgSslMode::Allow | PgSslMode::Prefer | PgSslMode::Require if has_authority => PgSslMode::VerifyCa,
             // With `allow`, sqlx would never use TLS, even if the server requires it.
             PgSslMode::Allow => PgSslMode::Prefer,
             mode => mode,
@@ -132,6 +143,26 @@ impl Address {
                 "use sslmode=verify-full, with sslrootcert for a private CA",
             )
         })
+    }
+}
+
+/// Returns the part after `postgres://`, or says which other form the text has.
+fn without_scheme(url: &str) -> Result<&str, Obstacle> {
+    let is_ours = |scheme: &str| ["postgres", "postgresql"].iter().any(|ours| scheme.eq_ignore_ascii_case(ours));
+    match url.split_once("://") {
+        Some((scheme, rest)) if is_ours(scheme) => Ok(rest),
+        Some((scheme, _)) if scheme.split(['+', ':']).any(is_ours) => Err(Obstacle::new(
+            "The store's URL names a driver in its scheme, as the URLs of SQLAlchemy and JDBC do",
+            "Begin the URL with postgres://",
+        )),
+        None if url.contains('=') => Err(Obstacle::new(
+            "The store's URL is a list of keywords such as host= and dbname=, which Leasehold does not read",
+            "Write it as postgres://role:password@host:5432/database",
+        )),
+        _ => Err(Obstacle::new(
+            "The store's URL is not a PostgreSQL URL",
+            "Write it as postgres://role:password@host:5432/database",
+        )),
     }
 }
 
@@ -178,29 +209,43 @@ impl Query {
         self.0.extract_if(.., |(name, _)| name == wanted).last().map(|(_, value)| value)
     }
 
-    /// Returns the parameters for sqlx and logs the names of unknown ones.
-    fn passed_on(self) -> Vec<(String, String)> {
+    /// Returns the parameters for sqlx. Fails if any other parameter cannot be ignored.
+    fn passed_on(self) -> Result<Vec<(String, String)>, Obstacle> {
+        let mode = self.0.iter().rfind(|(name, _)| name == "sslmode" || name == "ssl-mode").map(|(_, mode)| &**mode);
         let mut passed = Vec::new();
+        let mut refused = Vec::new();
         let mut public_authority = false;
-        for (name, value) in self.0 {
-            let is_file = AUTHORITY.iter().chain(&CERTIFICATE).chain(&KEY).any(|file| *file == name);
+        for (name, value) in &self.0 {
+            let is_file = AUTHORITY.iter().chain(&CERTIFICATE).chain(&KEY).any(|file| file == name);
+            let is_options = name == "options" || name.starts_with("options[");
             match (name.as_str(), value.as_str()) {
                 // As in libpq, `system` means the public CAs with full verification, and is not a file name.
                 ("sslrootcert", "system") => public_authority = true,
-                // The store always looks for the primary.
-                ("target_session_attrs", "any" | "read-write" | "primary") => {}
+                ("ssl", "true" | "1" | "require") if mode.is_none() => passed.push(("sslmode", "require")),
+                ("ssl", _) if matches!(mode, Some("require" | "verify-ca" | "verify-full")) => {}
+                // The store always looks for the primary, and the others do not ask for any protection.
+                ("target_session_attrs", "any" | "read-write" | "primary")
+                | ("channel_binding" | "gssencmode", "disable" | "prefer")
+                | ("ssl", "false" | "0") => {}
                 // An empty file name counts as not set.
                 (_, "") if is_file => {}
-                (known, _) if is_file || PASSED_ON.contains(&known) || known.starts_with("options[") => {
-                    passed.push((name, value));
+                (name, _) if IGNORED.contains(&name) => {}
+
+                (name @ ("ssl" | "channel_binding" | "gssencmode"), _) => {
+                    refused.push((name, "remove it, and protect the connection with sslmode=verify-full"));
                 }
-                _ => {
-                    tracing::warn!(parameter = ?name, "a parameter of the store's URL is not supported and is ignored");
+                (name @ ("schema" | "currentSchema" | "search_path"), _) => refused.push((name, SCHEMA)),
+                _ if is_options && (name.contains("search_path") || value.contains("search_path")) => {
+                    refused.push(("search_path", SCHEMA));
                 }
+                (name, value) if is_file || is_options || PASSED_ON.contains(&name) => passed.push((name, value)),
+                (name, _) => refused.push((name, Obstacle::UNKNOWN_PARAMETER)),
             }
         }
-        passed.extend(public_authority.then(|| ("sslmode".to_owned(), "verify-full".to_owned())));
-        passed
+
+        Obstacle::unless_supported(refused)?;
+        passed.extend(public_authority.then_some(("sslmode", "verify-full")));
+        Ok(passed.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
 }
 
@@ -254,18 +299,43 @@ mod tests {
 
     #[test]
     fn parameters_that_sqlx_lacks_are_read_and_never_passed_on() {
-        let address = Address::parse("postgres://h/db?pgbouncer=true&connect_timeout=9&sslpassword=secret").unwrap();
+        let address = Address::parse("postgres://h/db?pgbouncer=true&connect_timeout=9&keepalives=1").unwrap();
         assert_eq!((address.pooler, address.connect_timeout), (true, Some(Duration::from_secs(9))));
         assert_eq!(address.hosts[0].query_pairs().count(), 0);
     }
 
     #[test]
-    fn tls_modes_verify_as_in_libpq() {
+    fn what_cannot_be_honoured_is_refused_without_the_password() {
+        for (url, cause) in [
+            ("postgres://h/db?channel_binding=require", "sslmode=verify-full"),
+            ("postgres://h/db?gssencmode=require", "sslmode=verify-full"),
+            ("postgres://h/db?ssl=true&sslmode=prefer", "`ssl`"),
+            ("postgres://h/db?sslmod=require&sslpassword=secret", "spelling. `sslpassword`"),
+            ("postgres://h/db?schema=staging", "store.postgres.schema"),
+            ("postgres://h/db?options=-csearch_path%3Dstaging", "store.postgres.schema"),
+            ("postgres://h/db?options[search_path]=staging", "store.postgres.schema"),
+            ("postgres://h/db?target_session_attrs=standby", "`target_session_attrs`"),
+            ("postgres://me:1?secret@h/db", "percent-encode"),
+            ("postgresql+asyncpg://me:secret@h/db", "names a driver"),
+            ("jdbc:postgresql://h/db?password=secret", "names a driver"),
+            ("host=h dbname=db password=secret", "list of keywords"),
+        ] {
+            let message = Address::parse(url).err().unwrap().to_string();
+            assert!(message.contains(cause) && !message.contains("secret"), "{url}: {message}");
+        }
+    }
+
+    #[test]
+    fn tls_is_at_least_as_strict_as_the_url_asks() {
         for (query, mode, warns) in [
             ("sslmode=require", "Require", true),
             ("sslmode=require&sslrootcert=ca.pem", "VerifyCa", false),
             ("sslrootcert=system", "VerifyFull", false),
             ("sslmode=allow", "Prefer", false),
+            ("sslrootcert=ca.pem", "VerifyCa", false),
+            ("ssl=true", "Require", true),
+            ("sslmode=verify-full&ssl=true", "VerifyFull", false),
+            ("channel_binding=prefer&gssencmode=disable&ssl=false", "Prefer", false),
         ] {
             let address = Address::parse(&format!("postgres://h/db?{query}")).unwrap();
             assert_eq!(format!("{:?}", address.options(0).unwrap().get_ssl_mode()), mode);

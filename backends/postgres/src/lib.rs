@@ -50,6 +50,7 @@ mod indexes;
 #[doc(hidden)]
 pub mod inspect;
 mod lease;
+mod location;
 mod lookup;
 mod mark;
 mod membership;
@@ -270,6 +271,10 @@ impl Lifecycle for PostgresBackend {
 
     fn exclusive(&self) -> bool {
         self.exclusive
+    }
+
+    async fn location(&self) -> StoreResult<String> {
+        location::location(self).await
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {

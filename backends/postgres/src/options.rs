@@ -2,8 +2,9 @@
 
 use crate::address::{Address, without_password};
 use crate::session;
+use crate::texts::Texts;
 use crate::timeouts::Timeouts;
-use leasehold_backend::{Clock, StoreResult};
+use leasehold_backend::{Clock, Obstacle, StoreResult};
 use sqlx::postgres::PgConnectOptions;
 use std::fmt;
 use std::sync::Arc;
@@ -23,13 +24,13 @@ pub struct PostgresOptions {
     /// Parameters for TLS:
     ///
     /// * `sslmode=verify-full` verifies the CA and the host name. `verify-ca` verifies only the CA, so it also accepts
-    ///   any certificate from a public CA. `require` encrypts without verifying and logs a warning, but means
-    ///   `verify-ca` if `sslrootcert` is set. `prefer`, the default, and `allow` encrypt if the server can, without
-    ///   verifying.
+    ///   any certificate from a public CA. `require` encrypts without verifying and logs a warning. `prefer`, the
+    ///   default, and `allow` encrypt if the server can, without verifying. These three mean `verify-ca` if
+    ///   `sslrootcert` is set.
+    /// * `ssl=true` means `sslmode=require`.
     /// * `sslrootcert` is a PEM file with CAs to trust in addition to the built-in public ones. The value `system`
     ///   means `verify-full` with only the built-in CAs.
     /// * `sslcert` and `sslkey` are a client certificate and its unencrypted key, as PEM files.
-    /// * `channel_binding` is ignored.
     ///
     /// Certificates, keys and `.pgpass` are read again for each new connection.
     ///
@@ -40,6 +41,9 @@ pub struct PostgresOptions {
     /// * `connect_timeout` is the timeout for each host, in seconds. It overrides the configured connection timeout.
     /// * `pgbouncer=true` has the same effect as the option `pooler`.
     /// * `target_session_attrs` has no effect, because the node always picks a host that accepts writes.
+    ///
+    /// Parameters that only tune other clients, such as `keepalives`, are ignored. All others are refused, including
+    /// `channel_binding=require` and `schema`.
     ///
     /// To pass verification, the server's certificate must be X.509 version 3, and must not be marked as a CA.
     ///
@@ -81,6 +85,12 @@ impl PostgresOptions {
             clock: None,
             exclusive: false,
         }
+    }
+
+    /// Returns the mistakes in these options that can be found without connecting.
+    #[doc(hidden)]
+    pub fn mistakes(&self) -> Vec<Obstacle> {
+        Address::parse(&self.url).err().into_iter().chain(Texts::of(&self.schema).err()).collect()
     }
 
     /// Returns the connection options, for running the store's statements outside the store. Covers the first

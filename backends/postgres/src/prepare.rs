@@ -80,7 +80,7 @@ pub(crate) async fn prepare(
     }
 
     // This upgrade uses its own transactions on the same connection, so it must follow the commit.
-    // Only the oldest schemas are converted here. Later ones are served as they are, until their format is upgraded.
+    // Only the oldest schemas are converted here. Later ones need only the switch.
     if version < WITH_LEASES {
         upgrade::run(store, config, &SystemClock::default()).await?;
     }

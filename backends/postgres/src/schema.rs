@@ -18,6 +18,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0011_format_5.sql"),
     include_str!("../migrations/0012_format_6.sql"),
     include_str!("../migrations/0013_format_7.sql"),
+    include_str!("../migrations/0014_format_8.sql"),
 ];
 
 /// Returns the schema version whose migration locks out the nodes of a store at `version`, before that store is
@@ -34,14 +35,14 @@ pub(crate) const fn shutting_out(version: u32) -> Option<usize> {
 /// The first version with the table of kept records.
 pub(crate) const WITH_KEPT: u32 = 3;
 
-/// The first version with the table of leases. It is the oldest that this program serves.
+/// The first version with the table of leases. An older one must be converted.
 pub(crate) const WITH_LEASES: u32 = 9;
 
 /// The first version with the tables `heads` and `claims`, which is that of format 5.
 pub(crate) const WITH_HEADS: u32 = 11;
 
 /// The first version of the newest format.
-pub(crate) const SWITCHED: u32 = 13;
+pub(crate) const SWITCHED: u32 = 14;
 
 /// Returns the format of a version. Formats 1 and 2 both count as 2.
 pub(crate) const fn format_of(version: i32) -> u32 {
@@ -51,7 +52,8 @@ pub(crate) const fn format_of(version: i32) -> u32 {
         10 => 4,
         11 => 5,
         12 => 6,
-        13.. => 7,
+        13 => 7,
+        14.. => 8,
     }
 }
 

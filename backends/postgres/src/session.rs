@@ -15,6 +15,8 @@ pub(crate) fn at_connect(options: PgConnectOptions, timeouts: &Timeouts, pooler:
     }
     options.statement_cache_capacity(128).options(settings(timeouts)).options([
         ("default_transaction_isolation", "read committed"),
+        // The connection that listens for notifications is idle on purpose.
+        ("idle_session_timeout", "0"),
         // Makes the server release the locks of a client that has vanished.
         ("tcp_keepalives_idle", "10"),
         ("tcp_keepalives_interval", "3"),

@@ -1,4 +1,4 @@
-//! Upgrades a running store to the newest format, which the code calls the *switch*.
+//! Upgrades a store to the newest format, which the code calls the *switch*.
 //!
 //! An older release would not understand the data of the new format. So one transaction locks `nodes` against writers,
 //! checks that no node of an older release still runs, and applies the migrations that lock those releases out. A
@@ -9,7 +9,6 @@ use crate::binds::Binds;
 use crate::schema::{SWITCHED, format_of};
 use crate::{PostgresBackend, inspect, ownership};
 use leasehold_backend::sql::{Column, corrupt};
-use leasehold_backend::upgrade::FORMAT_BEFORE_SWITCH;
 use leasehold_backend::{Clock as _, NodeRow, StoreError, StoreResult, SystemClock};
 use std::time::Duration;
 
@@ -21,12 +20,12 @@ const LOCK: &str = "SET LOCAL lock_timeout = 500; SET LOCAL idle_in_transaction_
 /// The time in which commits run freely between two tries of the lock.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Reads the format of a prepared store, which is at least 3, because `prepare` has converted any older one.
+/// Reads the format of an existing store.
 pub(crate) async fn format(store: &PostgresBackend) -> StoreResult<u32> {
     let rows = store.run_on_ownership(inspect::VERSION, Binds::default).await?;
     let row = rows.first().ok_or_else(|| corrupt("migrations", "newest", "version", "the query returned no rows"))?;
     let version = Column::of(row, "migrations", &"newest").small_int(0, "version")?;
-    Ok(format_of(version).max(FORMAT_BEFORE_SWITCH))
+    Ok(format_of(version))
 }
 
 /// Upgrades the format and returns an empty list. `gone` lists the nodes that the caller knows to have stopped. If a

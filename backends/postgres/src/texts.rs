@@ -3,7 +3,7 @@
 //! In a template, `@name` stands for an object in the store's schema, and `?` for the next bound value. Each text is
 //! built once and cached, and each connection prepares it once.
 
-use leasehold_backend::{StoreError, StoreResult};
+use leasehold_backend::Obstacle;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -21,14 +21,14 @@ impl Texts {
     /// # Errors
     ///
     /// `Refused` for a name that needs quoting or is reserved. This check makes it safe to write the name into SQL.
-    pub(crate) fn of(schema: &str) -> StoreResult<Self> {
+    pub(crate) fn of(schema: &str) -> Result<Self, Obstacle> {
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         let starts_well = schema.bytes().next().is_some_and(|byte| byte.is_ascii_lowercase() || byte == b'_');
         if schema.len() > 63 || !starts_well || !schema.bytes().all(plain) || schema.starts_with("pg_") {
-            return Err(StoreError::refused(format!(
-                "The schema name {schema:?} cannot be used. It must be 1 to 63 lower-case letters, digits and \
-                 underscores, and must not start with a digit or pg_."
-            )));
+            return Err(Obstacle::new(
+                format!("The schema name {schema:?} cannot be used"),
+                "It must be 1 to 63 lower-case letters, digits and underscores, and must not start with a digit or pg_",
+            ));
         }
         Ok(Self { schema: schema.to_owned(), made: Mutex::default() })
     }
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn a_name_that_could_break_out_is_refused() {
         for name in ["", "a\"b", "A", "1a", "pg_temp", "a b", "a.b", "é", &"a".repeat(64)] {
-            assert!(matches!(Texts::of(name), Err(StoreError::Refused { .. })), "{name}");
+            assert!(Texts::of(name).is_err(), "{name}");
         }
         for name in ["leasehold", "_a1", &"a".repeat(63)] {
             Texts::of(name).unwrap();

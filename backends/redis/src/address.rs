@@ -1,7 +1,8 @@
 //! Parses the URLs of a Redis or Valkey store into the servers to connect to, with their logins and certificates.
 //!
 //! The listed servers are called *seeds*, because the search for the primaries starts from them. A parameter of any URL
-//! applies to all servers. An [`Obstacle`] is a problem together with its remedy.
+//! applies to all servers. An unknown one is refused, because it may be meant to choose the store or to protect the
+//! connection. An [`Obstacle`] is a problem together with its remedy.
 
 use crate::tls::Certificates;
 use leasehold_backend::Obstacle;
@@ -15,8 +16,19 @@ use std::sync::Arc;
 const FORM: &str = "It must look like redis://[user:password@]host:port, or rediss:// for TLS, with special \
                     characters of the password percent-encoded";
 
-/// Parameters that the `redis` crate reads itself.
-const PASSED_ON: [&str; 4] = ["protocol", "db", "user", "pass"];
+/// Parameters that only tune other clients, so that an application's URL can be used as it is.
+const IGNORED: [&str; 10] = [
+    "protocol",
+    "client_name",
+    "decode_responses",
+    "health_check_interval",
+    "max_connections",
+    "retry_on_timeout",
+    "socket_connect_timeout",
+    "socket_keepalive",
+    "socket_timeout",
+    "timeout",
+];
 
 /// The configured servers.
 pub(crate) struct Address {
@@ -42,6 +54,15 @@ pub(crate) struct Endpoint {
 }
 
 impl Address {
+    /// Returns the servers with their databases, and the primary's name at the Sentinels.
+    pub(crate) fn location(&self) -> String {
+        let server = |seed: &Endpoint| format!("{}/{}", seed.address(), seed.info.redis_settings().db());
+        let mut parts: Vec<_> = self.seeds.iter().map(server).collect();
+        parts.sort();
+        parts.extend(self.sentinel.as_ref().map(|sentinel| sentinel.name.clone()));
+        parts.join(",")
+    }
+
     pub(crate) fn parse(urls: &[String]) -> Result<Self, Obstacle> {
         let mut parameters = BTreeMap::new();
         let infos = servers(urls, &mut parameters)?;
@@ -59,7 +80,7 @@ impl Address {
         };
         let certificates = Arc::new(Certificates { authority: take("cacert").map(PathBuf::from), client });
         let wants_tls = certificates.authority.is_some() || certificates.client.is_some();
-        if wants_tls && !infos.iter().all(|info| matches!(info.addr(), ConnectionAddr::TcpTls { .. })) {
+        if wants_tls && !infos.iter().all(has_tls) {
             return Err(Obstacle::new(
                 "The store's address specifies certificates but does not use TLS",
                 "Begin each address with rediss://",
@@ -72,13 +93,34 @@ impl Address {
             Sentinel { name, login: with_login(RedisConnectionInfo::default(), user.as_deref(), password.as_deref()) }
         });
 
-        for name in parameters.keys().filter(|name| !PASSED_ON.contains(&name.as_str())) {
-            tracing::warn!(parameter = ?name, "a parameter of the store's address is not supported and is ignored");
-        }
+        Obstacle::unless_supported(parameters.keys().filter_map(|name| Some((&**name, remedy(name, &infos)?))))?;
 
         let endpoint =
             |info| Endpoint { info, certificates: Arc::clone(&certificates), credentials: Arc::clone(&credentials) };
         Ok(Self { seeds: infos.into_iter().map(endpoint).collect(), sentinel, credentials })
+    }
+}
+
+fn has_tls(info: &ConnectionInfo) -> bool {
+    matches!(info.addr(), ConnectionAddr::TcpTls { .. })
+}
+
+/// Returns what to do about a parameter that the store does not read, or `None` if it can stay.
+fn remedy(name: &str, infos: &[ConnectionInfo]) -> Option<&'static str> {
+    let are_sockets = infos.iter().all(|info| matches!(info.addr(), ConnectionAddr::Unix(_)));
+    match name {
+        _ if IGNORED.contains(&name) => None,
+        // The `redis` crate reads these only from the URL of a Unix socket.
+        "db" | "user" | "pass" if are_sockets => None,
+        "db" => Some(
+            "it has no effect, so remove it to keep an existing store; to choose the database of a new store, write \
+             redis://host:6379/N",
+        ),
+        "user" | "username" | "pass" | "password" => Some("write the login as redis://user:password@host"),
+        // The store always verifies the certificate, so it does at least what these ask for.
+        "ssl" | "tls" | "ssl_cert_reqs" if infos.iter().all(has_tls) => None,
+        "ssl" | "tls" | "ssl_cert_reqs" => Some("remove it, and begin each address with rediss:// for TLS"),
+        _ => Some(Obstacle::UNKNOWN_PARAMETER),
     }
 }
 
@@ -96,7 +138,10 @@ fn servers(urls: &[String], parameters: &mut BTreeMap<String, String>) -> Result
         let url = whole.or_else(|| redis::parse_redis_url(&format!("{}://{url}", scheme.filter(|_| is_bare)?)));
         let url = url.ok_or_else(|| unreadable("it is not a Redis URL"))?;
         for (name, value) in url.query_pairs().into_owned() {
-            parameters.entry(name).or_insert(value);
+            if parameters.get(&name).is_some_and(|first| *first != value) {
+                Obstacle::unless_supported([(&*name, "it has two different values, so keep only one")])?;
+            }
+            parameters.insert(name, value);
         }
         let info = url.into_connection_info().map_err(|error| unreadable(&error.to_string()))?;
 
@@ -117,7 +162,14 @@ fn servers(urls: &[String], parameters: &mut BTreeMap<String, String>) -> Result
         let settings = info.redis_settings().clone().set_db(database.unwrap_or(info.redis_settings().db()));
         info.set_redis_settings(settings)
     };
-    Ok(infos.into_iter().map(select).collect())
+    let infos: Vec<_> = infos.into_iter().map(select).collect();
+    if infos.iter().any(|info| info.redis_settings().db() != infos[0].redis_settings().db()) {
+        return Err(Obstacle::new(
+            "The store's addresses name different databases",
+            "End each address with the same /N, or list the hosts as in redis://a:6379,b:6379/N",
+        ));
+    }
+    Ok(infos)
 }
 
 fn with_login(mut settings: RedisConnectionInfo, user: Option<&str>, password: Option<&str>) -> RedisConnectionInfo {
@@ -196,12 +248,30 @@ mod tests {
     }
 
     #[test]
+    fn a_parameter_that_is_fulfilled_or_only_tunes_a_client_is_accepted() {
+        for url in ["rediss://a?ssl=true&ssl_cert_reqs=required", "redis://a?protocol=3&socket_timeout=5"] {
+            assert!(parse(url).is_ok(), "{url}");
+        }
+        let socket = parse("redis+unix:///run/redis.sock?db=2&user=me&pass=pw").unwrap();
+        let login = socket.seeds[0].info.redis_settings();
+        assert_eq!((login.username(), login.password(), login.db()), (Some("me"), Some("pw"), 2));
+    }
+
+    #[test]
     fn a_contradiction_is_refused_without_the_password() {
         for (list, cause) in [
             ("redis://:secret@a?cacert=ca.pem", "does not use TLS"),
             ("rediss://:secret@a?cert=me.pem", "only one of cert and key"),
             ("redis://a?password_file=x&password_command=secret", "both"),
             ("redis://:secret,secret@a", "percent-encoded"),
+            ("redis://:secret@a?db=2", "redis://host:6379/N"),
+            ("redis://a?user=me&pass=secret", "redis://user:password@host"),
+            ("redis://:secret@a?ssl=true", "rediss://"),
+            ("rediss://a?ssl_ca_certs=secret", "`ssl_ca_certs`"),
+            ("redis://a?sentinel_password=secret", "`sentinel_password`"),
+            ("redis://me:1?secret@a", "percent-encode"),
+            ("redis://a?sentinel=one,b?sentinel=two", "two different values"),
+            ("redis://:secret@a/3,b", "different databases"),
         ] {
             let message = parse(list).err().unwrap().to_string();
             assert!(message.contains(cause) && !message.contains("secret"), "{message}");

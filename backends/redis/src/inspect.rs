@@ -25,7 +25,7 @@ use redis::Value;
 use uuid::Uuid;
 
 /// The version of the key layout.
-pub const SCHEMA_VERSION: u32 = 7;
+pub const SCHEMA_VERSION: u32 = 8;
 
 /// The fields of `{s}:meta`, the store's metadata.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];
@@ -124,6 +124,8 @@ pub struct Report {
     pub clustered: bool,
     /// The required durability of an acknowledged commit.
     pub durability: Durability,
+    /// The reason not to create a store on these servers. It is `None` if the prefix is not empty.
+    pub creation_obstacle: Option<Obstacle>,
     /// The servers that take writes.
     pub servers: Vec<Server>,
     /// The function libraries of each server that is new enough to support functions.
@@ -149,6 +151,7 @@ impl Report {
         of_servers
             .or_else(|| self.functions.iter().find_map(Functions::obstacle))
             .or_else(|| self.contents.obstacle(&self.prefix, config))
+            .or_else(|| self.creation_obstacle.clone())
             .or_else(|| self.mark.as_ref().map(Mark::obstacle))
     }
 
@@ -227,11 +230,13 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
 
     let mark = if matches!(contents, Contents::Store { .. }) { store.mark().await? } else { None };
     let keys = if keys { Some(keyspace::count(store, &mut servers).await?) } else { None };
+    let require_aof = store.options.require_aof && contents == Contents::Empty;
     Ok(Report {
         addresses: store.connections.addresses(),
         prefix: store.options.prefix.clone(),
         clustered: store.is_cluster(),
         durability: store.options.durability,
+        creation_obstacle: servers.iter().find_map(|server| server.creation_obstacle(require_aof)),
         servers,
         functions: libraries,
         contents,

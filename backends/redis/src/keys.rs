@@ -139,9 +139,9 @@ impl Keys {
         format!("{}:{{s}}:meta", self.prefix).into_bytes()
     }
 
-    /// Returns the key that lists the nodes in format 7.
+    /// Returns the key that lists the nodes in format 8.
     pub(crate) fn nodes(&self) -> Vec<u8> {
-        format!("{}:{{s}}:leases7", self.prefix).into_bytes()
+        format!("{}:{{s}}:leases8", self.prefix).into_bytes()
     }
 
     /// Returns the key of the nodes' info.
@@ -154,9 +154,9 @@ impl Keys {
         format!("{}:{{s}}:settings", self.prefix).into_bytes()
     }
 
-    /// Returns the keys that list the nodes in formats 1 to 6.
-    pub(crate) fn older_nodes(&self) -> [Vec<u8>; 6] {
-        ["nodes", "roster", "members", "leases", "leases5", "leases6"]
+    /// Returns the keys that list the nodes in formats 1 to 7.
+    pub(crate) fn older_nodes(&self) -> [Vec<u8>; 7] {
+        ["nodes", "roster", "members", "leases", "leases5", "leases6", "leases7"]
             .map(|name| format!("{}:{{s}}:{name}", self.prefix).into_bytes())
     }
 }

@@ -47,7 +47,7 @@ impl Name {
     fn shown(self) -> String {
         match self {
             Self::Meta => "{s}:meta".to_owned(),
-            Self::Nodes => "{s}:leases7".to_owned(),
+            Self::Nodes => "{s}:leases8".to_owned(),
             Self::Cards => "{s}:cards".to_owned(),
             Self::Settings => "{s}:settings".to_owned(),
             Self::Of(kind) => format!("{{pN}}:{}", kind.as_str()),

@@ -121,13 +121,7 @@ impl RedisBackend {
     }
 
     async fn open_as(role: Role, options: RedisOptions) -> StoreResult<Self> {
-        if options.prefix.is_empty() || options.prefix.contains(['{', '}']) {
-            return Err(StoreError::refused(format!(
-                "The key prefix {:?} is invalid: it must not be empty or contain braces, which a Cluster treats \
-                 as a hash tag.",
-                options.prefix
-            )));
-        }
+        options.check_prefix()?;
 
         let reads = Timeouts { connect: options.connect_timeout, response: options.response_timeout };
         let writes = Timeouts { response: options.response_timeout + options.durability_timeout, ..reads };
@@ -201,6 +195,10 @@ impl Lifecycle for RedisBackend {
 
     fn exclusive(&self) -> bool {
         self.options.exclusive
+    }
+
+    async fn location(&self) -> StoreResult<String> {
+        Ok(format!("{} {}", Address::parse(&self.options.urls)?.location(), self.options.prefix))
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {

@@ -15,7 +15,7 @@ use crate::keys::Keys;
 use std::sync::LazyLock;
 
 /// The library's version.
-pub(crate) const VERSION: u32 = 9;
+pub(crate) const VERSION: u32 = 10;
 
 /// A function of the library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,9 +113,10 @@ impl Function {
 
     /// Returns the call of a function about nodes, without arguments. It chooses among the keys by the store's format.
     pub(crate) fn about_nodes(self, keys: &Keys) -> redis::Cmd {
-        // These keys list the nodes of formats 3 to 6. Each format's key is at the position of its number.
-        let [.., third, fourth, fifth, sixth] = keys.older_nodes();
-        self.call(&[&keys.meta(), &keys.cards(), &third, &fourth, &fifth, &sixth, &keys.nodes(), &keys.settings()])
+        // These keys list the nodes of formats 3 to 7. Each format's key is at the position of its number.
+        let [.., third, fourth, fifth, sixth, seventh] = keys.older_nodes();
+        let (meta, cards, nodes, settings) = (keys.meta(), keys.cards(), keys.nodes(), keys.settings());
+        self.call(&[&meta, &cards, &third, &fourth, &fifth, &sixth, &seventh, &nodes, &settings])
     }
 
     /// Begins a call; the keys and the arguments follow.
@@ -181,7 +182,7 @@ mod tests {
     #[test]
     fn a_library_that_changes_takes_the_next_number() {
         let sum = fnv1a64(FILES.join("\n").as_bytes());
-        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (9, "00cde83586d750ca"));
+        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (10, "d22fcf738d5e518a"));
     }
 
     #[test]

@@ -7,10 +7,10 @@
 //! partitions from it.
 //!
 //! Each format lists its nodes in a different hash: `{s}:members` for format 3, `{s}:leases` for 4, and `{s}:leases5`
-//! to `{s}:leases7` for 5 to 7. A node also leaves a marker in the hash of each later format that it supports.
+//! to `{s}:leases8` for 5 to 8. A node also leaves a marker in the hash of each later format that it supports.
 //!
 //! The upgrade is one function call, which uses these markers to detect older nodes. It moves all entries to
-//! `{s}:leases7`, and replaces the older hashes with sorted sets, so that an older server's commands fail. The `format`
+//! `{s}:leases8`, and replaces the older hashes with sorted sets, so that an older server's commands fail. The `format`
 //! field in each partition's head stays at 3.
 
 use crate::connection::{Call, Channel, SendOptions, Wait};
@@ -162,7 +162,7 @@ impl Ownership for RedisBackend {
 
 /// Reads the nodes that are registered for a format. It uses a plain command, so it needs no library.
 pub(crate) async fn of_format(store: &RedisBackend, format: u32) -> StoreResult<Vec<NodeRow>> {
-    let [first, second, third, fourth, fifth, sixth] = store.keys.older_nodes();
+    let [first, second, third, fourth, fifth, sixth, seventh] = store.keys.older_nodes();
     let key = match format {
         1 => first,
         2 => second,
@@ -170,6 +170,7 @@ pub(crate) async fn of_format(store: &RedisBackend, format: u32) -> StoreResult<
         4 => fourth,
         5 => fifth,
         6 => sixth,
+        7 => seventh,
         _ => store.keys.nodes(),
     };
     node_rows(read(store, redis::cmd("HGETALL").arg(key).clone()).await?)

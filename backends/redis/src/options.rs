@@ -1,6 +1,7 @@
 //! Defines the options for opening a Valkey or Redis store.
 
-use leasehold_backend::Clock;
+use crate::address::Address;
+use leasehold_backend::{Clock, Obstacle};
 use redis::IntoConnectionInfo;
 use std::fmt;
 use std::sync::Arc;
@@ -46,6 +47,8 @@ pub struct RedisOptions {
     /// * `sentinel_user` and `sentinel_password` are the login for the Sentinels. By default, the node first tries
     ///   without a login, and then with the primary's login.
     ///
+    /// Parameters that only tune other clients, such as `socket_timeout`, are ignored. All others are refused.
+    ///
     /// With TLS, certificates must cover the addresses that a Cluster or a Sentinel announces. Without the parameter
     /// `cacert`, the node trusts the system's CAs, and skips any CA file that it cannot read.
     ///
@@ -60,6 +63,10 @@ pub struct RedisOptions {
     pub prefix: String,
     /// The failures that an acknowledged commit survives.
     pub durability: Durability,
+    /// Refuses to create a store on a server without an append-only file, which loses acknowledged work when it
+    /// crashes. On by default. Turn it off for a service that keeps its data in another way, such as `MemoryDB`, or for
+    /// work that you can afford to lose. An existing store opens either way.
+    pub require_aof: bool,
     /// Number of reading connections per primary.
     pub readers: usize,
     /// Timeout for making a connection.
@@ -81,6 +88,7 @@ impl RedisOptions {
             urls: vec![url.into()],
             prefix: "leasehold".to_owned(),
             durability: Durability::default(),
+            require_aof: true,
             readers: 2,
             connect_timeout: Duration::from_secs(2),
             response_timeout: Duration::from_secs(3),
@@ -88,6 +96,22 @@ impl RedisOptions {
             clock: None,
             exclusive: false,
         }
+    }
+
+    /// Returns the mistakes in these options that can be found without connecting.
+    #[doc(hidden)]
+    pub fn mistakes(&self) -> Vec<Obstacle> {
+        Address::parse(&self.urls).err().into_iter().chain(self.check_prefix().err()).collect()
+    }
+
+    pub(crate) fn check_prefix(&self) -> Result<(), Obstacle> {
+        if self.prefix.is_empty() || self.prefix.contains(['{', '}']) {
+            return Err(Obstacle::new(
+                format!("The key prefix {:?} is invalid", self.prefix),
+                "It must not be empty or contain braces, which a Cluster treats as a hash tag",
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -98,6 +122,7 @@ impl fmt::Debug for RedisOptions {
             .field("urls", &urls)
             .field("prefix", &self.prefix)
             .field("durability", &self.durability)
+            .field("require_aof", &self.require_aof)
             .field("readers", &self.readers)
             .field("connect_timeout", &self.connect_timeout)
             .field("response_timeout", &self.response_timeout)

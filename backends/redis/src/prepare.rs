@@ -41,9 +41,11 @@ pub(crate) async fn prepare(
     let primaries = store.connections.topology().primaries.clone();
     let mut durability_wait = None;
     let mut without_library = Vec::new();
+    let mut creation_obstacle = None;
     for primary in &primaries {
         let server = server::ask(primary).await?;
         fail_on(server.obstacle(store.options.durability))?;
+        creation_obstacle = creation_obstacle.or_else(|| server.creation_obstacle(store.options.require_aof));
         durability_wait =
             server::wait_for(store.options.durability, &server, store.options.durability_timeout.as_millis());
         server::try_wait(primary, &server, store.options.durability).await?;
@@ -56,6 +58,7 @@ pub(crate) async fn prepare(
         }
     }
     let existing = read_metadata(store, config).await?;
+    fail_on(creation_obstacle.filter(|_| existing.is_none()))?;
 
     // Load the library first, because `set_up` calls one of its functions.
     for primary in without_library {

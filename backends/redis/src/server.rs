@@ -129,6 +129,19 @@ impl Server {
         self.obstacles(durability).into_iter().next()
     }
 
+    /// Returns the reason not to create a store on this server. An existing store is never refused for it, because an
+    /// upgrade or a failover would then become an outage.
+    pub(crate) fn creation_obstacle(&self, require_aof: bool) -> Option<Obstacle> {
+        (require_aof && !self.aof).then(|| {
+            Obstacle::new(
+                format!("{} has no append-only file, so a crash would lose acknowledged work", self.address),
+                "Set `appendonly yes` in the server's configuration file. If the service keeps its data in another \
+                 way, or you accept that loss, set `store.redis.require_aof = false` (`RedisOptions::require_aof` in \
+                 Rust)",
+            )
+        })
+    }
+
     /// Returns true if the server has no memory left for growth.
     pub fn is_full(&self) -> bool {
         !memory::has_room(self.used_bytes, self.max_bytes)

@@ -15,8 +15,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// All descriptors that this process has opened.
 static KEPT: Mutex<Vec<Arc<Descriptor>>> = Mutex::new(Vec::new());
 
-/// The permissions that SQLite gives a new database.
-const MODE: u32 = 0o644;
+/// The permissions of a new database, which holds payloads and signing secrets. SQLite copies them to its other files.
+const MODE: u32 = 0o600;
 
 enum Access {
     Read,

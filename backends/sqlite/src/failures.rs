@@ -103,8 +103,9 @@ async fn an_old_sqlite_copies_the_log_between_commits() {
     let folder = tempdir().unwrap();
     let mut options = options(&folder);
     options.checkpoint_pages = 100;
+    options.busy_timeout = std::time::Duration::from_millis(20);
     let mut opened = crate::open::open(&options, &Arc::default()).await.unwrap();
-    assert!(opened.copying.take().is_some());
+    assert!(std::mem::take(&mut opened.copies_beside));
     let clock = Arc::new(ManualClock::new(leasehold_backend_suite::START));
     let store = SqliteBackend::of(opened, &options, clock.clone(), Arc::default());
     store.idle_checkpointer.stop();
@@ -113,4 +114,11 @@ async fn an_old_sqlite_copies_the_log_between_commits() {
     let mut alone = crate::paths::immutable(&options.path).connect().await.unwrap();
     let count: i64 = sqlx::query_scalar("SELECT count(*) FROM executions").fetch_one(&mut alone).await.unwrap();
     assert_eq!(count, 50);
+
+    // An application's commit could restart the log, so no checkpoint runs during its transaction.
+    let mut application = crate::paths::connecting(&options.path).connect().await.unwrap();
+    sqlx::raw_sql("BEGIN IMMEDIATE").execute(&mut application).await.unwrap();
+    assert!(!engine.store.wal.copy_all(&engine.store.writer).await);
+    sqlx::raw_sql("COMMIT").execute(&mut application).await.unwrap();
+    assert!(engine.store.wal.copy_all(&engine.store.writer).await);
 }

@@ -58,6 +58,9 @@ pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution)
         Format::FOUR.require(Format::FIVE, "inbox::create")?;
     }
 
+    // The node runs the checkpoints. One of an older SQLite can corrupt the file while the node writes to it.
+    sqlx::query("PRAGMA wal_autocheckpoint = 0").execute(&mut *connection).await.map_err(|error| failed(&error))?;
+
     let id = create.execution_id;
     let insert = sqlx::query(INSERT)
         .bind(i64::from(id.partition()))

@@ -134,7 +134,9 @@ impl SqliteBackend {
     }
 
     fn of(opened: open::Opened, options: &SqliteOptions, clock: Arc<dyn Clock>, counters: Arc<Counters>) -> Self {
-        let wal = Arc::new(Wal::of(&opened.path, opened.lock.database(), &opened.served, opened.copying, options));
+        let database = opened.lock.database();
+        let wal =
+            Arc::new(Wal::of(&opened.path, database, &opened.served, opened.copying, opened.copies_beside, options));
         let writer = Arc::new(Mutex::new(opened.writer));
         let acquire_timeout = opened.readers.options().get_acquire_timeout();
         Self {
@@ -290,6 +292,10 @@ impl Lifecycle for SqliteBackend {
 
     fn exclusive(&self) -> bool {
         true
+    }
+
+    async fn location(&self) -> StoreResult<String> {
+        Ok(served::location(&self.path).map_err(Changed::Unchecked)?)
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {

@@ -41,8 +41,10 @@ pub(crate) struct Opened {
     pub(crate) for_backups: SqliteConnection,
     /// The open database and log, from which a backup can copy raw pages.
     pub(crate) files: Files,
-    /// The options for the background checkpoint's connection, or `None` if the linked SQLite is too old for one.
-    pub(crate) copying: Option<SqliteConnectOptions>,
+    /// The options of the connection for checkpoints.
+    pub(crate) copying: SqliteConnectOptions,
+    /// False if the linked SQLite is too old to run a checkpoint while another connection writes.
+    pub(crate) copies_beside: bool,
 }
 
 /// Opens the file, and creates it if it is missing.
@@ -91,15 +93,12 @@ pub(crate) async fn open(options: &SqliteOptions, counters: &Arc<Counters>) -> S
     futures::future::try_join_all((0..options.readers.max(1)).map(|_| readers.acquire())).await.map_err(cannot)?;
 
     let version: String = sqlx::query_scalar("SELECT sqlite_version()").fetch_one(&readers).await.map_err(cannot)?;
-    let copying = wal::may_copy_beside(&version).then(|| copying(options, &path));
-    if copying.is_none() {
-        tracing::warn!(
-            version,
-            "commits will pause during WAL checkpoints because this SQLite version is too old; link SQLite 3.51.3 \
-             or newer"
-        );
+    let copies_beside = wal::may_copy_beside(&version);
+    if !copies_beside {
+        tracing::info!(version, "commits pause during WAL checkpoints, because SQLite is older than 3.51.3");
     }
-    Ok(Opened { path, lock, writer, readers, served, for_backups, files, copying })
+    let copying = copying(options, &path);
+    Ok(Opened { path, lock, writer, readers, served, for_backups, files, copying, copies_beside })
 }
 
 /// Returns the options of the readers' pool. A new connection is accepted only while the files are unchanged.

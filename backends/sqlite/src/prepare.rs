@@ -15,10 +15,10 @@ use leasehold_core::partition::PartitionConfig;
 use std::path::Path;
 use uuid::Uuid;
 
-/// Stores the id and the partition counts of a new store. The 7 is the format in which it is created.
+/// Stores the id and the partition counts of a new store. The 8 is the format in which it is created.
 const SET_UP: &str = "INSERT INTO meta \
     (only_row, store_id, flow_partitions, budget_partitions, quota_partitions, created_at, born_format) \
-    VALUES (1, ?, ?, ?, ?, ?, 7)";
+    VALUES (1, ?, ?, ?, ?, ?, 8)";
 
 /// Sixteen random bytes of SQLite's own generator.
 const RANDOM: &str = "SELECT randomblob(16)";

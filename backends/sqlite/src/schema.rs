@@ -19,6 +19,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0008_format_5.sql"),
     include_str!("../migrations/0009_format_6.sql"),
     include_str!("../migrations/0010_format_7.sql"),
+    include_str!("../migrations/0011_format_8.sql"),
 ];
 
 /// The version during the upgrade from format 1: older programs are shut out, and records are being converted.

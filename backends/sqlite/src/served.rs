@@ -13,6 +13,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::UNIX_EPOCH;
 
 /// The reason why the store must not write.
 #[derive(Debug)]
@@ -39,6 +40,14 @@ impl From<Changed> for StoreError {
             Changed::Unchecked(error) => Self::busy(format!("the SQLite file cannot be examined: {error}")),
         }
     }
+}
+
+/// Describes a file so that a copy differs from it, even at the same path on another machine.
+pub(crate) fn location(path: &Path) -> io::Result<String> {
+    let file = std::fs::metadata(path)?;
+    // Not every file system records this time.
+    let created = file.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    Ok(format!("{} {} {}", path.canonicalize()?.display(), file.ino(), created.as_nanos()))
 }
 
 /// The identities of an open store's files, against which the paths are checked.

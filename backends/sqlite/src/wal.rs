@@ -85,8 +85,9 @@ pub(crate) struct Wal {
     /// The estimated pages written since the last checkpoint began.
     pages: AtomicU64,
     stage: Arc<AtomicU8>,
-    /// `None` if SQLite is too old for a background checkpoint (see [`may_copy_beside`]).
-    copier: Option<Arc<Copier>>,
+    copier: Arc<Copier>,
+    /// False if SQLite is too old to run a checkpoint while another connection writes (see [`may_copy_beside`]).
+    copies_beside: bool,
     /// Detects that the store's files were changed from outside.
     served: Arc<Served>,
     /// The log's size before the last write.
@@ -113,11 +114,12 @@ impl Wal {
         path: &Path,
         database: &Arc<Descriptor>,
         served: &Arc<Served>,
-        copying: Option<SqliteConnectOptions>,
+        copying: SqliteConnectOptions,
+        copies_beside: bool,
         options: &SqliteOptions,
     ) -> Self {
-        let copier = |options| Copier {
-            options,
+        let copier = Copier {
+            options: copying,
             connection: tokio::sync::Mutex::default(),
             flusher: Arc::new(Flusher::of(Arc::clone(database))),
             served: Arc::clone(served),
@@ -128,7 +130,8 @@ impl Wal {
             long_pages: u64::from(options.checkpoint_pages),
             pages: AtomicU64::new(0),
             stage: Arc::new(AtomicU8::new(IDLE)),
-            copier: copying.map(copier).map(Arc::new),
+            copier: Arc::new(copier),
+            copies_beside,
             served: Arc::clone(served),
             seen_bytes: AtomicU64::new(0),
             failing: AtomicBool::new(false),
@@ -161,9 +164,9 @@ impl Wal {
         match self.stage.load(Relaxed) {
             IDLE if pages >= self.long_pages => {
                 self.pages.store(0, Relaxed);
-                if let Some(copier) = &self.copier {
+                if self.copies_beside {
                     self.stage.store(IN_BACKGROUND, Relaxed);
-                    let copier = Arc::clone(copier);
+                    let copier = Arc::clone(&self.copier);
                     let stage = Arc::clone(&self.stage);
                     tokio::spawn(async move {
                         if let Err(error) = copier.run().await {
@@ -222,10 +225,10 @@ impl Wal {
             return false;
         }
 
-        if let Some(copier) = &self.copier {
+        if self.copies_beside {
             let counted = writer.lock().await.checkpoint(COUNT).await.map(|row| progress(&row));
             if counted.is_ok_and(|(frames, copied)| frames - copied > QUIET_PAGES)
-                && let Err(error) = copier.run().await
+                && let Err(error) = self.copier.run().await
             {
                 tracing::debug!(%error, "a background WAL checkpoint failed; the writer runs it instead");
             }
@@ -248,9 +251,14 @@ impl Wal {
         self.copy(writer, EMPTY).await
     }
 
-    /// Runs a checkpoint on the writing connection. Returns true if it has copied everything.
+    /// Runs a checkpoint between two commits. Returns true if it has copied everything.
     async fn copy(&self, writer: &mut Writer, sql: &'static str) -> bool {
-        let answer = writer.checkpoint(sql).await;
+        // `EMPTY` takes the write lock by itself.
+        let answer = if self.copies_beside || sql == EMPTY {
+            writer.checkpoint(sql).await
+        } else {
+            self.copier.run_locked(writer).await
+        };
         if let (false, Err(error)) = (self.failing.swap(answer.is_err(), Relaxed), &answer) {
             tracing::warn!(
                 %error,
@@ -273,8 +281,7 @@ impl Wal {
 
     /// Waits for a background checkpoint, and closes its connection.
     pub(crate) async fn close(&self) {
-        if let Some(copier) = &self.copier
-            && let Some(connection) = copier.connection.lock().await.take()
+        if let Some(connection) = self.copier.connection.lock().await.take()
             && let Err(error) = connection.close().await
         {
             tracing::warn!(
@@ -316,18 +323,33 @@ fn log_of(database: &Path) -> PathBuf {
 }
 
 impl Copier {
+    /// Takes the connection out of its slot, or opens one.
+    async fn connect(&self, slot: &mut Option<SqliteConnection>) -> StoreResult<SqliteConnection> {
+        if let Some(connection) = slot.take() {
+            return Ok(connection);
+        }
+        // A new connection opens the files by their path, so they must still be the ones that the store has open.
+        self.served.check_all()?;
+        self.options.connect().await.map_err(errors::of_read)
+    }
+
+    /// Runs one pass while the writer holds the write lock, so that no application can restart the log meanwhile.
+    async fn run_locked(&self, writer: &mut Writer) -> StoreResult<Row> {
+        let mut slot = self.connection.lock().await;
+        let connection = self.connect(&mut slot).await?;
+        let connection = slot.insert(connection);
+
+        writer.ready().await?;
+        writer.run_plain("BEGIN IMMEDIATE").await?;
+        let row = connection.fetch_one(COPY).await;
+        writer.roll_back().await;
+        row.map(Row).map_err(errors::of_read)
+    }
+
     /// Runs passes until little is left to copy.
     async fn run(&self) -> StoreResult<()> {
         let mut slot = self.connection.lock().await;
-        let mut connection = match slot.take() {
-            Some(connection) => connection,
-            None => {
-                // A new connection opens the files by their path, so they must still be the ones that the store has
-                // open.
-                self.served.check_all()?;
-                self.options.connect().await.map_err(errors::of_read)?
-            }
-        };
+        let mut connection = self.connect(&mut slot).await?;
 
         let mut before = 0;
         for pieces in PIECES {

@@ -194,7 +194,7 @@ macro_rules! with_membership {
             heartbeats_may_come_from_runtimes_that_end_or_stall,
         );
         $crate::tests_at!($place, switch:
-            a_store_of_format_6_is_served_and_stays_open_to_older_programs,
+            preparing_a_store_of_format_7_leaves_it_open_to_older_programs,
             an_older_node_holds_the_switch_back_until_it_is_buried,
             the_switch_buries_a_lapsed_older_node_and_spares_the_new_ones,
             an_older_node_that_races_with_the_switch_is_seen_or_refused,

@@ -242,7 +242,7 @@ pub async fn ended_executions_come_by_time_over_all_partitions<P: TestStore>() {
     }
 
     let execution_id = ended.remove(1).execution_id;
-    let (partition, changes, _) = engine.decide(ReplayExecution { execution_id, requested_by: None, reason: None });
+    let (partition, changes, _) = engine.decide(ReplayExecution::new(execution_id));
     engine.commit(vec![(partition, changes)]).await;
     assert_eq!(engine.store.list_ended(None, 100).await.unwrap(), ended);
 }

@@ -272,7 +272,7 @@ pub async fn an_unknown_tag_survives_the_life_of_an_execution<P: TestStore>() {
         let changes = match step {
             "claim" => engine.claim(id).1,
             "fail" => fail(&mut engine, id).1,
-            "replay" => engine.decide(ReplayExecution { execution_id: id, requested_by: None, reason: None }).1,
+            "replay" => engine.decide(ReplayExecution::new(id)).1,
             "complete" => engine.complete(id).1,
             _ => return,
         };

@@ -1,4 +1,4 @@
-//! Tests the switch from formats 3 to 6 to the newest format beside live nodes.
+//! Tests the switch from formats 3 to 7 to the newest format beside live nodes.
 
 use crate::ownership::other_node;
 use crate::{Engine, Older, START, TTL_MS, engine_node};
@@ -6,19 +6,19 @@ use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, NodeRow, upgrade};
 use leasehold_core::partition::PartitionConfig;
 
-const OLDER_FORMATS: [u32; 4] = [3, 4, 5, 6];
+const OLDER_FORMATS: [u32; 5] = [3, 4, 5, 6, 7];
 
 fn older_row() -> NodeRow {
     NodeRow { node: other_node(), expires_at: START.plus(TTL_MS / 2), dead: false }
 }
 
-pub async fn a_store_of_format_6_is_served_and_stays_open_to_older_programs<P: Older>() {
-    let place = P::of_format(6).await;
+pub async fn preparing_a_store_of_format_7_leaves_it_open_to_older_programs<P: Older>() {
+    let place = P::of_format(7).await;
     let mut engine = Engine::at(&place).await;
     engine.created([1]).await;
     engine.store.prepare(&PartitionConfig::default()).await.unwrap();
-    assert_eq!(engine.store.format().await.unwrap(), 6);
-    assert!(place.register_older(6, &older_row()).await);
+    assert_eq!(engine.store.format().await.unwrap(), 7);
+    assert!(place.register_older(7, &older_row()).await);
     assert!(engine.store.nodes().await.unwrap().contains(&older_row()));
 }
 
@@ -36,7 +36,7 @@ pub async fn an_older_node_holds_the_switch_back_until_it_is_buried<P: Older>() 
         }
         assert!(store.bury_node(older.node, true).await.unwrap());
         assert_eq!(store.switch_format(&[]).await.unwrap(), []);
-        assert_eq!(store.format().await.unwrap(), 7);
+        assert_eq!(store.format().await.unwrap(), 8);
     }
 }
 
@@ -45,7 +45,7 @@ pub async fn the_switch_buries_a_lapsed_older_node_and_spares_the_new_ones<P: Ol
         let place = P::of_format(format).await;
         let mut engine = Engine::at(&place).await;
         let store = engine.store.clone();
-        let ids = if format < upgrade::OLDEST_SERVED_FORMAT { Vec::new() } else { engine.created([1]).await };
+        let ids = if format < 6 { Vec::new() } else { engine.created([1]).await };
         let (calls, left) = (store.membership().unwrap(), engine.neighbour(2, &[]).await.node);
         assert!(store.bury_node(left, true).await.unwrap());
         assert!(place.register_older(format, &older_row()).await);
@@ -59,7 +59,7 @@ pub async fn the_switch_buries_a_lapsed_older_node_and_spares_the_new_ones<P: Ol
         tool.prepare(&PartitionConfig::default()).await.unwrap();
         upgrade::switch(&*tool, &*engine.clock).await.unwrap();
 
-        assert_eq!(store.format().await.unwrap(), 7);
+        assert_eq!(store.format().await.unwrap(), 8);
         roster.members.retain(|member| member.row.node == engine.node);
         assert_eq!((calls.roster().await.unwrap(), calls.owners().await.unwrap()), (roster, owners));
         assert!(store.nodes().await.unwrap().contains(&NodeRow { dead: true, ..older_row() }));
@@ -89,7 +89,7 @@ pub async fn an_older_node_that_races_with_the_switch_is_seen_or_refused<P: Olde
                 place.register_older(format, &older_row()).await
             };
             let (is_registered, waits_for) = futures::join!(register, store.switch_format(&[]));
-            let expected = if is_registered { (vec![older_row()], format) } else { (Vec::new(), 7) };
+            let expected = if is_registered { (vec![older_row()], format) } else { (Vec::new(), 8) };
             assert_eq!((waits_for.unwrap(), store.format().await.unwrap()), expected);
         }
     }
@@ -102,7 +102,7 @@ pub async fn switches_may_run_at_once_and_be_repeated<P: Older>() {
         for _ in 0..2 {
             let (one, two) = futures::join!(first.store.switch_format(&[]), second.store.switch_format(&[]));
             assert_eq!((one.unwrap(), two.unwrap()), (Vec::new(), Vec::new()));
-            assert_eq!(first.store.format().await.unwrap(), 7);
+            assert_eq!(first.store.format().await.unwrap(), 8);
             second.created([9]).await;
         }
     }

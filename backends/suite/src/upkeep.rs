@@ -195,6 +195,6 @@ pub async fn a_walk_meets_every_idempotency_key_while_they_are_deleted<P: TestSt
 pub async fn a_new_store_remembers_its_format<P: TestStore>() {
     let place = P::fresh();
     let store = Engine::at(&place).await.store;
-    assert_eq!(store.prepare(&PartitionConfig::default()).await.unwrap().born_format, 7);
-    assert_eq!(store.format().await.unwrap(), 7);
+    assert_eq!(store.prepare(&PartitionConfig::default()).await.unwrap().born_format, 8);
+    assert_eq!(store.format().await.unwrap(), 8);
 }

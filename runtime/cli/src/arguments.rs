@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::invocation::{Invocation, mut_leaves};
 use crate::modes::{self, ModalCommand};
 use crate::profile::choice;
-use crate::{ClientCommand, Command, Program, codec, help, replay};
+use crate::{ClientCommand, Command, Program, codec, help};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches};
 
 const OPEN: &str = "open";
@@ -22,7 +22,7 @@ pub(crate) fn program() -> clap::Command {
 
 pub(crate) fn with_shared_options(program: clap::Command) -> clap::Command {
     let add = |command, words: &str| modes::with_options(choice::with_options(command, words), words);
-    mut_leaves(mut_leaves(program, "", &replay::with_options), "", &add).arg(choice::option())
+    mut_leaves(program, "", &add).arg(choice::option())
 }
 
 /// Parses the process's arguments, and exits on wrong usage.
@@ -69,9 +69,7 @@ pub(crate) fn apply(invocation: Invocation, command: Command) -> Command {
             aim(&invocation, command.connection());
             if let ClientCommand::Submit(args) = &mut command {
                 args.note_typed(&|id| invocation.is_typed(id));
-                args.note_limits(&invocation.leaf);
             }
-            let command = replay::keeping(command, invocation.is_set(replay::KEEP_STEPS));
             Command::Client(ModalCommand::around(command, invocation))
         }
         Command::Doctor(mut args) => {

@@ -152,6 +152,12 @@ impl Change {
                 output::data(&search::rows(&search::find(server, sample.into()).await?.items).to_string());
             }
             output::data(&format!("matches for {action}: {}", preview.matched));
+            if preview.refused > 0 {
+                output::note(&format!(
+                    "{} of them will be refused, because they are children or are still running their undos",
+                    preview.refused
+                ));
+            }
         }
 
         if self.dry_run || preview.matched == 0 {
@@ -183,6 +189,10 @@ async fn preview(server: &Server, mut order: StartBulk) -> Result<BulkReport, Cl
         order.filter.limit = all.filter.limit.map(|limit| u64::from(limit).saturating_sub(all.matched) as u32);
         let page = server.ask(server.engine.start_bulk(order.clone())).await?;
         all.matched += page.matched;
+        all.refused += page.refused;
+        for (code, count) in page.refusals {
+            *all.refusals.entry(code).or_default() += count;
+        }
         all.next = page.next;
     }
     Ok(all)
@@ -222,6 +232,12 @@ fn judge(report: &BulkReport, as_json: bool) -> Result<(), CliError> {
              run this command again with `--state skipped`, or run `leasehold flow replay ID`",
             report.incomplete_flows
         ));
+    }
+    if report.refusals.contains_key("unsafe_replay") && !as_json {
+        output::note(
+            "some replays could build on reversed work; check each with `leasehold explain ID`, \
+             and pass the ids that are safe to `leasehold replay --stdin --force`",
+        );
     }
     match (report.state, report.refused) {
         (BulkState::Cancelled | BulkState::Failed, _) => {

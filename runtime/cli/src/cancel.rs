@@ -2,7 +2,7 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
-use crate::output;
+use crate::{output, replay};
 use clap::Args;
 use leasehold_contract::{CancelExecution, CommandSource, Executions, FenceTriple};
 use serde_json::json;
@@ -15,6 +15,9 @@ pub struct CancelArgs {
     /// The reason to record for the cancellation.
     #[arg(long, default_value = "")]
     pub reason: String,
+    /// Cancel only if the execution has been replayed exactly this many times.
+    #[arg(long, value_name = "COUNT")]
+    pub if_replays: Option<u32>,
     /// The server.
     #[command(flatten)]
     pub connection: Connection,
@@ -24,7 +27,12 @@ impl CancelArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let (execution_id, server) = (execution_id(&self.id)?, self.connection.server()?);
         let (reason, source) = (self.reason.clone(), CommandSource::OperatorOverride);
-        let args = CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE };
+        let if_replays = match self.if_replays {
+            // An emergency stop must work even if the key may not read. The cancel reports any other error itself.
+            None => replay::replays(&server, execution_id).await.ok(),
+            given => given,
+        };
+        let args = CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE, if_replays };
         let done = server.ask(server.engine.cancel_execution(args)).await?;
         output::outcome(&json!(done), &[&done.execution_id.plain(), &done.public_state], self.connection.json);
         Ok(())

@@ -208,8 +208,8 @@ impl DerivedCommand {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let (server, as_json) = (self.connection.server()?, self.connection.json);
         let fields = limits::resolve_names((self.row.outcome)(), self.given.resolve(&server).await?)?;
-        if self.asks && !as_json {
-            retention::confirm(&server, &fields).await?;
+        if self.asks {
+            retention::confirm(&server, &fields, as_json).await?;
         }
 
         if let Some(run) = self.row.follow.or_else(|| layout((self.row.outcome)())) {

@@ -12,12 +12,17 @@ use std::error::Error;
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
+/// The fields that hold a limit of a quota. Those of its total begin with `total_`.
+const QUOTA_LIMITS: [&str; 2] = ["max_concurrent", "max_requests_per_window"];
+
 /// The spelling of one value.
 #[derive(Clone, Debug)]
 enum Form {
     Text,
     Flag,
     Number,
+    /// A quota's limit. The API writes "no limit" as 0, which people would type to allow nothing.
+    Limit,
     Json,
     Word(Vec<String>),
     Duration,
@@ -49,6 +54,7 @@ impl Form {
             None if is("string") => serde_json::from_value(schema["enum"].clone()).map_or(Self::Text, Self::Word),
             None if is("boolean") => Self::Flag,
             None if is("integer") && name.ends_with("_ms") && !name.ends_with("_at_ms") => Self::Milliseconds,
+            None if is("integer") && QUOTA_LIMITS.contains(&name.trim_start_matches("total_")) => Self::Limit,
             None if is("integer") || is("number") => Self::Number,
             None if is("array") => Self::List(inner(&schema["items"])),
             None if schema["additionalProperties"].is_object() => Self::Entry(inner(&schema["additionalProperties"])),
@@ -63,6 +69,10 @@ impl Form {
             Self::Number | Self::Milliseconds => {
                 Value::Number(text.trim().replace('_', "").parse().map_err(|_| "expected a number")?)
             }
+            Self::Limit if text == "unlimited" => 0.into(),
+            Self::Limit => Some(Self::Number.value(text)?).filter(|limit| limit.as_u64() != Some(0)).ok_or(
+                "must be at least 1; write `unlimited` for no limit, or run `leasehold quota stop` to block all work",
+            )?,
             Self::Json => serde_json::from_str(text).map_err(|error| format!("not JSON: {error}"))?,
             Self::Duration => u64::try_from(leasehold_input::duration(text)?.as_millis())?.into(),
             Self::Time(_) => leasehold_input::rfc3339(leasehold_input::instant(text)?).into(),
@@ -101,6 +111,11 @@ impl Form {
                 argument.value_name("BOOL").num_args(0..=1).require_equals(true).default_missing_value("true")
             }
             Self::Number | Self::Milliseconds => argument.value_name("N").allow_negative_numbers(true),
+            Self::Limit => {
+                // The description's last sentence explains the API's 0.
+                let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
+                argument.value_name("N|unlimited").help(help.split(". 0 ").next().unwrap_or_default().to_owned())
+            }
             Self::Json => argument.value_name("JSON"),
             Self::Duration => argument.value_name("DURATION"),
             Self::Time(..0) => argument.value_name("TIME|AGE"),
@@ -261,6 +276,7 @@ mod tests {
         kinds: Option<Vec<String>>,
         limits: Option<BTreeMap<String, u64>>,
         age_ms: Option<u64>,
+        total_max_concurrent: Option<u64>,
         since: Option<Rfc3339>,
         due_at: Option<Rfc3339>,
         state: Option<LaneState>,
@@ -281,6 +297,8 @@ mod tests {
             ("--lane-id|a|--force=false|--age-ms|5", json!({"lane_id": "a", "force": false, "age_ms": 5})),
             ("--kinds|a,b|--kinds|c|--age|1m", json!({"kinds": ["a,b", "c"], "age_ms": 60_000})),
             (r#"--limits|a=1_000|--limits|{"b":2}"#, json!({"limits": {"a": 1000, "b": 2}})),
+            ("--total-max-concurrent|3", json!({"total_max_concurrent": 3})),
+            ("--total-max-concurrent|unlimited", json!({"total_max_concurrent": 0})),
             ("--since|1h|--due-at|1h", json!({"since": hour(1), "due_at": hour(3)})),
             ("--since|1970-01-01T06:00+01:00|--due-at|2h ago", json!({"since": hour(5), "due_at": hour(0)})),
         ] {
@@ -288,6 +306,7 @@ mod tests {
         }
         for (line, remedy) in [
             ("--age|7", "with a unit"),
+            ("--total-max-concurrent|0", "quota stop"),
             ("--limits|a", "KEY=VALUE"),
             ("--state|pause", "paused"),
             ("--since|09:00:00", "2h ago"),

@@ -103,7 +103,8 @@ impl View {
 
     fn show(&mut self, item: &FollowItem) -> Result<(Vec<u8>, Option<String>), EngineError> {
         if let Some(transcript) = &mut self.transcript {
-            transcript.add(item)?;
+            // `written` counts the gaps, which are reported after the output.
+            transcript.add_after_gap(item)?;
         }
         let bytes = match item {
             FollowItem::Frame(frame) if frame.mode != StreamMode::Summary => return self.frame(frame),

@@ -1,7 +1,7 @@
 //! The arguments of this process, from which the shared options are read.
 
+use crate::ClientCommand;
 use crate::error::CliError;
-use crate::{ClientCommand, replay};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
@@ -66,8 +66,7 @@ impl Invocation {
     pub fn again(&mut self, arguments: &[OsString]) -> Result<ClientCommand, CliError> {
         let matches = self.program.try_get_matches_from_mut(arguments);
         let parsed = matches.and_then(|matches| ClientCommand::from_arg_matches(&matches));
-        let parsed = parsed.map_err(|error| CliError::Failed(error.to_string()))?;
-        Ok(replay::keeping(parsed, self.is_set(replay::KEEP_STEPS)))
+        parsed.map_err(|error| CliError::Failed(error.to_string()))
     }
 }
 

@@ -321,9 +321,6 @@ pub enum ClientCommand {
     /// To keep the API key out of the assistant's configuration, pass --profile. With a protected profile,
     /// --allow-changes also needs --yes.
     Mcp(McpArgs),
-    /// `replay --keep-steps`.
-    #[command(skip)]
-    ReplayKeepingSteps(ReplayArgs),
     /// Wraps another command that was given `--watch`, `--output` or `--stdin`.
     #[command(skip)]
     Modal(Box<ModalCommand>),
@@ -352,7 +349,7 @@ impl ClientCommand {
             Self::List(args) => &mut args.connection,
             Self::Cancel(args) => &mut args.connection,
             Self::CancelAll(args) => &mut args.connection,
-            Self::Replay(args) | Self::ReplayKeepingSteps(args) => &mut args.connection,
+            Self::Replay(args) => &mut args.connection,
             Self::Steps(args) => &mut args.connection,
             Self::Send(args) => &mut args.connection,
             Self::Actor(args) => args.connection(),
@@ -435,7 +432,6 @@ async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
         ClientCommand::Cancel(args) => args.run().await,
         ClientCommand::CancelAll(args) => args.run().await,
         ClientCommand::Replay(args) => args.run().await,
-        ClientCommand::ReplayKeepingSteps(args) => args.keep_steps().await,
         ClientCommand::Steps(args) => args.run().await,
         ClientCommand::Send(args) => args.run().await,
         ClientCommand::Actor(args) => args.run().await,

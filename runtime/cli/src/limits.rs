@@ -1,4 +1,4 @@
-//! Resolves the names of budgets and quotas, turns answers that mean "no" into errors, and finds missing limits.
+//! Resolves the names of budgets and quotas, and turns answers that mean "no" into errors.
 
 use crate::error::CliError;
 use crate::refusal::ClientError;
@@ -70,17 +70,4 @@ pub(crate) fn require_room(outcome: TypeId, answer: &RawValue) -> Result<(), Cli
 /// Returns the budgets and the quota policy of an execution.
 pub(crate) async fn attached(server: &Server, id: ExecutionId) -> Result<Vec<AttachedLimit>, CliError> {
     Ok(server.ask(server.engine.explain_execution(ExplainExecution::new(id))).await?.limits)
-}
-
-/// Returns a warning for each limit of a new execution that does not exist. The execution is stored, so nothing fails.
-pub(crate) async fn warnings(server: &Server, id: ExecutionId, typed: &[String]) -> Vec<String> {
-    let warn = |mut limit: AttachedLimit| {
-        let ids = |name: &str| [BudgetId::named(name).to_string(), QuotaPolicyId::named(name).to_string()];
-        limit.name = typed.iter().find(|name| ids(name).contains(&limit.id)).cloned();
-        format!("the execution refers to {limit}")
-    };
-    match attached(server, id).await {
-        Ok(limits) => limits.into_iter().filter(|limit| !limit.exists).map(warn).collect(),
-        Err(error) => vec![format!("the execution's budgets and quota could not be checked: {error}")],
-    }
 }

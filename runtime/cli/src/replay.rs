@@ -2,11 +2,15 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
-use crate::{ClientCommand, output};
-use clap::{Arg, ArgAction, Args, Command};
+use crate::output;
+use crate::server::Server;
+use clap::Args;
 use leasehold_contract::{
-    Executions, ReplayAnswer, ReplayExecution, ReplayKeepingSteps, ReplaySteps, Streams, find_step,
+    Executions, Looking, ReadExecutionPolicy, Reads, ReplayAnswer, ReplayExecution, ReplayKeepingSteps, ReplaySteps,
+    Streams, find_step,
 };
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
 use serde_json::json;
 
 /// Run a finished execution again.
@@ -20,49 +24,65 @@ pub struct ReplayArgs {
     /// Replay from the step or scope with this name. Earlier steps keep their results.
     #[arg(long, value_name = "NAME")]
     pub from: Option<String>,
+    /// When replaying an actor's message, keep its finished steps even if the actor's state has changed.
+    #[arg(long, conflicts_with = "from")]
+    pub keep_steps: bool,
+    /// Replay even if that could build on reversed work, such as shipping an order that was refunded.
+    #[arg(long)]
+    pub force: bool,
+    /// Replay only if the execution has been replayed exactly this many times. Required if it has completed in an
+    /// earlier replay.
+    #[arg(long, value_name = "COUNT")]
+    pub if_replays: Option<u32>,
     /// The server.
     #[command(flatten)]
     pub connection: Connection,
 }
 
-/// The option for which the released [`ReplayArgs`] have no field.
-pub(crate) const KEEP_STEPS: &str = "keep-steps";
-
-pub(crate) fn with_options(command: Command, words: &str) -> Command {
-    let help = "When replaying an actor's message, keep its finished steps even if the actor's state has changed";
-    let option = Arg::new(KEEP_STEPS).long(KEEP_STEPS).action(ArgAction::SetTrue).conflicts_with("from").help(help);
-    command.args((words == "replay").then_some(option))
+/// Returns the number of times that an execution has been replayed.
+pub(crate) async fn replays(server: &Server, id: ExecutionId) -> Result<u32, CliError> {
+    Ok(server.ask(server.engine.read_execution_policy(ReadExecutionPolicy::new(id))).await?.replays)
 }
 
-/// Applies [`KEEP_STEPS`].
-pub(crate) fn keeping(command: ClientCommand, keeps_steps: bool) -> ClientCommand {
-    match command {
-        ClientCommand::Replay(args) if keeps_steps => ClientCommand::ReplayKeepingSteps(args),
-        other => other,
+/// Returns the condition of a replay: the count that the user gave, or else the current one.
+///
+/// Refuses an execution that has completed in an earlier replay. The user has probably seen only its failure, and
+/// another replay would repeat work that has succeeded.
+pub(crate) async fn condition(server: &Server, id: ExecutionId, given: Option<u32>) -> Result<Option<u32>, CliError> {
+    if given.is_some() {
+        return Ok(given);
     }
+    let count = replays(server, id).await?;
+    if count > 0 && server.ask(server.engine.read_execution_state(id)).await? == Some(PublicState::Completed) {
+        return Err(CliError::Failed(format!(
+            "{} has already been replayed, and has completed; to repeat its work anyway, pass `--if-replays {count}`",
+            id.plain()
+        )));
+    }
+    Ok(Some(count))
 }
 
 impl ReplayArgs {
-    pub(crate) async fn keep_steps(&self) -> Result<(), CliError> {
-        let (mut args, server) = (ReplayKeepingSteps::new(execution_id(&self.id)?), self.connection.server()?);
-        (args.requested_by, args.reason) = (Some("cli".to_owned()), self.reason.clone());
-        self.show(&server.ask(server.engine.replay_keeping_steps(args)).await?);
-        Ok(())
-    }
-
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let (execution_id, server) = (execution_id(&self.id)?, self.connection.server()?);
-        let (requested_by, reason) = (Some("cli".to_owned()), self.reason.clone());
-        let call = match &self.from {
-            Some(name) => {
-                let from = server.ask(Box::pin(find_step(&server.engine, execution_id, name))).await?;
-                let mut args = ReplaySteps::new(execution_id, from);
-                (args.requested_by, args.reason) = (requested_by, reason);
-                server.engine.replay_steps_with_warnings(args)
-            }
-            None => {
-                server.engine.replay_execution_with_warnings(ReplayExecution { execution_id, requested_by, reason })
-            }
+        let execution_id = execution_id(&self.id)?;
+        let server = self.connection.server()?;
+        let if_replays = condition(&server, execution_id, self.if_replays).await?;
+        let requested_by = Some("cli".to_owned());
+        let reason = self.reason.clone();
+        let force = self.force;
+
+        let call = if let Some(name) = &self.from {
+            let from = server.ask(Box::pin(find_step(&server.engine, execution_id, name))).await?;
+            let mut args = ReplaySteps::new(execution_id, from);
+            (args.requested_by, args.reason, args.force, args.if_replays) = (requested_by, reason, force, if_replays);
+            server.engine.replay_steps_with_warnings(args)
+        } else if self.keep_steps {
+            let mut args = ReplayKeepingSteps::new(execution_id);
+            (args.requested_by, args.reason, args.force, args.if_replays) = (requested_by, reason, force, if_replays);
+            server.engine.replay_keeping_steps(args)
+        } else {
+            let args = ReplayExecution { execution_id, requested_by, reason, force, if_replays };
+            server.engine.replay_execution_with_warnings(args)
         };
         self.show(&server.ask(call).await?);
         Ok(())

@@ -1,4 +1,4 @@
-//! Lets `leasehold retention set` ask at a terminal before it removes anything.
+//! Makes `leasehold retention set` ask for confirmation before it removes anything.
 
 use crate::error::CliError;
 use crate::fields::typed;
@@ -8,7 +8,6 @@ use crate::server::Server;
 use clap::{Arg, ArgAction};
 use leasehold_contract::{RefusalCause, Retention, RetentionPreview, SetRetentionRule};
 use serde_json::Value;
-use std::io::{IsTerminal, stderr, stdin};
 
 /// The operation that asks.
 pub(crate) const ASKS: &str = "set_retention_rule";
@@ -25,11 +24,8 @@ fn is_uncountable(refusal: &Refusal) -> bool {
     refusal.field_with(RefusalCause::UnknownField).as_deref() == Some("dry_run") || refusal.code() == "corruption"
 }
 
-/// Fails if a person declines the rule. A script is never asked.
-pub(crate) async fn confirm(server: &Server, fields: &Value) -> Result<(), CliError> {
-    if !(stdin().is_terminal() && stderr().is_terminal()) {
-        return Ok(());
-    }
+/// Fails if the rule would delete data now, unless a person confirms it.
+pub(crate) async fn confirm(server: &Server, fields: &Value, as_json: bool) -> Result<(), CliError> {
     let mut rule: SetRetentionRule = typed(fields)?;
     if rule.forever || std::mem::replace(&mut rule.dry_run, true) {
         return Ok(());
@@ -41,13 +37,13 @@ pub(crate) async fn confirm(server: &Server, fields: &Value) -> Result<(), CliEr
         }
         Err(error) => return Err(error),
     };
+    let Some(loss) = loss else { return Ok(()) };
+
     let age = rule.max_age_ms.map(|ms| format!("The rule keeps data for {}. ", in_words(ms))).unwrap_or_default();
-    match loss {
-        Some(loss) if !output::is_confirmed(&format!("{age}{loss} Set the rule?")) => {
-            Err(CliError::Failed("nothing was changed; pass --yes to set the rule without confirmation".to_owned()))
-        }
-        _ => Ok(()),
+    if !as_json && output::is_confirmed(&format!("{age}{loss} Set the rule?")) {
+        return Ok(());
     }
+    Err(CliError::Failed(format!("nothing was changed. {age}{loss} Pass --yes to set the rule")))
 }
 
 /// Describes what would go, unless that is certainly nothing.
@@ -57,8 +53,8 @@ fn loss(preview: RetentionPreview) -> Option<String> {
     match (count, preview.is_partial) {
         (0, false) => None,
         (0, true) => Some("The store is too large to count what the rule would delete.".to_owned()),
-        (_, false) => Some(format!("This will permanently delete {count} {what} now.")),
-        (_, true) => Some(format!("This will permanently delete at least {count} {what} now.")),
+        (_, false) => Some(format!("This would permanently delete {count} {what} now.")),
+        (_, true) => Some(format!("This would permanently delete at least {count} {what} now.")),
     }
 }
 
@@ -81,6 +77,6 @@ mod tests {
         preview.is_partial = true;
         assert!(loss(preview).is_some());
         preview.executions = 7;
-        assert_eq!(loss(preview).unwrap(), "This will permanently delete at least 7 executions now.");
+        assert_eq!(loss(preview).unwrap(), "This would permanently delete at least 7 executions now.");
     }
 }

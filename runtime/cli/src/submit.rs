@@ -11,14 +11,14 @@ use crate::reconnect::Reconnect;
 use crate::server::Server;
 use crate::start::{self, Start};
 use crate::tasks::{self, DEFAULT_NAMESPACE, Declared};
-use crate::{limits, output, payload, wait};
+use crate::{output, payload, wait};
 use clap::Args;
 use keys::Keys;
 use leasehold_client::Call;
 use leasehold_client::wire::{CreateExecutionAnswer, CreateExecutionRequest};
 use leasehold_contract::TaskEntry;
 use leasehold_core::error::EngineError;
-use leasehold_core::ids::{ExecutionId, SignalId};
+use leasehold_core::ids::SignalId;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -65,9 +65,6 @@ pub struct SubmitArgs {
     /// A quota policy (rate or concurrency limit) that this execution counts against.
     #[arg(long, value_name = "NAME|ID", value_parser = leasehold_core::ids::QuotaPolicyId::resolve)]
     pub quota: Option<leasehold_core::ids::QuotaPolicyId>,
-    /// The texts of `budget` and `quota` as they were typed.
-    #[arg(skip)]
-    limit_names: Vec<String>,
     /// Prevent duplicates: submitting again with the same key returns the existing execution.
     #[arg(long)]
     pub idempotency_key: Option<String>,
@@ -113,12 +110,6 @@ impl SubmitArgs {
     pub(crate) fn note_typed(&mut self, is_typed: &dyn Fn(&str) -> bool) {
         self.names_namespace = is_typed("namespace");
         (self.declared.names_lane, self.declared.names_priority) = (is_typed("lane"), is_typed("priority"));
-    }
-
-    /// Keeps the names of its limits for a warning, because the server has no name for one that does not exist.
-    pub(crate) fn note_limits(&mut self, matches: &clap::ArgMatches) {
-        let typed = ["budget", "quota"].into_iter().filter_map(|id| matches.get_raw(id)).flatten();
-        self.limit_names = typed.map(|text| text.to_string_lossy().into_owned()).collect();
     }
 
     /// The request, as far as it does not depend on the server's clock.
@@ -189,16 +180,8 @@ impl SubmitArgs {
     }
 
     /// Returns the warnings about an accepted request.
-    async fn warnings(
-        &self,
-        server: &Server,
-        sent: &CreateExecutionRequest,
-        id: ExecutionId,
-        is_new: bool,
-    ) -> Vec<String> {
-        let mut warnings =
-            if has_limit(sent) { limits::warnings(server, id, &self.limit_names).await } else { Vec::new() };
-        warnings.extend(tasks::hook_warning(server, sent, &self.namespace).await);
+    async fn warnings(&self, server: &Server, sent: &CreateExecutionRequest, is_new: bool) -> Vec<String> {
+        let mut warnings = Vec::from_iter(tasks::hook_warning(server, sent, &self.namespace).await);
         if is_new && !self.declared.is_wanted {
             warnings.extend(tasks::warning(server, sent, &self.namespace).await);
         }
@@ -252,8 +235,8 @@ impl SubmitArgs {
             }
         };
 
-        let warnings = self.warnings(&server, &request, id, outcome == "created").await;
-        if has_limit(&request) || !warnings.is_empty() {
+        let warnings = self.warnings(&server, &request, outcome == "created").await;
+        if !warnings.is_empty() {
             for warning in warnings.iter().filter(|_| !self.connection.json) {
                 output::note(&format!("warning: {}", output::printable(warning)));
             }
@@ -272,11 +255,6 @@ impl SubmitArgs {
         output::rescue(&id.to_string());
         Ok(())
     }
-}
-
-fn has_limit(request: &CreateExecutionRequest) -> bool {
-    let policy = request.policy.as_deref().map_or("", RawValue::get);
-    ["budget_ids", "quota_policy_id"].iter().any(|member| policy.contains(member))
 }
 
 /// Returns the policy with the limits attached.

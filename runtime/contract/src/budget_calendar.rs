@@ -82,7 +82,7 @@ with_calendar! {
     CreateBudgetWithWarnings(CreateBudget) {
         /// A UUID of the caller's choice.
         budget_id: [BudgetId],
-        /// The most that each dimension may use. 0 is no limit.
+        /// The most that each dimension may use. A limit of 0 allows nothing.
         #[serde(default)]
         hard_limits: [BTreeMap<String, u64>],
         /// The usage above which a report is answered with a warning. 0 is no limit.
@@ -127,9 +127,12 @@ with_calendar! {
     UpdateBudgetWithCalendar(UpdateBudget) {
         /// The budget.
         budget_id: [BudgetId],
-        /// The hard limits to change. 0 removes one.
+        /// The hard limits to change. A limit of 0 allows nothing.
         #[serde(default)]
         hard_limits: [BTreeMap<String, u64>],
+        /// The dimensions whose hard limits to remove.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        remove_hard_limits: [Vec<String>],
         /// The soft limits to change. 0 removes one.
         #[serde(default)]
         soft_limits: [BTreeMap<String, u64>],

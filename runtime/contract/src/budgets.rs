@@ -14,7 +14,7 @@ pub use leasehold_core::record::limits::StopWork;
 pub struct CreateBudget {
     /// A UUID of the caller's choice.
     pub budget_id: BudgetId,
-    /// The most that each dimension may use. 0 is no limit.
+    /// The most that each dimension may use. A limit of 0 allows nothing.
     #[serde(default)]
     pub hard_limits: BTreeMap<String, u64>,
     /// The usage above which a report is answered with a warning. 0 is no limit.
@@ -66,9 +66,12 @@ impl CreateBudget {
 pub struct UpdateBudget {
     /// The budget.
     pub budget_id: BudgetId,
-    /// The hard limits to change. 0 removes one.
+    /// The hard limits to change. A limit of 0 allows nothing.
     #[serde(default)]
     pub hard_limits: BTreeMap<String, u64>,
+    /// The dimensions whose hard limits to remove.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remove_hard_limits: Vec<String>,
     /// The soft limits to change. 0 removes one.
     #[serde(default)]
     pub soft_limits: BTreeMap<String, u64>,
@@ -84,6 +87,7 @@ impl UpdateBudget {
         Self {
             budget_id,
             hard_limits: BTreeMap::new(),
+            remove_hard_limits: Vec::new(),
             soft_limits: BTreeMap::new(),
             reset_interval_ms: None,
             stop_work: None,
@@ -107,7 +111,7 @@ pub struct BudgetStatus {
     pub refused: BTreeMap<String, u64>,
     /// The sum of the open reservations.
     pub reserved: BTreeMap<String, u64>,
-    /// The most that each dimension may use. 0 is no limit.
+    /// The most that each dimension may use. A limit of 0 allows nothing.
     pub hard_limits: BTreeMap<String, u64>,
     /// The usage above which a report is answered with a warning. 0 is no limit.
     pub soft_limits: BTreeMap<String, u64>,
@@ -155,9 +159,6 @@ pub struct BudgetStatus {
     pub on_hard_limit: String,
     /// A label that the engine stores and does not interpret.
     pub on_soft_limit: String,
-    /// Warnings, only in the response to an update: each limit that it has removed with a 0.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
 }
 
 impl BudgetStatus {
@@ -193,7 +194,6 @@ impl BudgetStatus {
             enforcement_mode: terms.enforcement_mode,
             on_hard_limit: terms.on_hard_limit,
             on_soft_limit: terms.on_soft_limit,
-            warnings: Vec::new(),
         })
     }
 }
@@ -207,7 +207,7 @@ pub struct BudgetUsage {
     /// The amounts spent since the last reset that exceeded the limit. They are not included in `usage`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub refused: BTreeMap<String, u64>,
-    /// The most that each dimension may use. 0 is no limit.
+    /// The most that each dimension may use. A limit of 0 allows nothing.
     pub hard_limits: BTreeMap<String, u64>,
     /// The usage above which a report is answered with a warning. 0 is no limit.
     pub soft_limits: BTreeMap<String, u64>,

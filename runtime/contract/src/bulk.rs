@@ -108,7 +108,8 @@ pub struct BulkReport {
     pub changed: u64,
     /// The executions that no longer matched at their turn, or needed no change.
     pub skipped: u64,
-    /// The executions whose rule refused the change.
+    /// The executions whose change was refused. A preview of a replay counts the children and the executions whose
+    /// undos are still running, but not those that will be refused with `unsafe_replay`.
     pub refused: u64,
     /// The time of its start.
     pub created_at: Rfc3339,

@@ -14,6 +14,9 @@ use leasehold_core::ids::ExecutionId;
 #[async_trait]
 pub trait Executions: Send + Sync {
     /// Creates an execution, or returns the existing one with the same idempotency key or id.
+    ///
+    /// Refused with `idempotency_conflict` if that one is of another kind, and with `budget_not_found` or
+    /// `quota_policy_not_found` if the policy names a limit that does not exist.
     async fn create_execution(&self, args: CreateExecution) -> EngineResult<CreateOutcome>;
 
     /// Creates up to [`BULK_MAX`] executions, and returns an outcome for each, in order.

@@ -68,7 +68,7 @@ pub trait Maintenance: Send + Sync {
     /// The store's clock.
     async fn server_time_ms(&self) -> EngineResult<TimestampMs>;
 
-    /// Returns the identity of the store, which a codec records with its objects. Over HTTP it is part of `whoami`.
+    /// Returns the id of the store, which a codec records with its objects. Over HTTP it is part of `whoami`.
     #[doc(hidden)]
     async fn store_id(&self) -> EngineResult<Option<String>> {
         Ok(None)

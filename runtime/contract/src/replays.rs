@@ -18,7 +18,7 @@ pub struct ReplayAnswer {
     pub execution_id: ExecutionId,
     /// The state of the execution after the command.
     pub public_state: PublicState,
-    /// Sentences that name failed undos, and undone steps that run again while later ones keep their results.
+    /// Sentences that name failed undos, and the reversed work on which a forced replay may build.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

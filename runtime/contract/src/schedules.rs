@@ -8,6 +8,7 @@ use leasehold_core::time::{Rfc3339, TimestampMs};
 use leasehold_core::trace::TraceContext;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use uuid::Uuid;
 
 pub use leasehold_core::schedule::{
     CatchUp, MemberRun, Overlap, RunCause, SCHEDULE_FLOW_ITEMS_MAX, SCHEDULE_NAME_TAG, SCHEDULE_SET_BYTES_MAX,
@@ -59,6 +60,10 @@ pub struct PutSchedule {
     pub execution: Option<ScheduledExecution>,
     /// The flow that each run creates.
     pub flow: Option<ScheduledFlow>,
+    /// The `version` from `get_schedule`. If the schedule has been changed or deleted since, the call is refused with
+    /// `invalid_input`. A declared schedule cannot have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_version: Option<Uuid>,
 }
 
 impl PutSchedule {
@@ -349,12 +354,15 @@ pub struct ScheduleAnswer {
     /// The flow that each run creates. Only `get_schedule` returns it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flow: Option<ScheduledFlow>,
+    /// Identifies the definition, for the `if_version` of `put_schedule`. Only `get_schedule` returns it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Uuid>,
 }
 
 impl ScheduleAnswer {
     /// Returns an answer without a schedule.
     pub const fn new(outcome: ScheduleOutcome) -> Self {
-        Self { outcome, upcoming: Vec::new(), schedule: None, execution: None, flow: None }
+        Self { outcome, upcoming: Vec::new(), schedule: None, execution: None, flow: None, version: None }
     }
 }
 

@@ -227,7 +227,7 @@ pub enum FollowItem {
     /// A frame. Its `place` numbers the frames from 0, separately for each attempt and mode.
     ///
     /// When a step is retried, a frame with the `frame_type` `step_retry` tells readers to discard the step's earlier
-    /// frames. A stream keeps its newest 10,000 durable frames, unless the policy sets
+    /// frames. A stream keeps its newest 256 MiB or so of durable frames, unless the policy sets
     /// `stream_policy.retention_maxlen`.
     Frame(StreamFrame),
     /// Frames that were trimmed before the reader reached them.

@@ -2,8 +2,10 @@
 
 use leasehold_core::backoff::{FailureClass, should_retry};
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
+use leasehold_core::mailbox::OnFailure;
 use leasehold_core::policy::RetryPolicy;
 use leasehold_core::record::Execution;
+use leasehold_core::steps::ChildRole;
 use leasehold_core::time::TimestampMs;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -57,12 +59,22 @@ pub struct TaskTerms {
     /// True if the span of this run is a child of the task's `trace_context`. Otherwise it only links to it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub continues_trace: bool,
+    /// True if a workflow has spawned the task, and it is neither an undo nor a message that it has told an actor.
+    ///
+    /// After a programming error, such a task should wait for a fix instead of failing its parent. To do so without a
+    /// journal, report a progress message that starts with `[programming error] `, and then delay the task.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_child: bool,
+    /// True if the task is an undo. Its steps should by default retry for as long as the undo itself does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undo: bool,
 }
 
 impl TaskTerms {
     /// Returns the terms of a leased execution.
     pub fn of(execution: &Execution) -> Self {
         let retries = execution.spec.policy.as_ref().and_then(|policy| policy.retry_policy.as_ref());
+        let role = execution.parent().ok().flatten().map(|parent| parent.role);
         Self {
             max_reclaim_count: execution.reclaim_cap(None),
             max_retries: retries.map_or(0, |retries| retries.max_retries),
@@ -77,6 +89,9 @@ impl TaskTerms {
             first_start: execution.start_by().is_some() && execution.is_first_claim(),
             // The commands that need a damaged record report it. A trace is no reason to fail a claim.
             continues_trace: execution.continues_trace().unwrap_or(false),
+            is_undo: role == Some(ChildRole::Undo),
+            is_child: role.is_some_and(|role| role != ChildRole::Undo)
+                && !matches!(execution.message(), Ok(Some(message)) if message.is_actor && message.on_failure == OnFailure::Pause),
         }
     }
 

@@ -4,7 +4,8 @@
 //! writes again in a later attempt. Output outside steps is withdrawn by any new attempt, because that code runs again.
 //! `tests/sdks/vectors/transcripts.json` has the cases.
 
-use crate::{EngineResult, FollowItem, StreamCloseReason, StreamFrame, StreamMode};
+use crate::{EngineError, EngineResult, FollowItem, StreamCloseReason, StreamFrame, StreamMode};
+use leasehold_core::error::ValidationKind;
 use leasehold_core::ids::AttemptIndex;
 use leasehold_core::state::PublicState;
 
@@ -24,6 +25,8 @@ pub struct Transcript {
     parts: Vec<Part>,
     /// The attempt of the last frame.
     attempt: Option<AttemptIndex>,
+    /// The place of that attempt's next durable frame.
+    next_place: u64,
     /// The reason for which the last attempt with frames ended.
     closed_by: Option<StreamCloseReason>,
 }
@@ -37,10 +40,35 @@ struct Part {
 }
 
 impl Transcript {
-    /// Applies the next item. Fails for a frame whose base64 is invalid.
+    /// Applies the next item.
+    ///
+    /// # Errors
+    ///
+    /// `retention_limit_exceeded` if durable frames are missing before the item. It is applied even then, so you can
+    /// go on. `invalid_input` for a frame whose base64 is invalid.
     pub fn add(&mut self, item: &FollowItem) -> EngineResult<()> {
+        match self.add_after_gap(item)? {
+            0 => Ok(()),
+            missing => Err(EngineError::validation(
+                ValidationKind::RetentionLimitExceeded,
+                format!(
+                    "the transcript is missing {missing} durable frames; \
+                     add every item from the start of the stream, or raise stream_policy.retention_maxlen to keep more"
+                ),
+            )),
+        }
+    }
+
+    /// Applies the next item, and returns the number of durable frames that are missing before it. Frames of the other
+    /// modes are meant to be dropped, so they do not count. Fails for a frame whose base64 is invalid.
+    pub fn add_after_gap(&mut self, item: &FollowItem) -> EngineResult<u64> {
         match item {
-            FollowItem::Frame(frame) => self.add_frame(frame)?,
+            FollowItem::Frame(frame) => {
+                self.add_frame(frame)?;
+                if let Some(place) = frame.place.filter(|_| frame.mode == StreamMode::Durable) {
+                    return Ok(place.saturating_sub(std::mem::replace(&mut self.next_place, place + 1)));
+                }
+            }
             FollowItem::Closed { reason, .. } => self.closed_by = Some(*reason),
             FollowItem::Ended(end) => {
                 // If a later attempt completed without writing a frame, no frame has withdrawn the earlier output.
@@ -51,7 +79,7 @@ impl Transcript {
             }
             FollowItem::Skipped { .. } => {}
         }
-        Ok(())
+        Ok(0)
     }
 
     /// Returns the output so far.
@@ -75,6 +103,7 @@ impl Transcript {
         let step = frame.correlation_id.as_deref().filter(|step| !step.is_empty());
         let attempt = frame.attempt_index;
         if self.attempt.replace(attempt) != Some(attempt) {
+            self.next_place = 0;
             self.withdraw(None);
         }
 

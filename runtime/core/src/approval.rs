@@ -42,6 +42,9 @@ pub struct PendingApproval {
     pub needs_review: bool,
     /// The votes that still have to count.
     pub missing: u32,
+    /// True if rejections end the wait as soon as too few approvers are left.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub until_rejected: bool,
     /// The keys of the waitpoints at which a vote would count.
     pub waiting_for: Vec<String>,
     /// At most 100 votes, oldest first.
@@ -117,6 +120,7 @@ impl PendingApproval {
             on_deadline: suspension.timeout.map(|timeout| timeout.behavior),
             needs_review: suspension.reason == SuspensionReason::WaitingForOperatorReview,
             missing,
+            until_rejected: suspension.note().until_rejected,
             waiting_for: open.iter().map(|bound| bound.waitpoint_key.to_string()).collect(),
             votes,
         }

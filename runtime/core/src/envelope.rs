@@ -35,17 +35,19 @@
 //! share a digest.
 //!
 //! The note that records the use of object N is the object `N.ID`, where ID is the `store_id` from `GET /v1/whoami`. It
-//! contains `used` or `unused`.
+//! contains `used` or `unused`. The ids of a store and of its copies share only their first 18 characters.
 //!
 //! `tests/sdks/vectors/envelopes.json` has examples.
 
 mod canonical;
 mod fingerprint;
 mod members;
+mod owner;
 
 pub use canonical::canonical;
 pub use fingerprint::{Fingerprint, PayloadComparison, UNKEYED, compare, unkeyed_digest};
 pub use members::{MARK, digests, parse};
+pub use owner::{are_copies, owner_id};
 pub(crate) use {fingerprint::Form, members::differs_only_beside};
 
 /// The prefix of the progress message with which a worker reports that its codec cannot read or store a value. The

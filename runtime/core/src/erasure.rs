@@ -107,7 +107,7 @@ impl Execution {
     }
 
     /// Refuses to run an erased execution again, or to pass its outcome on.
-    pub(crate) fn check_not_erased(&self) -> Result<(), EngineError> {
+    pub fn check_not_erased(&self) -> Result<(), EngineError> {
         if !self.is_erased() {
             return Ok(());
         }

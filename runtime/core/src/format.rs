@@ -1,9 +1,6 @@
-//! Defines the version of the data in a store. Nodes of two releases can share a store during an upgrade, so a rule may
-//! write only what the store's current format allows.
+//! Names the formats in which stored data first appeared.
 
-/// The format that a store has at present. It only rises.
-///
-/// A node serves only format 6 or later. The older constants say when stored data first appeared.
+/// The format that the rules write, or an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Format(u32);
 
@@ -18,7 +15,7 @@ impl Format {
     pub const SIX: Self = Self(6);
     /// The format of version 0.5.0.
     pub const SEVEN: Self = Self(7);
-    /// The newest format that this build writes.
+    /// The format that the rules write. Format 8 allows the same, since a node serves no other format.
     pub const NEWEST: Self = Self::SEVEN;
 
     /// Wraps the number that a store reports.

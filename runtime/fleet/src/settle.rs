@@ -94,7 +94,13 @@ async fn send(pool: &Pool, lease: &Lease, outcome: HandlerOutcome) -> EngineResu
         }
         HandlerOutcome::Cancel(reason) => {
             engine
-                .cancel_execution(CancelExecution { execution_id, reason, source: host.cancel_source(), fence })
+                .cancel_execution(CancelExecution {
+                    execution_id,
+                    reason,
+                    source: host.cancel_source(),
+                    fence,
+                    if_replays: None,
+                })
                 .await?;
         }
         HandlerOutcome::Suspend(args) => {

@@ -286,6 +286,8 @@ mod tests {
             (json!({"execution_deadline_at": late}), 1),
         ] {
             let api = Harness::new().await;
+            api.send(Method::POST, "/v1/budgets", Some(json!({"budget_id": "00000000-0000-4000-8000-000000000001"})))
+                .await;
             for _ in 0..2 {
                 api.create_with("mail", more.clone()).await;
             }

@@ -226,6 +226,9 @@ impl From<EngineError> for Refusal {
         if let EngineError::Transport { backend: "keys", .. } = root {
             return Self::cannot_verify(&error);
         }
+        if let EngineError::Conflict { kind: ConflictKind::IdempotencyConflict(first) } = root {
+            return Self::different(first.execution_id.into(), first.parts.clone());
+        }
 
         let status = status(root);
         let may_retry = matches!(root, EngineError::Contention { .. })

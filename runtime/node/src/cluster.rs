@@ -51,6 +51,10 @@ use leasehold_link::local_address_towards;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
+use std::time::Duration;
+
+const LEASE: Duration = Duration::from_secs(6);
+const HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// Listens for other nodes, and returns the settings for [`NodeBuilder::cluster`](crate::NodeBuilder::cluster).
 ///
@@ -64,6 +68,13 @@ pub async fn listen(address: SocketAddr, tls: Option<Tls>) -> io::Result<Cluster
     let tcp = Tcp::bind(address, tls).await?;
     let bound = tcp.local_addr()?;
     Ok(ClusterOptions::new(Arc::new(tcp), bound.to_string()))
+}
+
+/// Returns the lease and the heartbeat interval of a node in a cluster, given those that its user has set.
+#[doc(hidden)]
+pub fn lease_and_heartbeat(lease: Option<Duration>, heartbeat: Option<Duration>) -> (Duration, Duration) {
+    let heartbeat = heartbeat.unwrap_or_else(|| HEARTBEAT.min(lease.unwrap_or(LEASE) / 3));
+    (lease.unwrap_or_else(|| LEASE.max(heartbeat.saturating_mul(3))), heartbeat)
 }
 
 /// Replaces "all interfaces" in a node's addresses by a host that others can call.

@@ -97,6 +97,7 @@ pub struct NodeBuilder {
     /// True if retention is to remove nothing.
     pub(crate) keeps_all: bool,
     shares_runtime: bool,
+    upgrades_store: bool,
 }
 
 impl NodeBuilder {
@@ -179,9 +180,23 @@ impl NodeBuilder {
     }
 
     /// Makes the node a member of the cluster on its store. See [`crate::cluster`].
+    ///
+    /// If [`EngineOptions::node_lease`] and [`EngineOptions::heartbeat_every`] have their default values, the node uses
+    /// 6 s and 2 s instead, so that other nodes take over before the leases of workers expire.
     #[must_use]
     pub fn cluster(mut self, options: ClusterOptions) -> Self {
         self.cluster = Some(options);
+        self
+    }
+
+    /// Lets a node in a cluster upgrade a store of an older format, as `leasehold migrate` does. Without this call,
+    /// such a node refuses the store. A node outside a cluster always upgrades it.
+    ///
+    /// Back up the store first, because older versions cannot use it afterwards. [`open`](Self::open) waits until all
+    /// older nodes have stopped.
+    #[must_use]
+    pub fn upgrade_store(mut self) -> Self {
+        self.upgrades_store = true;
         self
     }
 
@@ -209,7 +224,15 @@ impl NodeBuilder {
     ///
     /// `invalid_input` without a store; `transport` for what the store
     /// refuses, such as a file that another process has open.
-    pub async fn open(self) -> EngineResult<Node> {
+    pub async fn open(mut self) -> EngineResult<Node> {
+        // The server has shortened its times already, and knows which of them its user has set.
+        if self.cluster.is_some() && !self.shares_runtime {
+            let (options, defaults) = (&mut self.options, EngineOptions::default());
+            let lease = Some(options.node_lease).filter(|lease| *lease != defaults.node_lease);
+            let heartbeat = Some(options.heartbeat_every).filter(|every| *every != defaults.heartbeat_every);
+            (options.node_lease, options.heartbeat_every) = crate::cluster::lease_and_heartbeat(lease, heartbeat);
+        }
+
         // The server, which shares its runtime, has its own message that names its settings.
         let runs_alone = self.cluster.is_none() && !self.shares_runtime;
         let node = self.open_on_runtime().await?;
@@ -284,6 +307,7 @@ impl NodeBuilder {
 
         let mut env = Env::new(backend.clone(), clock, entropy, self.options);
         env.keeps_all = self.keeps_all;
+        env.upgrades_store = self.upgrades_store;
         match Box::pin(start(env, self.cluster, url, heartbeat_has_own_thread)).await {
             Ok((engine, cluster_address)) => Ok(Node {
                 engine,

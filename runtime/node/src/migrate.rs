@@ -1,12 +1,7 @@
 //! `leasehold migrate`: brings the configured store up to date, or prints the steps that it would take.
 //!
 //! The command first inspects the store without changing it, which gives the plan that it prints. It then makes the
-//! same calls as a starting node outside a cluster. So it also upgrades the format of a store that a cluster serves.
-//!
-//! Until the store has format 7, a bulk replay of mailbox messages has these limitations:
-//!
-//! * If two messages were sent in the same millisecond, the one that originally finished first is replayed first.
-//! * If the node restarts, the replay's report may count a rejected message twice.
+//! same calls as a starting node outside a cluster.
 //!
 //! In the output of `--dry-run --json`, the field `upgrade` contains `to_format`, `partitions` and `waits_for`, or is
 //! `null` if there is nothing to do. On PostgreSQL, `triggers` lists the triggers that need restoring.
@@ -24,9 +19,8 @@
 //!
 //! # Stores from before 0.1.0
 //!
-//! The records of formats 1 and 2 must be converted, which requires downtime. **Stop all older nodes first**, even in a
-//! cluster: the conversion waits for them, so a rolling upgrade would hang. `leasehold migrate` or any new node then
-//! upgrades the store to format 7. Events that were stored in these formats have no namespace, lane, kind or tags. The
+//! The records of formats 1 and 2 must be converted, which can take a long time.
+//! Events that were stored in these formats have no namespace, lane, kind or tags. The
 //! store keeps all finished executions and events until you set a retention rule.
 //!
 //! The log shows the progress, except while an index is being built. That can take up to six hours on PostgreSQL, and
@@ -45,15 +39,14 @@
 //! On PostgreSQL the role must own the tables. On Redis the user needs `HSCAN`, and from format 3 on also `XTRIM`,
 //! `XREVRANGE`, `ZREVRANGEBYLEX` and `ZSCORE`. An erasure also needs `XDEL`.
 //!
-//! **Stop all nodes that use PostgreSQL schema 8 first**, because schema 9 moves the nodes' leases to a separate table.
-//! No records are converted. If your role does not own the schema, grant it privileges on the tables `leases` and
-//! `settings`.
+//! PostgreSQL schema 9 moves the nodes' leases to a separate table. If your role does not own the schema, grant it
+//! privileges on the tables `leases` and `settings`.
 
 mod to;
 
 use crate::config::{Config, ConfigError, StoreKind};
 use crate::doctor;
-use crate::options::{NoAddress, partitions, postgres_options, redis_options, sqlite_options, unused_store_urls};
+use crate::options::{NoAddress, partitions, postgres_options, redis_options, sqlite_options};
 use leasehold::{PostgresOptions, RedisOptions, SqliteOptions};
 use leasehold_actors::cluster::NodeInfo;
 use leasehold_backend::transfer::{Mark, Transfer};
@@ -75,6 +68,8 @@ use thiserror::Error;
 enum MigrateError {
     #[error(transparent)]
     Config(#[from] ConfigError),
+    #[error(transparent)]
+    Mistakes(#[from] crate::options::Mistakes),
     #[error(transparent)]
     NoAddress(#[from] NoAddress),
     #[error("{}", crate::doctor::cause(.0))]
@@ -136,7 +131,9 @@ pub async fn run(args: MigrateArgs) -> ExitCode {
     match Box::pin(dispatch(&args)).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            output::note(&format!("error: {}", output::printable(&error.to_string())));
+            for line in format!("error: {error}").lines() {
+                output::note(&output::printable(line));
+            }
             ExitCode::FAILURE
         }
     }
@@ -151,9 +148,7 @@ async fn dispatch(args: &MigrateArgs) -> Result<(), MigrateError> {
         return to::abandon(&config, args.json).await;
     }
 
-    for unused in unused_store_urls(&config) {
-        output::note(&format!("warning: {unused}"));
-    }
+    crate::options::check(&config)?;
     print_plan(args, &migrate(args, &config).await?);
     Ok(())
 }
@@ -236,8 +231,8 @@ async fn update(store: &dyn Backend, counts: &PartitionConfig, older: &[NodeRow]
             let described = |info: NodeInfo| format!("{} at {}, version {}", info.label, info.address, info.version);
             let info = member.card.as_deref().and_then(NodeInfo::decode);
             output::note(&output::printable(&format!(
-                "the upgrade to format {FORMAT} is waiting for node {} ({}), which runs an older version; replace or \
-                 stop that node",
+                "the upgrade to format {FORMAT} is waiting for node {} ({}), which runs an older version; stop that \
+                 node",
                 member.row.node,
                 info.map_or_else(|| "outside the cluster".to_owned(), described)
             )));

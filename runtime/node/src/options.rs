@@ -10,7 +10,7 @@ use leasehold::{EngineOptions, Node, NodeBuilder, PostgresOptions, RedisOptions,
 use leasehold_backend::Obstacle;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::token::SecretHex;
-use leasehold_http::{BodyLimits, ConnectionLimits};
+use leasehold_http::{BodyLimits, ConnectionLimits, check_listener};
 use std::num::NonZeroU32;
 use std::time::Duration;
 use thiserror::Error;
@@ -22,6 +22,11 @@ pub struct NoAddress {
     store: &'static str,
     example: &'static str,
 }
+
+/// The settings with which the server does not start, shown one to a line.
+#[derive(Debug, Error)]
+#[error("{}", .0.join("\n"))]
+pub struct Mistakes(Vec<String>);
 
 /// Reads the files for TLS between nodes.
 pub fn cluster_tls(cluster: &Cluster) -> Result<Option<Tls>, String> {
@@ -60,14 +65,57 @@ pub fn partitions(config: &Config) -> PartitionConfig {
     }
 }
 
+/// Checks all settings without touching the store, and returns those of the server's port.
+///
+/// # Errors
+///
+/// A description of each setting with which the server does not start.
+pub fn check(config: &Config) -> Result<Edge, Mistakes> {
+    let mut mistakes: Vec<_> = unused_store_urls(config).map(|unused| unused.to_string()).collect();
+    match store_mistakes(config) {
+        Ok(found) => mistakes.extend(found.iter().map(Obstacle::to_string)),
+        Err(error) => mistakes.push(error.to_string()),
+    }
+    mistakes.extend(config.cluster.listen.and_then(|_| cluster_tls(&config.cluster).err()));
+    mistakes.extend(crate::log::filter(&config.log.filter).err());
+
+    match protected_edge(config) {
+        Ok(edge) if mistakes.is_empty() => return Ok(edge),
+        checked => mistakes.extend(checked.err()),
+    }
+    Err(Mistakes(mistakes))
+}
+
+/// Returns the mistakes for which the store refuses to open, in a server and in an embedded node alike.
+fn store_mistakes(config: &Config) -> Result<Vec<Obstacle>, NoAddress> {
+    Ok(match config.store.kind {
+        StoreKind::Postgres => postgres_options(config)?.mistakes(),
+        StoreKind::Redis => redis_options(config)?.mistakes(),
+        StoreKind::Sqlite | StoreKind::Memory => Vec::new(),
+    })
+}
+
+fn protected_edge(config: &Config) -> Result<Edge, String> {
+    let edge = edge(config)?;
+    check_listener(config.http.listen, edge.token.as_ref(), config.http.allow_insecure).map_err(|error| {
+        format!("http.listen: {error}; set http.token, or set http.allow_insecure = true to run without one")
+    })?;
+    Ok(edge)
+}
+
 /// Finds store URLs that are set but have no effect, which usually means that `store.kind` was forgotten.
+///
+/// The kind is not inferred from the URL, because a server that has run like this would abandon its work.
 pub fn unused_store_urls(config: &Config) -> impl Iterator<Item = Obstacle> {
     let store = &config.store;
     let urls = [(StoreKind::Postgres, "postgres", &store.postgres.url), (StoreKind::Redis, "redis", &store.redis.url)];
     urls.into_iter().filter(|(kind, _, url)| *kind != store.kind && !url.0.trim().is_empty()).map(|(_, name, _)| {
         Obstacle::new(
             format!("store.{name}.url is set but not used, because store.kind is not \"{name}\""),
-            format!("Set store.kind to \"{name}\", or remove the URL. `leasehold migrate --to` moves existing work"),
+            format!(
+                "Set store.kind to \"{name}\", or remove the URL. If a server has run with these settings, its work is \
+                 in the other store, so first move it with `leasehold migrate --to URL`"
+            ),
         )
     })
 }
@@ -78,10 +126,7 @@ pub fn builder(config: &Config) -> Result<NodeBuilder, NoAddress> {
         StoreKind::Sqlite => builder.sqlite_with(sqlite_options(config)),
         StoreKind::Postgres => builder.postgres(postgres_options(config)?),
         StoreKind::Redis => builder.redis(redis_options(config)?),
-        StoreKind::Memory => {
-            tracing::warn!("the store is in memory: all data is lost when this process stops");
-            builder.memory()
-        }
+        StoreKind::Memory => builder.memory(),
     })
 }
 
@@ -117,6 +162,7 @@ pub fn redis_options(config: &Config) -> Result<RedisOptions, NoAddress> {
             Durability::Fsynced => leasehold::Durability::Fsynced,
             Durability::Replicated => leasehold::Durability::Replicated(store.replicas.get()),
         },
+        require_aof: store.require_aof,
         readers: size(store.readers),
         connect_timeout: store.connect_timeout_ms.into(),
         response_timeout: store.response_timeout_ms.into(),

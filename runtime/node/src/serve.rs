@@ -35,7 +35,7 @@ use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{ServeArgs, output};
 use leasehold_contract::{EngineError, Maintenance};
 use leasehold_core::error::BackendErrorKind;
-use leasehold_http::{InsecureListener, check_listener, router_with, serve_on};
+use leasehold_http::{router_with, serve_on};
 use process::Stop;
 use std::io;
 use std::net::SocketAddr;
@@ -60,10 +60,10 @@ const BACKLOG: u32 = 1024;
 enum ServeError {
     #[error(transparent)]
     Config(#[from] ConfigError),
+    #[error(transparent)]
+    Mistakes(#[from] options::Mistakes),
     #[error("{0}")]
     Setting(String),
-    #[error("http.listen: {0}; set http.token, or set http.allow_insecure = true to run without one")]
-    Insecure(#[from] InsecureListener),
     #[error("http.listen: {0}: {1}")]
     Listen(SocketAddr, io::Error),
     #[error(transparent)]
@@ -101,14 +101,8 @@ pub async fn run(args: ServeArgs) -> ExitCode {
 
 async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
+    let edge = options::check(&config)?;
     crate::log::init(&config.log).map_err(ServeError::Setting)?;
-
-    // Check all settings before touching the store.
-    let edge = options::edge(&config).map_err(ServeError::Setting)?;
-    check_listener(config.http.listen, edge.token.as_ref(), config.http.allow_insecure)?;
-    for unused in options::unused_store_urls(&config) {
-        tracing::warn!("{unused}");
-    }
 
     let file_handles = process::raise_handle_limit();
     // Install the handlers now, so that a signal during the opening of the store is not lost.

@@ -1,4 +1,4 @@
-//! Writes users' values as JSON, and notices the numbers that `serde_json` would turn into `null`.
+//! Writes users' values as JSON, and refuses the numbers that `serde_json` would turn into `null`.
 //!
 //! JSON has no infinity and no NaN. `serde_json` writes `null` for them without an error, so the value would silently
 //! change.
@@ -16,13 +16,9 @@ pub(crate) fn to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
     Ok(json)
 }
 
-/// Refuses an infinity with the name of its field. NaN is only logged, because it often means that there is no value.
+/// Refuses an infinity or a NaN with the name of its field.
 pub(crate) fn check<T: Serialize + ?Sized>(value: &T) -> Result<()> {
-    value.serialize(Finder(f64::is_infinite))?;
-    if let Err(error) = value.serialize(Finder(f64::is_nan)) {
-        tracing::warn!(%error, "a NaN was serialized as null");
-    }
-    Ok(())
+    value.serialize(Finder)
 }
 
 /// Prefixes an error with the field in which it occurred.
@@ -30,8 +26,8 @@ fn within(field: impl Display, error: &Error) -> Error {
     Error::custom(format_args!("{field}: {error}"))
 }
 
-/// A serializer that writes nothing, and fails at the first number for which its predicate is true.
-struct Finder(fn(f64) -> bool);
+/// A serializer that writes nothing, and fails at the first number that is not finite.
+struct Finder;
 
 /// The answer of the methods that have nothing to return.
 const fn finish(_: Finder) {}
@@ -72,18 +68,18 @@ impl Serializer for Finder {
     }
 
     fn serialize_f64(self, number: f64) -> Result<()> {
-        if !self.0(number) {
+        if number.is_finite() {
             return Ok(());
         }
         Err(Error::custom(format_args!("{number} cannot be represented in JSON; use None or a string")))
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<()> {
-        value.serialize(Self(self.0))
+        value.serialize(Self)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Result<()> {
-        value.serialize(Self(self.0))
+        value.serialize(Self)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -93,7 +89,7 @@ impl Serializer for Finder {
         variant: &'static str,
         value: &T,
     ) -> Result<()> {
-        value.serialize(Self(self.0)).map_err(|error| within(variant, &error))
+        value.serialize(Self).map_err(|error| within(variant, &error))
     }
 }
 
@@ -105,7 +101,7 @@ macro_rules! parts {
             type Error = Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result<()> {
-                value.serialize(Self(self.0))$(.map_err(|error| within($name, &error)))?
+                value.serialize(Self)$(.map_err(|error| within($name, &error)))?
             }
 
             ignore! { finish, (): end() }
@@ -128,11 +124,11 @@ impl ser::SerializeMap for Finder {
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        value.serialize(Self(self.0))
+        value.serialize(Self)
     }
 
     fn serialize_entry<K: Serialize + ?Sized, T: Serialize + ?Sized>(&mut self, key: &K, value: &T) -> Result<()> {
-        value.serialize(Self(self.0)).or_else(|error| Err(within(serde_json::to_string(key)?, &error)))
+        value.serialize(Self).or_else(|error| Err(within(serde_json::to_string(key)?, &error)))
     }
 
     ignore! { finish, (): end() }

@@ -47,6 +47,7 @@
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub mod client;
 pub mod codec;
+mod decoding;
 pub mod durable;
 #[cfg(any(feature = "engine", feature = "remote"))]
 mod fair;

@@ -23,7 +23,7 @@ pub(crate) fn decode_value<T: DeserializeOwned>(value: Option<&[u8]>) -> Result<
 /// Decodes JSON. If that fails and `may_be_text` agrees, decodes the bytes as the content of a string.
 fn json_or_text<T: DeserializeOwned>(bytes: Option<&[u8]>, may_be_text: fn(&str) -> bool) -> Result<T> {
     let bytes = bytes.unwrap_or(b"null");
-    serde_json::from_slice(bytes).or_else(|error| match str::from_utf8(bytes) {
+    crate::decoding::decode(bytes).or_else(|error| match str::from_utf8(bytes) {
         // A type that also accepts a number, such as `Value`, asks for JSON. Broken JSON must stay an error for it.
         Ok(text) if may_be_text(text) && serde_json::from_slice::<T>(b"0").is_err() => {
             serde_json::from_slice(&serde_json::to_vec(text)?).or(Err(error))

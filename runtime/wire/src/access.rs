@@ -43,7 +43,8 @@ pub struct WhoamiAnswer {
     /// The longest `retention_ms` that the caller may give.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_retention_ms: Option<u64>,
-    /// The identity of the server's store, which its backups and copies share. A codec records it with its objects.
+    /// The id of the server's store, which a codec records with its objects. A copy of the store shares only its first
+    /// 18 characters.
     #[schema(pattern = "^[0-9a-f-]{36}$")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub store_id: Option<String>,

@@ -224,6 +224,9 @@ impl Envelope {
             ("already_member_of_different_flow", _) => {
                 ConflictKind::AlreadyMemberOfDifferentFlow(facts.subject.as_deref()?.parse().ok()?).into()
             }
+            ("idempotency_conflict", Some(Details::Different { execution, differs })) => {
+                EngineError::idempotency_conflict(execution.execution_id, differs.clone())
+            }
             ("execution_not_active", Some(Details::NotActive(at))) => {
                 ContentionKind::ExecutionNotActive(Box::new(at.clone())).into()
             }

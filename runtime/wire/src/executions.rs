@@ -64,7 +64,7 @@ pub struct CreateExecutionRequest {
     /// The partition of a generated id.
     pub partition_id: Option<u16>,
     /// Fails with `idempotency_conflict` if a duplicate differs from the existing execution, or can no longer be
-    /// compared with it.
+    /// compared with it. A duplicate of another kind fails even without this option.
     #[serde(default)]
     pub refuse_different: bool,
     /// Lets an item of a bulk create carry `now` like a whole request.
@@ -185,6 +185,9 @@ pub struct CancelExecutionRequest {
     pub lease_epoch: Option<u64>,
     /// Part of the fence, if `fence` is absent.
     pub attempt_id: Option<String>,
+    /// The `replays` that you last saw. Refused with `replayed_since` if the execution has been replayed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_replays: Option<u32>,
 }
 
 impl From<CancelExecution> for CancelExecutionRequest {
@@ -193,6 +196,7 @@ impl From<CancelExecution> for CancelExecutionRequest {
             reason: args.reason,
             source: args.source.as_str().to_owned(),
             fence: Some(args.fence.into()),
+            if_replays: args.if_replays,
             ..Self::default()
         }
     }
@@ -209,11 +213,18 @@ pub struct ReplayExecutionRequest {
     pub requested_by: Option<String>,
     /// The reason, for people.
     pub reason: Option<String>,
+    /// Replays even if that could build on reversed work, such as shipping an order that was refunded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+    /// The `replays` that you last saw. Refused with `replayed_since` if the execution has been replayed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_replays: Option<u32>,
 }
 
 impl From<ReplayExecution> for ReplayExecutionRequest {
     fn from(args: ReplayExecution) -> Self {
-        Self { requested_by: args.requested_by, reason: args.reason, execution_id: None }
+        let ReplayExecution { requested_by, reason, force, if_replays, .. } = args;
+        Self { requested_by, reason, force, if_replays, execution_id: None }
     }
 }
 

@@ -371,6 +371,9 @@ pub struct CancelFlowRequest {
     pub reason: String,
     /// `cancel_all` (default), `cancel_pending` or `flow_only`.
     pub cancellation_policy: Option<String>,
+    /// Refuses with `flow_already_terminal` if all members have finished, instead of marking the flow as cancelled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub if_open: bool,
 }
 
 impl From<CancelFlow> for CancelFlowRequest {
@@ -378,6 +381,7 @@ impl From<CancelFlow> for CancelFlowRequest {
         Self {
             reason: args.reason,
             cancellation_policy: Some(args.cancellation_policy.as_str().to_owned()),
+            if_open: args.if_open,
             flow_id: None,
         }
     }

@@ -72,11 +72,18 @@ pub struct ReplayFlowRequest {
     pub requested_by: Option<String>,
     /// The reason, for people.
     pub reason: Option<String>,
+    /// Replays even if that could build on reversed work, such as shipping an order that was refunded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+    /// The `replays` that you last saw. Refused with `replayed_since` if the member `from` has been replayed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_replays: Option<u32>,
 }
 
 impl From<ReplayFlow> for ReplayFlowRequest {
     fn from(args: ReplayFlow) -> Self {
-        Self { from: args.from, requested_by: args.requested_by, reason: args.reason, flow_id: None }
+        let ReplayFlow { from, requested_by, reason, force, if_replays, .. } = args;
+        Self { from, requested_by, reason, force, if_replays, flow_id: None }
     }
 }
 

@@ -34,6 +34,23 @@ def start(leasehold, handler, payload=None, worker=None, **options):
     return leasehold.client.submit("t", payload)
 
 
+def start_parking(leasehold, handler, payload=None, worker=None):
+    """Like `start`, but a bug or a misuse parks the execution as in production, instead of failing the test."""
+    worker = worker or Worker()
+    worker.on("t")(handler)
+    leasehold.start(worker)
+    leasehold._running[-1][1].attempts.settings.on_misuse = None
+    return leasehold.client.submit("t", payload)
+
+
+def parked(leasehold, run, seconds=600):
+    """Lets an execution run and wake up for a while, and returns the reason why it then waits for a fix."""
+    leasehold.advance(seconds)
+    last = run.steps()[-1]
+    assert last.get("category") == "step_misused", last
+    return last["reason"]
+
+
 @contextmanager
 def working(worker):
     """Runs a worker without the settings of the test kit."""
@@ -58,6 +75,15 @@ def eventually(holds):
 
 def journal(run):
     return [f"{entry['kind']} {entry.get('name', '')}".strip() for entry in run.steps()]
+
+
+@pytest.fixture
+def old_journal(monkeypatch):
+    """Starts each agent as 0.6.0 does, which has no rules for parallel runs. Later runs see that in the journal."""
+    from leasehold.agents import _runs
+
+    are_checked = _runs._are_checked
+    monkeypatch.setattr(_runs, "_are_checked", lambda stored: bool(stored) and are_checked(stored))
 
 
 @pytest.fixture(params=["blocking", "asyncio"])

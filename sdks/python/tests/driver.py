@@ -156,6 +156,8 @@ async def serve(call):
             await done(getattr(run, name)())
         case "cancel_all":
             return await done(client.cancel_all(group=call["group"], reason="by the script"))
+        case "force_replay":
+            await done(run.replay(force=True, if_replays=call["replays"]))
         case "replay_from":
             await done(run.replay(from_step=call["step"]))
         case "flow":
@@ -163,7 +165,7 @@ async def serve(call):
             for member in call["members"]:
                 kind, payload, options = submission(member)
                 links = {name: member[name] for name in ("after", "takes", "quorum") if name in member}
-                flow.add(member["name"], kind, payload, **links, **options)
+                flow.add(member["name"], kind, payload, **links, cancel_rest=False, **options)
             return {name: braced(id) for name, id in (await done(flow.submit())).ids.items()}
         case "put_schedule":
             await done(client.put_schedule(schedule(call["schedule"])))

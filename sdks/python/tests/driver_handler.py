@@ -295,15 +295,15 @@ class Interpreter:
             case {"call": name, "child": child, "spread": True}:
                 return [await done(steps.call(name, "scenario", child, spread=True))]
             case {"call": name, "child": child}:
-                return [await done(steps.call(name, "scenario", child))]
+                return [await done(steps.call(name, line.get("kind", "scenario"), child))]
             case {"all": children}:
                 return [
                     await done(steps.all(steps.spawn(name, "scenario", children[name]) for name in sorted(children)))
                 ]
             case {"receive": name, "topic": topic}:
                 returns = StrictInt if line.get("as_number") else Any
-                value = await done(steps.receive(name, topic, returns=returns, timeout=span(line.get("timeout_ms"))))
-                return ["timed out" if value is None and "timeout_ms" in line else value]
+                timeout = span(line.get("timeout_ms"))
+                return [await done(steps.receive(name, topic, returns=returns, timeout=timeout, default="timed out"))]
             case {"first": name, "of": given}:
                 branches = {label: self.branch(label, given[label], steps) for label in sorted(given)}
                 won = await done(steps.first(name, branches))

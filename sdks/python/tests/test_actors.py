@@ -9,7 +9,20 @@ import pytest
 from conftest import PATIENCE, eventually, finishes, forward, working
 from pydantic import BaseModel, Field, SecretStr, model_validator
 
-from leasehold import Actor, AsyncClient, Child, Client, ExecutionFailed, Permanent, Refused, Task, Wait, Worker, method
+from leasehold import (
+    Actor,
+    AsyncClient,
+    Child,
+    Client,
+    ExecutionFailed,
+    Permanent,
+    Refused,
+    Task,
+    Transient,
+    Wait,
+    Worker,
+    method,
+)
 
 
 class Line(BaseModel):
@@ -270,7 +283,10 @@ def test_handlers_that_ask_cannot_take_the_slots_of_actors(leasehold):
 def test_a_replay_repeats_an_undone_ask_and_keeps_other_steps_if_told_to(leasehold, log):
     def blocking(self, steps):
         steps.run("once", calls.append)
-        return steps.ask("ask", Log.at(2), Log.add, undo=Log.add) + self.note
+        count = steps.ask("ask", Log.at(2), Log.add, undo=Log.add)
+        if self.note is None:
+            raise Transient("the note is missing")
+        return count + self.note
 
     calls = []
     leasehold.stub(Log.blocking, blocking)

@@ -1,5 +1,6 @@
 """The options and warnings that keep a plausible program from a wrong result."""
 
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
@@ -11,23 +12,19 @@ from leasehold.testing import Engine
 
 
 @pytest.mark.parametrize(
-    ("options", "warning"),
+    ("options", "remedy"),
     [
-        ({"any_of": ["a", "b"]}, "set cancel_rest"),
-        ({"takes": ["a", "b", "c"], "quorum": 2}, "set cancel_rest"),
-        ({"takes": ["a", "b", "c"]}, "set results=True"),
+        ({"any_of": ["a", "b"]}, "pass cancel_rest"),
+        ({"takes": ["a", "b", "c"], "quorum": 2}, "pass cancel_rest"),
         ({"any_of": ["a", "b"], "cancel_rest": True}, ""),
         ({"takes": ["a", "b"], "quorum": 2}, ""),
         ({"takes": ["a", "b"], "results": True}, ""),
         ({"takes": "a", "after": ["b", "c"]}, ""),
     ],
 )
-def test_a_join_that_leaves_a_choice_open_is_named_once(
-    caplog: pytest.LogCaptureFixture, options: dict[str, Any], warning: str
-) -> None:
-    for _ in range(2):
-        Client().flow(str(options)).add("join", "t", **options)
-    assert [warning in message for message in caplog.messages] == [True] * bool(warning)
+def test_a_join_that_leaves_a_choice_open_is_refused(options: dict[str, Any], remedy: str) -> None:
+    with pytest.raises(ValueError, match=remedy) if remedy else nullcontext():
+        Client().flow("f").add("join", "t", **options)
 
 
 def test_retries_that_skip_the_steps_of_a_task_are_named(caplog: pytest.LogCaptureFixture) -> None:

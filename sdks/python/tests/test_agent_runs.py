@@ -24,7 +24,9 @@ async def look_up() -> str:
 
 @pytest.mark.parametrize("differs", ["deps", "model", "instructions", "system_prompt", "description"])
 @pytest.mark.parametrize("is_blocked", [False, True])
-def test_a_new_run_that_starts_first_does_not_keep_another_runs_answer(leasehold, differs, is_blocked):
+def test_a_new_run_that_starts_first_does_not_keep_another_runs_answer(leasehold, request, differs, is_blocked):
+    if differs == "description":  # The runs have equal input, which only an older journal may have without names.
+        request.getfixturevalue("old_journal")
     runs = count()
 
     async def handler(steps):
@@ -75,6 +77,7 @@ def resumed(leasehold, work):
 
 
 @pytest.mark.parametrize("order", ["bac", "cba", "bca"])
+@pytest.mark.usefixtures("old_journal")
 def test_branches_with_equal_input_keep_their_answers_in_any_order(leasehold, order):
     def work(run):
         return in_turn("abc", "abc" if run == 1 else order, lambda name: ask(f"{name}{run}"))
@@ -91,6 +94,7 @@ def test_conversations_keep_their_second_answers_in_any_order(leasehold):
     assert resumed(leasehold, lambda run: in_turn("ab", "ab" if run == 1 else "ba", chat)) == ["a", "b"]
 
 
+@pytest.mark.usefixtures("old_journal")
 def test_branches_that_repeat_an_equal_input_in_another_order_park(leasehold):
     async def twice(name):
         return [await ask(name, tools=[look_up]) for _ in range(2)]
@@ -100,6 +104,7 @@ def test_branches_that_repeat_an_equal_input_in_another_order_park(leasehold):
 
 
 @pytest.mark.parametrize(("collection", "has_argument"), [(list, False), (set, True), (set, False)])
+@pytest.mark.usefixtures("old_journal")
 def test_as_completed_does_not_shuffle_answers(leasehold, collection, has_argument):
     def branch(name, run):
         async def pair(argument):
@@ -118,6 +123,7 @@ def test_as_completed_does_not_shuffle_answers(leasehold, collection, has_argume
 
 
 @pytest.mark.parametrize("names", ["cba", "dabc", "c"])
+@pytest.mark.usefixtures("old_journal")
 def test_branches_that_have_moved_are_recognised_by_their_arguments(leasehold, names):
     def work(run):
         async def branch(name):
@@ -129,6 +135,7 @@ def test_branches_that_have_moved_are_recognised_by_their_arguments(leasehold, n
 
 
 @pytest.mark.parametrize("hidden", [{}, {"tools": [look_up]}, {"instructions": look_up}])
+@pytest.mark.usefixtures("old_journal")
 def test_a_new_run_takes_only_a_sample_from_a_blocked_branch(leasehold, hidden):
     answers = []
 
@@ -196,6 +203,7 @@ def test_the_tools_of_inner_agents_keep_their_keys_in_a_child(leasehold, caplog,
     assert "skipped the stored step" not in caplog.text
 
 
+@pytest.mark.usefixtures("old_journal")
 def test_a_deploy_that_renames_the_branches_keeps_their_order(leasehold):
     async def renamed(name):
         return await ask(name)
@@ -225,7 +233,8 @@ def test_runs_in_a_row_on_a_reloaded_object_keep_their_order(leasehold):
 
 
 @pytest.mark.parametrize("step", [1, 0])
-def test_runs_keep_their_branches_and_warn_only_of_a_changed_input(leasehold, caplog, step):
+@pytest.mark.usefixtures("old_journal")
+def test_runs_keep_their_branches_even_with_a_changed_input(leasehold, step):
     clock = count(step=step)
 
     async def handler(steps):
@@ -236,9 +245,9 @@ def test_runs_keep_their_branches_and_warn_only_of_a_changed_input(leasehold, ca
     run = start(leasehold, handler)
     assert run.result() == ["ann", "bob", "cy"]
     assert sum(entry.get("name", "").endswith("/model") for entry in run.steps()) == 3
-    assert ["different context or model" in message for message in caplog.messages] == [True] * step
 
 
+@pytest.mark.usefixtures("old_journal")
 def test_runs_behind_a_semaphore_keep_their_answers_with_a_time_in_the_prompt(leasehold, caplog):
     clock = count()
 
@@ -252,10 +261,11 @@ def test_runs_behind_a_semaphore_keep_their_answers_with_a_time_in_the_prompt(le
         return asyncio.gather(*map(branch, "abcd"))
 
     assert resumed(leasehold, work) == ["a1", "b1", "c1", "d1"]
-    assert "with a different prompt; start it in `with named(...)`" in caplog.text
+    assert "responses to a different prompt" in caplog.text
 
 
 @pytest.mark.parametrize("tickets", ["ab", "abcd"])
+@pytest.mark.usefixtures("old_journal")
 def test_branches_that_share_a_queue_park_rather_than_swap_answers_with_a_time_in_the_prompt(leasehold, tickets):
     clock = count()
 

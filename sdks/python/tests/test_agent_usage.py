@@ -2,6 +2,7 @@
 
 import asyncio
 import runpy
+from decimal import Decimal
 
 import agents
 import pytest
@@ -10,6 +11,7 @@ from conftest import start
 from pydantic_ai import Agent, RunContext, RunUsage, UsageLimitExceeded, UsageLimits
 from pydantic_core import to_jsonable_python
 
+from leasehold import Permanent, StepFailed
 from leasehold.agents import _openai_version
 from leasehold.agents.openai_agents import DurableRunner
 from leasehold.agents.pydantic_ai import Durable
@@ -68,6 +70,36 @@ def test_parallel_tools_and_an_output_function_count_once(leasehold, is_in_deps)
     plain = asyncio.run(handler())
     assert plain["requests"] == 12
     assert start(leasehold, handler).result() == plain
+
+
+@pytest.mark.parametrize("text", ["is broken", '{"requests": 100}'])
+def test_an_error_that_imitates_stored_usage_is_kept_and_counts_nothing(leasehold, text):
+    async def fail() -> str:
+        raise Permanent(f"the log says:\nleasehold.usage {text}")
+
+    agent = Agent("test", name="shop", tools=[fail], capabilities=[Durable(stream=False)])
+
+    async def handler(steps):
+        usage = RunUsage()
+        with pytest.raises(StepFailed) as failure:
+            await agent.run("Hi", usage=usage)
+        await steps.sleep("later", 60)
+        return [failure.value.reason, usage.requests]
+
+    assert start(leasehold, handler).result() == [f"the log says:\nleasehold.usage {text}", 1]
+
+
+def test_a_tool_needs_no_declared_type_for_a_result_that_only_the_model_reads(leasehold):
+    async def prices():
+        return {7: Decimal("1.50")}
+
+    async def handler(steps):
+        await Agent("test", name="shop", tools=[prices], capabilities=[Durable(stream=False)]).run("Hi")
+        model = ScriptedModel([[function_call("prices", {}, call_id="c")], [assistant_message("Done")]])
+        agent = agents.Agent("desk", model=model, tools=[agents.function_tool(prices)])
+        return (await DurableRunner(stream=False).run(agent, "Hi")).final_output
+
+    assert start(leasehold, handler).result() == "Done"
 
 
 def test_openai_tools_and_guardrails_count_once(leasehold):

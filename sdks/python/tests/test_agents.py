@@ -13,7 +13,7 @@ import agents
 import pytest
 import shop
 from agents.testing import ScriptedModel, assistant_message, function_call
-from conftest import eventually, journal, start
+from conftest import eventually, journal, parked, start, start_parking
 from provider import Provider
 from pydantic_ai import Agent, ModelHTTPError
 from pydantic_ai.capabilities import AbstractCapability, durable_operation
@@ -189,9 +189,9 @@ def test_the_retries_of_a_task_apply_to_its_model(leasehold, agent, model):
     assert (category(run), model.calls) == ("model_error:503", 2)
 
 
-@pytest.mark.parametrize("options", [{}, {"show_arguments": True}, {"show_arguments": False}], ids=str)
-def test_with_encryption_only_a_subject_can_show_arguments_and_the_default_warns(model, options, caplog):
-    codec, shows = Codec(Encryption({"k": "0" * 64}, current="k")), options.get("show_arguments", True)
+@pytest.mark.parametrize("options", [{"show_arguments": True}, {"show_arguments": False}], ids=str)
+def test_with_encryption_only_a_subject_can_show_arguments(model, options):
+    codec, shows = Codec(Encryption({"k": "0" * 64}, current="k")), options["show_arguments"]
     with Engine(db="store", codec=codec) as engine:
         turns = [[["look", {"item": "a-secret-item"}], REFUND]]
         run = start(engine, shop.pydantic_ai(model.url, **options), turns, worker=Worker(codec=codec))
@@ -201,7 +201,30 @@ def test_with_encryption_only_a_subject_can_show_arguments_and_the_default_warns
         assert run.result() == text(run) == "Done a-secret-item refund:5"
     stored = b"".join(path.read_bytes() for path in Path().glob("store*") if path.is_file())
     assert (b"a-secret-item" in stored, b'cents":5' in stored.replace(b"\\", b"")) == (False, shows)
-    assert (model.calls, caplog.text.count("unencrypted")) == (2, 0 if options else 1)
+    assert model.calls == 2
+
+
+def test_with_encryption_an_approval_parks_until_show_arguments_is_set_unless_it_was_asked(model):
+    codec, options = Codec(Encryption({"k": "0" * 64}, current="k")), {}
+
+    async def handler(steps):
+        answer = await shop.pydantic_ai(model.url, **options)([[REFUND]])
+        await steps.sleep("later", 60)
+        return answer
+
+    with Engine(db="store", codec=codec) as engine:
+        run = start_parking(engine, handler, worker=Worker(codec=codec))
+        assert "unencrypted; set show_arguments=True" in parked(engine, run)
+        stored = b"".join(path.read_bytes() for path in Path().glob("store*") if path.is_file())
+        assert (subjects(engine.client), b'cents":5' in stored.replace(b"\\", b"")) == ([], False)
+
+        options["show_arguments"] = True
+        engine.advance(3600)
+        assert subjects(engine.client) == ['refund {"cents":5}']
+
+        options.clear()
+        run.approve("shop/refund/c0/approval")
+        assert (run.result(), model.calls) == ("Done refund:5", 2)
 
 
 def test_parallel_agents_ask_in_turn_and_a_timeout_denies(leasehold, agent):
@@ -233,16 +256,30 @@ def test_it_runs_outside_a_handler_but_not_in_one_without_steps(leasehold, agent
         agent(buget=BUDGET)
 
 
-def test_a_missing_usage_and_a_changed_prompt_are_logged(leasehold, agent, model, caplog):
-    ask, runs = agent(stream=False, budget=BUDGET), count()
-    model.faults = [(200, shop.completion({"messages": [{"role": "user", "content": "[]"}]}) | {"usage": None})]
+def test_a_missing_usage_parks_until_reserve_says_what_it_counts_as(leasehold, agent, model):
+    model.faults = [(200, shop.completion({"messages": [{"role": "user", "content": "[]"}]}) | {"usage": None})] * 2
+    options = {"stream": False, "budget": BUDGET}
+
+    async def handler(steps):
+        return [await agent(**options)([]) for _ in range(2)]
+
+    leasehold.client.create_budget(BUDGET, tokens=1000)
+    run = start_parking(leasehold, handler)
+    assert "does not report token usage" in parked(leasehold, run)
+    assert model.calls == 1
+
+    options["reserve"] = 100
+    assert (run.result(), model.calls, spent(leasehold.client)) == (["Done", "Done"], 2, 100)
+
+
+def test_a_changed_prompt_is_logged(leasehold, agent, caplog):
+    ask, runs = agent(stream=False), count()
 
     async def handler(steps):
         return await ask([[], next(runs)])
 
     run = start(leasehold, handler, rerun=True)
     assert (run.result(), text(run)) == ("Done", "")
-    assert "does not report token usage" in caplog.text
     assert "responses to a different prompt" in caplog.text
 
 
@@ -269,6 +306,7 @@ def test_a_branch_that_had_not_started_takes_no_answer_of_another(leasehold, age
     assert (start(leasehold, handler).result(), model.calls) == (["Done tea", "Done"], 3)
 
 
+@pytest.mark.usefixtures("old_journal")
 def test_branches_whose_prompts_all_change_keep_their_order_and_repeat_nothing(leasehold, agent, model, caplog):
     ask, runs = agent(), count()
 
@@ -316,7 +354,7 @@ def test_a_stored_error_shows_no_more_than_its_message(leasehold):
         except Declined as error:
             return [isinstance(error, StepFailed), error.name.split("/")[1], error.category, error.number, error.card]
 
-    run = start(leasehold, handler)
+    run = start(leasehold, handler, worker=Worker(on_bug="fail"))  # An AttributeError would park.
     assert run.result() == [True, "charge", "Declined", 51, None]
     assert "secret" not in json.dumps(run.steps())
 
@@ -432,6 +470,7 @@ def test_the_manual(leasehold, model, monkeypatch, at):
     chosen = ["openai-chat:m", agents.OpenAIChatCompletionsModel("m", shop.client(model.url))][at]
     work = {"model": chosen, "bank": SimpleNamespace(refund=lambda cents, key: shop.refund(cents))}
     exec(snippets("docs/agents.md")[at], work)
+    leasehold.client.create_budget("tokens", tokens=1_000_000)
     leasehold.start(work["worker"])
     run = leasehold.client.submit("answer", json.dumps([[REFUND]]))
     leasehold.advance()

@@ -6,7 +6,7 @@ import threading
 import time
 
 import pytest
-from conftest import PATIENCE, eventually, journal, start
+from conftest import PATIENCE, eventually, journal, parked, start, start_parking
 
 from leasehold import Child, ExecutionFailed, Permanent, Task, Worker
 from leasehold.transact import create_tables
@@ -39,7 +39,7 @@ def hotel(leasehold):
 
 
 @pytest.mark.parametrize("fails", [True, False])
-def test_a_body_that_a_task_group_cancels_is_stored_and_undone_or_named(leasehold, hotel, caplog, fails):
+def test_a_body_that_a_task_group_cancels_is_stored_and_undone_or_parks(leasehold, hotel, fails):
     async def handler(steps):
         try:
             async with asyncio.TaskGroup() as group:
@@ -50,11 +50,16 @@ def test_a_body_that_a_task_group_cancels_is_stored_and_undone_or_named(leasehol
             hotel.gate.set()
             if fails:
                 raise
+            await steps.run("apologize", str)
 
-    start(leasehold, handler).wait()
+    run = start_parking(leasehold, handler)
+    if not fails:
+        assert 'step "book" took effect' in parked(leasehold, run, 0)
+        assert hotel.effects == ["booked"]
+        run.cancel()
+    run.wait()
     leasehold.advance()
-    assert hotel.effects == ["booked", "undone"][: 1 + fails]
-    assert ("is completing without step 'book'" in caplog.text) != fails
+    assert hotel.effects == ["booked", "undone"]
 
 
 def test_a_transaction_that_commits_after_its_cancellation_is_stored(leasehold, hotel, tmp_path):
@@ -146,7 +151,7 @@ def test_a_subclass_and_the_cancellation_of_a_library_are_retried(leasehold, err
 
 
 def test_a_step_overrides_its_task_and_that_its_worker_and_the_error_counts_the_tries(leasehold):
-    worker = Worker(step_defaults={"retries": 9, "backoff": 0}, on_bug="park")
+    worker = Worker(step_defaults={"retries": 9, "backoff": 0})
 
     @worker.on(Task("t", step_defaults={"retries": 1}))
     def handler(retries, steps):
@@ -214,7 +219,7 @@ def test_a_failure_lifts_a_giving_up_unless_a_fallback_has_followed(leasehold, f
         await sibling
         if falls_back:
             await steps.run("fallback", str)
-        raise RuntimeError
+        raise Permanent("sold out")
 
     run = start(leasehold, handler)
     assert run.wait() == "failed"

@@ -256,7 +256,7 @@ def test_a_replay_repeats_all_failures_of_a_group_and_the_steps_that_it_has_canc
     run = start(leasehold, handler)
     assert run.wait() == "failed"
     mended.append(True)
-    run.replay()
+    run.replay(force=True)  # The server cannot tell the alert from a refund.
     assert run.wait() == "completed"
 
 

@@ -192,7 +192,8 @@ def test_flows_schedules_and_limits_work_on_asyncio(leasehold):
     async def main(client):
         flow = client.flow("f")
         upstreams = [flow.add("a", double, 1), flow.add("b", "boom")]
-        either = flow.add("either", double, 5, any_of=[upstreams[0], flow.add("never", double, 1, lane="nobody")])
+        never = flow.add("never", double, 1, lane="nobody")
+        either = flow.add("either", double, 5, any_of=[upstreams[0], never], cancel_rest=True)
         last = flow.add("last", "report", "own", after=upstreams, always=True, results=True)
         run = await flow.submit()
         assert await run.wait() == "failed"
@@ -220,13 +221,16 @@ def test_a_key_that_swallows_other_work_is_logged_or_refused(leasehold, mock_ser
     removed = Client(mock_server(lambda *_: (200, {"Duplicate": {"id": "e", "differs": ["unknown"]}})))
     unknown = removed.submit("order", idempotency_key="A-1")
     assert not caplog.messages
-    refund = submit("refund", 1, idempotency_key="A-1")
+    with pytest.raises(Refused, match="different kind"):
+        submit("refund", 1, idempotency_key="A-1")
+    with pytest.raises(Refused, match="different kind"):
+        leasehold.client.submit_many("refund", [1, 2], idempotency_keys=["A-0", "A-1"])
     other = asyncio.run(AsyncClient().submit("order", 2, idempotency_key="A-1"))
-    assert [first.id in message for message in caplog.messages] == [True, True]
-    assert [run.differs for run in (again, unknown, refund, other)] == [[], ["unknown"], ["kind"], ["payload"]]
+    assert [first.id in message for message in caplog.messages] == [True]
+    assert [run.differs for run in (again, unknown, other)] == [[], ["unknown"], ["payload"]]
     assert submit("order", 1, idempotency_key="A-1", refuse_different=True).id == first.id
     with pytest.raises(Refused) as refused:
-        submit("refund", 1, idempotency_key="A-1", refuse_different=True)
+        submit("order", 2, idempotency_key="A-1", refuse_different=True)
     assert refused.value.code == "idempotency_conflict"
     with pytest.raises(ValueError, match="cannot be combined with refuse_different"):
         submit("refund", 1, idempotency_key="A-1", refuse_different=True, within=object())
@@ -280,17 +284,20 @@ def test_the_submits_of_a_key_keep_their_order_while_they_read_the_time(mock_ser
     assert [(one["payload"], one.get("delay_until")) for one in sent] == [(0, 6000), (1, None), (2, 6000), (3, None)]
 
 
-def test_a_limit_that_does_not_apply_is_logged_once(leasehold, caplog):
-    client, known, unknown = leasehold.client, uuid4(), uuid4()
-    client.create_quota(known, rate=1, per=0.1)
-    client.create_budget(known, tokens=1)
-    for id in known, unknown, unknown:
-        client.submit("t", quota=id, budgets=[id])
-    parts = "allows 1 starts in 1 s", f"budget {unknown}, which does not", f"quota {unknown}, which does not"
-    assert all(part in message for part, message in zip(parts, caplog.messages, strict=True))
+def test_a_window_that_is_rounded_up_is_logged(leasehold, caplog):
+    leasehold.client.create_quota("api", rate=1, per=0.1)
+    assert "allows 1 starts in 1 s" in caplog.text
 
 
-def test_the_warnings_of_a_replay_are_logged(leasehold, caplog):
+def test_a_debounce_runs_with_the_options_of_its_last_submit(leasehold):
+    first, last = (
+        leasehold.client.submit("t", debounce=Debounce("doc", 60), lane=lane, tags={"shop.customer": lane})
+        for lane in ("us", "eu")
+    )
+    assert (first.status()["public_state"], last.status()["lane_id"]) == ("cancelled", "eu")
+
+
+def test_a_forced_replay_logs_what_it_would_have_been_refused_for(leasehold, caplog):
     def handler(steps):
         steps.run("create", str, undo=lambda _: Child("undo"))
         steps.run("firewall", str)
@@ -299,7 +306,9 @@ def test_the_warnings_of_a_replay_are_logged(leasehold, caplog):
     leasehold.stub("undo", lambda: None)
     run = start(leasehold, handler)
     leasehold.advance()
-    run.replay()
+    with pytest.raises(Refused, match="firewall"):
+        run.replay()
+    run.replay(force=True)
     assert "firewall" in caplog.text
 
 

@@ -289,18 +289,28 @@ def test_an_unreadable_value_that_arrives_during_a_run_repeats_no_step_and_uses_
         assert (run.result(), len(sent)) == (7, 1)
 
 
-def test_equal_frames_differ_and_fit_into_their_appends(caplog):
+def test_equal_frames_differ_and_fit_into_their_appends():
     async def emit(_, ctx):
         for _ in range(4):
             await ctx.emit(b"\xff" * 40_000)
-        await ctx.summarize({"a": 1})
 
     with Engine(codec=(codec := Codec(ENCRYPTION))) as engine:
         (run := start(engine, emit, worker=Worker(codec=codec))).result()
         assert [item.data for item in run.follow()][:4] == [b"\xff" * 40_000] * 4
         stored = urllib3.request("GET", f"{engine.url}/v1/executions/{run.id}/attempts/0/stream").json()["frames"]
-        assert len({frame["payload"] for frame in stored}) == 5
-        assert "summary, which is stored unencrypted" in caplog.text
+        assert len({frame["payload"] for frame in stored}) == 4
+
+
+@pytest.mark.parametrize("is_plain", [False, True])
+def test_a_summary_is_stored_only_if_the_codec_allows_plain_text(tmp_path, caplog, is_plain):
+    async def summarize(_, ctx):
+        await ctx.summarize({"customer": "a-secret-name"})
+
+    codec = Codec(ENCRYPTION, plain_summaries=is_plain)
+    with Engine(db=tmp_path / "db", codec=codec) as engine:
+        start(engine, summarize, worker=Worker(codec=codec)).result()
+    assert any(b"a-secret-name" in path.read_bytes() for path in tmp_path.iterdir() if path.is_file()) == is_plain
+    assert ("plain_summaries=True" in caplog.text) != is_plain
 
 
 def test_a_transaction_and_a_repeated_flow_with_bytes(tmp_path):

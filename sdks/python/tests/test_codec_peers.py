@@ -240,6 +240,6 @@ def test_reasons_that_are_no_whole_envelopes_leave_a_journal_readable(rig, langu
     rig.client.execution(child).cancel('{"$leasehold":{ pasted')
     assert run.wait(PATIENCE) == "failed"
     eventually(lambda: "kept" in [one["kind"] for one in run.steps()])
-    run.replay()
+    run.replay(force=True)
     eventually(lambda: [one.get("name") for one in run.steps() if one["kind"] == "spawn"].count("never") == 2)
     run.cancel()

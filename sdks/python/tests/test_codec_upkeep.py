@@ -125,10 +125,27 @@ def test_a_fresh_backup_keeps_an_old_state_that_has_just_changed(shelf, tmp_path
         assert remove_unused(live.client, older_than=MONTH) == []
     with Engine(db=tmp_path / "backup.db", codec=Codec(store=shelf)) as restored:
         assert restored.client.actor(Cart, "ann").state().text == LARGE
-        # This use clears the mark, so the period begins again.
-        assert month_later(shelf, restored.client) == []
+        assert month_later(shelf, restored.client, adopt=True) == []
         put(restored.client, "changed")
         assert [len(month_later(shelf, restored.client)) for _ in range(2)] == [0, 1]
+
+
+def test_a_copy_of_the_store_removes_no_object_of_the_original(shelf, tmp_path):
+    codec = Codec(store=shelf)
+    with Engine(db=tmp_path / "live.db", codec=codec) as live:
+        put(live.client, LARGE)
+        (tmp_path / "copy.db").write_bytes(urllib3.request("POST", f"{live.url}/v1/admin/backup").data)
+        put(live.client, LARGE + "later", "bob")
+    with Engine(db=tmp_path / "copy.db", codec=codec) as copy:
+        assert month_later(shelf, copy.client) == []
+        put(copy.client, "changed")
+        assert [month_later(shelf, copy.client) for _ in range(3)] == [[]] * 3
+
+    # The original still owns its objects after a restart.
+    with Engine(db=tmp_path / "live.db", codec=codec) as live:
+        assert [live.client.actor(Cart, key).state().text for key in ("ann", "bob")] == [LARGE, LARGE + "later"]
+        put(live.client, "changed")
+        assert [len(month_later(shelf, live.client)) for _ in range(2)] == [0, 1]
 
 
 def test_a_submit_during_the_deletes_keeps_its_object(engine, shelf):
@@ -322,6 +339,25 @@ def test_reencrypt_keeps_digits_order_and_schema_and_leaves_a_state_on_which_a_m
         assert codec.decode(json.dumps(after["state"], separators=(",", ":")).encode()) == text
 
 
+@pytest.mark.parametrize("edited", [None, "0 0 1 1 *"])
+def test_reencrypt_skips_a_schedule_that_is_edited_or_deleted_meanwhile(shelf, edited):
+    with (
+        Engine(codec=ring("k1", store=shelf)) as engine,
+        Client(engine.url, codec=ring("k1", "k2", store=shelf)) as new,
+    ):
+        old = engine.client
+        old.put_schedule(Schedule("report", "t", LARGE, cron=RARELY))
+
+        def interrupt(name):  # The payload's object is read after the schedule.
+            del shelf.get
+            old.put_schedule(Schedule("report", "t", 1, cron=edited)) if edited else old.delete_schedule("report")
+            return shelf.get(name)
+
+        shelf.get = interrupt
+        assert reencrypt(new) == Reencrypted(skipped=["schedule default/report"])
+        assert [one["cron"] for one in old.call("list_schedules")["items"]] == ([edited] if edited else [])
+
+
 def test_an_edit_of_a_public_field_alone_is_refused():
     with Engine(codec=ring("k1", public={"cart": ["text"]})) as engine:
         put(engine.client, "a")
@@ -347,7 +383,7 @@ def test_a_key_is_retired_by_following_the_manual(tmp_path):
 
     def definition(name):
         view = client.get_schedule(name)
-        return view | {"schedule": view["schedule"] | {"updated_at": None}}
+        return view | {"version": None, "schedule": view["schedule"] | {"updated_at": None}}
 
     raw = Task("raw", bytes, int)
     with Engine(now=datetime(2030, 1, 1, tzinfo=UTC)) as engine:

@@ -85,6 +85,14 @@ def test_a_submit_exists_exactly_if_its_transaction_commits_on_postgres(postgres
         assert len(client.call("search_executions")["items"]) == 7
 
 
+def test_a_submit_within_sqlite_leaves_the_checkpoints_to_the_server(tmp_path):
+    path = tmp_path / "store.db"
+    with Engine(db=path) as engine, closing(sqlite3.connect(path, timeout=PATIENCE)) as connection:
+        with connection:
+            engine.client.submit("t", within=connection)
+        assert connection.execute("PRAGMA wal_autocheckpoint").fetchall() == [(0,)]
+
+
 def test_a_submit_within_sqlite_carries_its_options(tmp_path):
     path, quota = tmp_path / "store.db", uuid4()
     with Engine(db=path) as engine, closing(sqlite3.connect(path, timeout=PATIENCE)) as connection:

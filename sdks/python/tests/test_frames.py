@@ -4,13 +4,13 @@ import asyncio
 import base64
 import json
 import pickle
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import pytest
 from conftest import start
 from test_forms import vectors
 
-from leasehold import Child, Context, Delay, Steps, StreamItem, Transcript, Transient
+from leasehold import Child, Context, Delay, LeaseholdError, Steps, StreamItem, Transcript, Transient
 from leasehold._worker import frames
 from leasehold._worker.frames import Words
 
@@ -22,10 +22,11 @@ def payloads(run):
 @pytest.mark.parametrize("row", vectors("transcripts"), ids=lambda row: row["name"])
 def test_items_fold_into_these_texts(row):
     transcript = Transcript()
-    for members, text in row["items"]:
+    for at, (members, text) in enumerate(row["items"]):
         item = {"type": "frame", "attempt_index": 0, "frame_type": "stdout", "mode": "durable", "payload": ""} | members
         data = base64.b64decode(item["payload"]) if "encoding" in item else item["payload"].encode()
-        transcript.add(StreamItem(item["type"], data, item["attempt_index"], "", item))
+        with pytest.raises(LeaseholdError, match="is missing") if at in row.get("gaps", ()) else nullcontext():
+            transcript.add(StreamItem(item["type"], data, item["attempt_index"], "", item))
         assert transcript.text == text
 
 

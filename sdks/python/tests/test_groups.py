@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from conftest import PATIENCE, start
 
-from leasehold import Child, Client, Refused, Schedule, StepFailed, Task, Worker
+from leasehold import Child, Client, Refused, Schedule, Task, Worker
 from leasehold.testing import Engine
 
 LATER = datetime(2100, 1, 1, tzinfo=UTC)
@@ -44,18 +44,17 @@ def test_cancel_all_names_the_remedy_on_an_older_server(mock_server):
         client.cancel_all(group="g")
 
 
-def test_call_warns_once_if_it_omits_the_namespace_of_its_client(mock_server, caplog):
+def test_call_is_refused_if_it_omits_the_namespace_of_its_client(mock_server):
     url = mock_server(lambda *_: (200, {}))
     with Client(url, namespace="staging") as staging, Client(url) as plain:
         plain.call("search_executions")
         staging.call("server_time_ms")
         staging.call("search_executions", namespace=None)
         staging.call("start_bulk", filter={"namespace": "prod"})
-        assert caplog.messages == []
-        for _ in range(2):
+        with pytest.raises(ValueError, match="set namespace in the arguments"):
             staging.call("search_executions")
+        with pytest.raises(ValueError, match="set namespace in filter"):
             staging.call("start_bulk", filter={"kind": "t"})
-    assert [message.split()[0] for message in caplog.messages] == ["call('search_executions')", "call('start_bulk')"]
 
 
 def test_a_handler_is_warned_of_a_submit_into_its_own_group(leasehold, caplog):
@@ -87,7 +86,7 @@ def test_a_child_starts_at_the_end_of_its_delay(leasehold):
     def handler(steps):
         for name, delay in ("past", -5), ("duration", 3600), ("time", due):
             steps.spawn(name, "child", name, delay=delay, spread=name == "duration")
-        with pytest.raises(StepFailed, match="ordered_by cannot be combined with delay"):
+        with pytest.raises(ValueError, match="ordered_by cannot be combined with delay"):
             steps.call("ordered", "child", delay=1, ordered_by="k")
 
     start(leasehold, handler, worker=worker).result()

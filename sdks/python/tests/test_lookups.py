@@ -5,10 +5,10 @@ from contextlib import closing
 from itertools import islice
 
 import pytest
-from conftest import start
+from conftest import eventually, start
 from operations import ROOT
 
-from leasehold import Client, Refused, limit_id
+from leasehold import Client, ExecutionFailed, Refused, limit_id
 
 
 @pytest.mark.parametrize("of", ["budget", "quota"])
@@ -27,10 +27,34 @@ def test_limits_go_by_name(leasehold, caplog):
     client.create_quota("seats", max_concurrent=1)
     start(leasehold, lambda _, ctx: [ctx.spend(name, tokens=4) for name in ("tokens", "typo")]).result()
     assert [(one["name"], one["usage"]) for one in client.call("list_budgets")["items"]] == [("tokens", {"tokens": 4})]
-    limits = client.submit("t", budgets=["tokens", "tokns"], quota="seats").explain()["limits"]
-    assert [limit.get("name") for limit in limits] == ["tokens", None, "seats"]
+    limits = client.submit("t", budgets=["tokens"], quota="seats").explain()["limits"]
+    assert [limit.get("name") for limit in limits] == ["tokens", "seats"]
     assert "budget typo" in caplog.text
-    assert "the budget tokns, which does not exist" in caplog.text
+
+
+def test_a_missing_limit_and_a_quota_of_zero_are_refused(leasehold):
+    client = leasehold.client
+    with pytest.raises(Refused, match=f"create the budget {limit_id('tokns', 'budget')}"):
+        client.submit("t", budgets=["tokns"])
+    flow = client.flow("f")
+    flow.add("a", "t", quota="seets")
+    with pytest.raises(Refused, match="create the quota"):
+        flow.submit()
+    for limit in "max_concurrent", "rate", "total_max_concurrent", "total_rate":
+        with pytest.raises(ValueError, match="must be at least 1"):
+            client.put_quota("seats", **{limit: 0})
+
+
+def test_a_reservation_waits_for_a_missing_budget_and_gets_nothing_from_an_empty_one(leasehold, caplog):
+    def handler(_, ctx):
+        with ctx.reserve("credit", tokens=1000):
+            return "spent"
+
+    run = start(leasehold, handler)
+    eventually(lambda: "budget credit does not exist" in caplog.text)
+    leasehold.client.create_budget("credit", tokens=0)
+    with pytest.raises(ExecutionFailed, match="out of tokens"):
+        run.result()
 
 
 def test_an_older_server_gets_only_the_id(mock_server):

@@ -236,7 +236,7 @@ def test_an_older_server_gets_the_declaration_without_actors(leasehold: Engine, 
         assert len(eventually(lambda: leasehold.client.call("list_tasks")["items"])) == 3
 
 
-def test_an_ask_that_overtakes_a_tell_is_named_once(leasehold: Engine, caplog: pytest.LogCaptureFixture) -> None:
+def test_an_ask_that_would_overtake_a_tell_parks_before_it_is_sent(leasehold: Engine) -> None:
     def reserve(self: Wallet, to: str, steps: SyncSteps) -> None:
         self.tell(Wallet.at("b"), Wallet.add, 0)
         steps.ask("first", Wallet.at(to), Wallet.add, 1, undo=None)
@@ -244,6 +244,8 @@ def test_an_ask_that_overtakes_a_tell_is_named_once(leasehold: Engine, caplog: p
 
     leasehold.stub(Wallet.reserve, reserve)
     start(leasehold, Wallet)
-    for to, count in ("c", 0), ("b", 1):
-        leasehold.client.actor(Wallet, "a").ask(Wallet.reserve, to)
-        assert caplog.text.count("after a tell, but the ask arrives first") == count
+    leasehold.client.actor(Wallet, "a").ask(Wallet.reserve, "c")
+    before = leasehold.client.actor(Wallet, "b").state()
+    with pytest.raises(AssertionError, match="would arrive before an earlier tell"):
+        leasehold.client.actor(Wallet, "a").submit(Wallet.reserve, "b").wait()
+    assert leasehold.client.actor(Wallet, "b").state() == before

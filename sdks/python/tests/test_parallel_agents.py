@@ -21,7 +21,11 @@ from conftest import Program, eventually
 pytestmark = pytest.mark.interop
 
 SDKS = Path(__file__).parents[2]
-RELEASES = {"0.3.0": "fff50b8c7167a5006275a8ddd1401bc7a71ccad8", "0.4.0": "b1a6734be7662d718522f92559436ca4198f8109"}
+RELEASES = {
+    "0.3.0": "fff50b8c7167a5006275a8ddd1401bc7a71ccad8",
+    "0.4.0": "b1a6734be7662d718522f92559436ca4198f8109",
+    "0.6.0": "6885e63bd56b5da2c23e31e5fad4aaae56828ac2",
+}
 CUSTOMERS = ("ann", "bob", "cy")
 CALLS = ("model", "tool", "answer")
 FAULTS = [("429", "model"), ("429", "answer"), *(("kill", call) for call in CALLS)]

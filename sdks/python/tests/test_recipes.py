@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 from contextlib import closing
+from datetime import timedelta
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -100,19 +101,23 @@ def test_troubleshooting_quotes_real_messages(leasehold, caplog):
         await steps.run("charge", fail)
 
     leasehold.start(worker)
+    client.create_quota("provider", max_concurrent=1)
     runs = [
         client.submit("order", "topic", quota="provider"),
         client.submit("order", "outage"),
         client.submit("mail", lane="mails"),
         client.submit("resize"),
     ]
+    client.submit("mail")
     runs[0].send("payed", 1)
-    for kind in "mail", "order":
-        client.submit(kind, idempotency_key="A-1")
+    for payload in "first", "second":
+        client.submit("order", payload, idempotency_key="A-1")
     leasehold.advance(20)
     with pytest.raises(AssertionError, match="used twice"):
         client.submit("order", "misuse").wait()
     output = caplog.text + "".join(command("explain", run.id) for run in runs)
+    leasehold.advance(timedelta(days=2))  # An undo is retried for about a day.
+    output += command("explain", runs[1].id)
     with socket.socket() as deaf:
         deaf.bind(("127.0.0.1", 0))
         output += command("stats", f"--url=http://127.0.0.1:{deaf.getsockname()[1]}")

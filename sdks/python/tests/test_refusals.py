@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from conftest import PATIENCE, eventually, forward, serve, working
+from conftest import eventually, forward, serve, working
 
 from leasehold import Actor, AsyncClient, Child, Client, ExecutionFailed, StepFailed, Task, Wait, Worker
 
@@ -11,7 +11,7 @@ TOKEN = "0123456789abcdef0123"
 SHOP = {"role": "worker", "namespace": "shop"}
 
 
-def test_a_key_that_may_not_submit_the_undo_fails_the_step_once(tmp_path):
+def test_a_key_that_may_not_submit_the_undo_parks_after_one_charge(tmp_path):
     async def check(cause, terms, namespace, lane):
         root, charges = AsyncClient(url, token=TOKEN), []
         key = await root.call("create_api_key", name=cause, **terms)
@@ -19,17 +19,21 @@ def test_a_key_that_may_not_submit_the_undo_fails_the_step_once(tmp_path):
 
         @worker.on("order")
         def order(steps):
-            if charges:
-                return "charged again"
-            with pytest.raises(StepFailed, match=cause) as failed:
-                steps.run("charge", charges.append, undo=lambda _: Child("refund", lane=lane))
             with pytest.raises(StepFailed, match=cause):
                 steps.call("mail", "mail", lane=lane)
-            return failed.value.category, len(charges)
+            steps.run("charge", charges.append, undo=lambda _: Child("refund", lane=lane))
+
+        def park(id):
+            with Client(url, token=TOKEN) as client:
+                entries = client.execution(id).steps
+                return eventually(lambda: [one for one in entries() if one.get("category") == "step_misused"])[0]
 
         async with worker.lifespan():
             run = await root.submit("order", lane=f"shop:{cause}", namespace=namespace)
-            return await run.result(PATIENCE)
+            reason = (await asyncio.to_thread(park, run.id))["reason"]
+        assert reason.startswith('step "charge" has taken effect')
+        assert cause in reason
+        return len(charges)
 
     async def check_all():
         return await asyncio.gather(
@@ -39,7 +43,7 @@ def test_a_key_that_may_not_submit_the_undo_fails_the_step_once(tmp_path):
         )
 
     with serve(tmp_path, http__token=TOKEN, store__kind="memory") as url:
-        assert asyncio.run(check_all()) == [["step_refused", 1]] * 3
+        assert asyncio.run(check_all()) == [1] * 3
 
 
 def test_a_key_that_may_not_tell_fails_the_message_and_stores_nothing(tmp_path):

@@ -1,5 +1,6 @@
 """Steps that reverse others, steps whose errors are mapped, and children that nobody awaits."""
 
+import asyncio
 import sqlite3
 from contextlib import closing, suppress
 from datetime import timedelta
@@ -8,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import start
+from conftest import parked, start, start_parking
 
 from leasehold import (
     Actor,
@@ -63,6 +64,23 @@ def test_a_step_may_reverse_an_ask(leasehold: Engine) -> None:
         start(leasehold, order, worker=worker).result()
     leasehold.advance()
     assert leasehold.client.actor(Stock, 1).state().count == 10
+
+
+def test_a_workflow_does_not_complete_without_an_ask_that_it_has_abandoned(leasehold: Engine) -> None:
+    async def order(steps: Steps) -> None:
+        reserving = asyncio.create_task(steps.ask("reserve", Stock.at(1), Stock.take, undo=Stock.put_back))
+        await asyncio.sleep(0)
+        reserving.cancel()
+        await steps.run("backorder", lambda _: None)
+
+    worker = Worker()
+    worker.actor(Stock)
+    run, stock = start_parking(leasehold, order, worker=worker), leasehold.client.actor(Stock, 1)
+    assert 'step "reserve" took effect' in parked(leasehold, run)
+    assert stock.state().count == 9
+    run.cancel()
+    leasehold.advance()
+    assert stock.state().count == 10
 
 
 def test_a_wrong_undoes_is_refused_before_the_body_runs(leasehold: Engine) -> None:
@@ -120,7 +138,7 @@ def test_a_wrong_on_error_is_named(leasehold: Engine) -> None:
     with pytest.raises(TypeError, match="must be a function"):
         Task("t", step_defaults={"on_error": 5})
     run = start(leasehold, lambda steps: steps.run("a", Api(OSError()).call, on_error=lambda _: 60, retries=0))
-    with pytest.raises(ExecutionFailed, match="on_error must return Delay, Permanent or None, got 60"):
+    with pytest.raises(AssertionError, match="on_error must return Delay, Permanent or None, got 60"):
         run.result()
 
 
@@ -145,13 +163,19 @@ def test_a_refused_child_that_nobody_awaits_shows_in_its_parent(leasehold: Engin
         steps.spawn("next", "page", detached=True, tags={"org": "1"})
 
     leasehold.stub("awaiting", awaiting)
-    leasehold.stub("blocking", lambda steps: steps.spawn("next", Task("page", int), "x", detached=True) and None)
+    leasehold.stub("blocking", lambda steps: steps.spawn("next", "page", "x" * (8 << 20), detached=True) and None)
     leasehold.start(Worker())
     for kind in "awaiting", "blocking":
         run = leasehold.client.submit(kind)
         assert run.wait() == "completed"
         assert [(entry["name"], entry["category"]) for entry in run.steps()] == [("next", "step_refused")]
         assert "step_refused" in str(run.explain())
+
+
+def test_an_invalid_payload_of_a_child_that_nobody_awaits_is_raised(leasehold: Engine) -> None:
+    run = start(leasehold, lambda steps: steps.spawn("next", Task("page", int), "x", detached=True) and None)
+    with pytest.raises(ExecutionFailed, match="invalid payload for 'page'"):
+        run.result()
 
 
 def test_a_chain_of_detached_pages_runs_to_its_end(leasehold: Engine) -> None:

@@ -157,6 +157,9 @@ def test_http_and_a_transaction_accept_the_same_options(tmp_path: Path) -> None:
     with Engine(db=path) as engine, closing(sqlite3.connect(path, timeout=PATIENCE)) as connection:
         submit = partial(engine.client.submit, "t", 1)
         tell = partial(engine.client.actor(Counter, 1).tell, Counter.add, on_failure="skip")
+        engine.client.create_quota("q", max_concurrent=1)
+        for name in "b", *(f"b{number}" for number in range(65)):
+            engine.client.create_budget(name, tokens=1)
         unlike, accepted = [], 0
         for call, table in (submit, SHARED_OPTIONS + SUBMIT_OPTIONS), (tell, SHARED_OPTIONS):
             for options in table:

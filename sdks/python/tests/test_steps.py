@@ -7,13 +7,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
-from uuid import UUID, uuid4
 
 import pytest
-from conftest import PATIENCE, eventually, start
+from conftest import PATIENCE, eventually, parked, start, start_parking
 from pydantic import BaseModel, Field
 
-from leasehold import Delay, ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait
+from leasehold import Delay, ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait, Worker
 
 
 def test_a_sleep_of_30_days_waits_for_no_real_time(leasehold):
@@ -41,16 +40,22 @@ def test_a_value_has_one_type_on_the_first_run_and_on_later_ones(leasehold):
     def handler(steps):
         typed = steps.run("typed", lambda _: hold, returns=Hold)
         seen.append(
-            [typed, steps.run("plain", lambda _: (hold.at, {1: 2})), steps.run("raw", lambda _: b"\xff", returns=bytes)]
+            [
+                typed,
+                steps.run("plain", lambda _: (hold.at, {"1": 2})),
+                steps.run("raw", lambda _: b"\xff", returns=bytes),
+            ]
         )
-        for name, value in ("object", object()), ("nan", float("nan")), ("bytes", b"1"):
-            with pytest.raises(StepFailed) as failed:
-                steps.run(name, lambda _, value=value: value)
-            assert failed.value.category == "step_refused"
         steps.sleep("park", 1)
 
     start(leasehold, handler).result()
     assert seen == [[hold, ["2030-01-01T00:00:00Z", {"1": 2}], b"\xff"]] * 2
+
+
+@pytest.mark.parametrize("value", [object(), float("nan"), b"1"], ids=["object", "nan", "bytes"])
+def test_a_value_that_cannot_be_stored_parks(leasehold, value):
+    run = start_parking(leasehold, lambda steps: steps.run("odd", lambda _: value))
+    assert 'step "odd" has taken effect, but its result cannot be stored' in parked(leasehold, run)
 
 
 def test_a_payload_that_does_not_fit_fails_with_the_name_of_its_field(leasehold):
@@ -263,18 +268,20 @@ def test_stored_steps_keep_their_outcomes_under_other_arguments(leasehold, chang
     assert run.result() == [7, None, "timed_out"]
 
 
-def test_a_default_tells_a_timeout_from_a_message_without_a_value(leasehold, caplog):
+def test_a_default_tells_a_timeout_from_a_message_without_a_value(leasehold):
     def handler(steps):
-        steps.receive("unclear", "confirmed", timeout=3600)
+        steps.receive("unclear", "confirmed", timeout=3600, **options)
         steps.receive("endless", "confirmed")
         return [steps.receive(name, "confirmed", timeout=3600, default="lapsed") for name in ("sent", "unsent")]
 
-    run = start(leasehold, handler)
+    options = {}
+    run = start_parking(leasehold, handler)
     for _ in range(3):
         run.send("confirmed")
+    assert "would look the same as the timeout" in parked(leasehold, run)
+
+    options["default"] = None
     assert run.result() == [None, "lapsed"]
-    (warning,) = [message for message in caplog.messages if "looks the same as a timeout" in message]
-    assert f"'unclear' of {run.id} at {__file__}:" in warning
 
 
 def test_an_await_before_carried_is_named(leasehold):
@@ -312,7 +319,7 @@ def test_close_leaves_an_unreadable_message_even_if_later_code_could_read_it(lea
         steps.sleep("flush", 600)
         return rest
 
-    run = start(leasehold, handler)
+    run = start(leasehold, handler, worker=Worker(on_bug="fail"))
     for value in 1, "two", 3:
         run.send("item", value)
     run.send("go")
@@ -344,16 +351,3 @@ def test_a_key_of_a_spend_that_is_given_by_name_is_refused(leasehold):
             return str(error)
 
     assert "as in ctx.spend(budget, step.idempotency_key()" in start(leasehold, handler).result()
-
-
-def test_a_default_that_is_new_on_each_run_is_named(leasehold, caplog):
-    class Order(BaseModel):
-        id: UUID = Field(default_factory=uuid4)
-
-    def handler(orders: list[Order], steps):
-        pass
-
-    start(leasehold, handler, [Order()]).result()
-    assert caplog.messages == []
-    leasehold.client.submit("t", [{}]).result()
-    assert "omits 0.id, whose default changes on each run" in caplog.text

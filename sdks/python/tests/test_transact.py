@@ -1,17 +1,18 @@
 """`transact` on connections that are set up in other ways, and with bodies that end its transaction."""
 
 import asyncio
+import re
 import sqlite3
 import sys
 import threading
-from contextlib import closing
+from contextlib import closing, nullcontext
 from functools import partial
 from uuid import uuid4
 
 import psycopg
 import pytest
 import sqlalchemy
-from conftest import PATIENCE, alchemy, eventually, seats
+from conftest import PATIENCE, alchemy, eventually, parked, seats, start_parking
 from django.db import connections
 from django.db.transaction import atomic, on_commit
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
@@ -254,20 +255,20 @@ def test_an_idle_thread_keeps_djangos_connection_only_for_its_age(leasehold, ali
     used[0].close()
 
 
-def test_a_park_inside_atomic_is_logged_with_its_line(leasehold, postgres, caplog):
-    unwound = threading.Semaphore(0)
-
+def test_a_step_inside_atomic_parks_before_its_body_runs(leasehold, postgres):
     def handler(steps):
-        try:
-            steps.sleep("outside", 600)
-            with atomic():
-                steps.sleep("inside", 600)
-        finally:
-            unwound.release()
+        with atomic() if is_broken else nullcontext():
+            steps.run("write", lambda step: writes.append(step.name))
+            steps.sleep("later", 600)
 
-    result(leasehold, handler)
-    assert all(unwound.acquire(timeout=PATIENCE) for _ in range(3))
-    assert caplog.text.count(f"inside Django's atomic at {__file__}:") == 1
+    is_broken, writes = True, []
+    run = start_parking(leasehold, handler)
+    assert re.search(f"at {re.escape(__file__)}:.* inside Django's atomic", parked(leasehold, run))
+    assert writes == []
+
+    is_broken = False
+    run.result()
+    assert writes == ["write"]
 
 
 def test_the_proof_depends_on_no_factory_and_no_search_path(leasehold, postgres, connect):

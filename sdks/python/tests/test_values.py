@@ -61,16 +61,27 @@ def test_another_class_of_a_union_and_a_plain_nan_are_refused():
         encode({"vote": Rejected(1)}, dict[str, Approved | Rejected])
     with pytest.raises(Misfit, match=r"scores\.1: JSON cannot represent nan"):
         encode({"scores": [1, nan]})
-    with pytest.raises(Misfit, match="a: Input should be a valid number"):
+    with pytest.raises(Misfit, match="a: JSON cannot represent nan"):
         encode({"a": nan}, dict[str, float])
 
 
-def test_a_change_on_which_a_program_may_rely_is_logged_once(caplog):
-    for _ in range(2):
-        assert encode([nan], list[float | None]).data == b"[null]"
-        encode("2030-01-01", date | str)
-        encode(date(2030, 1, 1), date | str)
-    assert ["is read back as" in message for message in caplog.messages] == [True, True]
+def test_a_value_that_would_be_read_back_as_another_is_refused():
+    class Swapped(BaseModel):
+        one: int = Field(serialization_alias="other")
+        other: int = Field(serialization_alias="one")
+
+    class Rounded(BaseModel):
+        cents: Annotated[int, PlainSerializer(lambda cents: cents / 100)] = Field(0, serialization_alias="euros")
+
+    assert encode(date(2030, 1, 1), date | str).data == b'"2030-01-01"'
+    for value, declared, fault in [
+        ([nan], list[float | None], "0: JSON cannot represent nan"),
+        ("2030-01-01", date | str, "is str, but is read back as date"),
+        (Swapped(one=1, other=2), Swapped, "read back as another field"),
+        (Rounded(cents=150), Rounded, "euros cannot be read back"),
+    ]:
+        with pytest.raises(Misfit, match=fault):
+            encode(value, declared)
 
 
 def test_loss_that_the_type_asks_for_stays(caplog):
@@ -88,3 +99,8 @@ def test_loss_that_the_type_asks_for_stays(caplog):
     ]:
         assert json.loads(encode(holder(field=value), holder).data).get("field") == stored
     assert caplog.messages == []
+
+
+def test_an_error_hides_a_key_that_looks_like_data():
+    with pytest.raises(Misfit, match=r"^\?\.card: Input should be a valid integer"):
+        decode(b'{"ann@example.com": {"card": "x"}}', dict[str, dict[str, int]])

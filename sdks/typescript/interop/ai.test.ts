@@ -98,15 +98,38 @@ test.for([[generateText], [streamText], [generateText, "suspend"]] as const)(
   },
 );
 
-test.for([undefined, true, false])("with encryption and showArguments %s", async (showArguments) => {
+test.for([true, false])("with encryption and showArguments %s", async (showArguments) => {
   const codec = new Codec({ layers: [encryption({ keys: { k: "0".repeat(64) }, current: "k" })] });
-  const { file, subjects, start, log } = await world(1000, undefined, codec);
+  const { file, subjects, start } = await world(1000, undefined, codec);
   const agent = durable(new ToolLoopAgent(shop(file)), { showArguments });
   const run = await start(async () => (await agent.generate(ask([REFUND]))).text);
   expect(await subjects()).toEqual([showArguments === false ? "refund" : 'refund {"cents":5}']);
   await run.approve("shop/refund/c0/approval");
   expect([await run.result(), (await frames(run)).join("")]).toEqual(["Done refund:5", "Done refund:5"]);
-  expect(log.filter((line) => line.includes("unencrypted"))).toHaveLength(showArguments === undefined ? 1 : 0);
+});
+
+test("with encryption an approval parks until showArguments is set, unless it was asked", async () => {
+  const codec = new Codec({ layers: [encryption({ keys: { k: "0".repeat(64) }, current: "k" })] });
+  const { leasehold, client, file, subjects } = await world(1000, undefined, codec);
+  const options: { showArguments?: boolean } = {};
+  const agent = new ToolLoopAgent(shop(file));
+  const own = worker({ codec }).on("t", async (_, steps) => {
+    const { text } = await durable(agent, options).generate(ask([REFUND]));
+    await steps.sleep("later", { minutes: 1 });
+    return text;
+  });
+  await leasehold.start(own);
+  const run = await client.submit("t", null);
+  await expect(run.result()).rejects.toThrow("unencrypted; set showArguments: true");
+  expect(await subjects()).toEqual([]);
+
+  options.showArguments = true;
+  await leasehold.advance({ hours: 1 });
+  expect(await subjects()).toEqual(['refund {"cents":5}']);
+
+  delete options.showArguments;
+  await run.approve("shop/refund/c0/approval");
+  expect(await run.result()).toBe("Done refund:5");
 });
 
 test("a broken stream is retried with a mark, and a refusal is not", async () => {

@@ -149,8 +149,8 @@ const UNSUPPORTED = /^((generate|stream)(Object|Image|Speech|Video)|embed|embedM
  * If several calls need approval, the agent requests the approvals one at a time. The tool receives exactly the
  * arguments that the approver saw. An actor method that waits for approval needs the `holdsKey` option. Approvers see
  * the tool's name and up to 4,096 bytes of its arguments. To show your own text instead, set `subject` on the wait that
- * you pass as `approval`. A worker with encryption warns that the arguments are not encrypted, unless you set
- * `showArguments` explicitly.
+ * you pass as `approval`. That text is never encrypted, so with encryption you must set `subject` or `showArguments`.
+ * Until you do, the execution parks before it asks for approval.
  */
 export function durable<T extends { readonly settings: object } | ((settings: never) => unknown)>(
   agent: T,

@@ -173,7 +173,8 @@ class Engine implements AsyncDisposable {
    */
   async #checkPoison(): Promise<void> {
     if (!this.#pools.some((pool) => pool.hasMetMailboxes)) return;
-    for (const { name, key, paused } of (await this.client.call("list_actors", { stuck: true })).items) {
+    for (const { name, key, paused } of (await this.client.call("list_actors", { stuck: true, namespace: undefined }))
+      .items) {
       if (!paused?.poison || this.#poisons.has(paused.poison)) continue;
       this.#poisons.add(paused.poison);
       const reason = (await this.client.execution(paused.poison).status()).failure_reason ?? "the message expired";

@@ -228,7 +228,9 @@ test("a replay repeats an undone ask, and keeps other steps if told to", async (
   e.stub(Log, {
     async act(me, _, steps) {
       await steps.run("once", () => calls++);
-      return (await steps.ask("ask", Log.at("other")).add(1, { undo: "add" })) + me.state.lines[0]!.value;
+      const count = await steps.ask("ask", Log.at("other")).add(1, { undo: "add" });
+      if (!me.state.lines[0]) throw new Permanent("the log is empty");
+      return count + me.state.lines[0].value;
     },
   });
   const run = await log.submit.act();

@@ -1,11 +1,14 @@
 // Parallel runs with one prompt find their own steps. Python's test_parallel_agents.py has the long version.
 import { APICallError, generateText, simulateReadableStream, smoothStream, streamText, ToolLoopAgent } from "ai";
 import { MockLanguageModelV4 } from "ai/test";
-import { currentStep, type Steps, Transient } from "leasehold";
+import { Client, currentStep, type Steps, Transient } from "leasehold";
 import { durable } from "leasehold/ai";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { engine, signal, worker } from "./rig.js";
+import type * as Stored from "../src/agents/stored-runs.js";
+import { engine, root, signal, worker } from "./rig.js";
+
+const { StoredRuns } = (await import(`${root}dist/agents/stored-runs.js`)) as typeof Stored;
 
 const CUSTOMERS = ["ann", "bob", "cy"];
 const prompt = "Summarise my account";
@@ -33,6 +36,16 @@ async function ask(text: string, variant: Variant): Promise<string> {
   return (await durable(agent, { stream: false }).generate({ prompt: question, options: options as never })).text;
 }
 
+/** Starts each agent as 0.6.0 does, which has no rule for parallel runs. Later runs see that in the journal. */
+function useOldJournal(): void {
+  // eslint-disable-next-line @typescript-eslint/unbound-method -- It is called with its object.
+  const { areChecked } = StoredRuns.prototype;
+  const spy = vi.spyOn(StoredRuns.prototype, "areChecked").mockImplementation(function (this: Stored.StoredRuns) {
+    return this.hasStarted && areChecked.call(this);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
 async function play(handler: (run: number, steps: Steps) => PromiseLike<unknown>) {
   const server = await engine();
   const own = worker();
@@ -43,11 +56,11 @@ async function play(handler: (run: number, steps: Steps) => PromiseLike<unknown>
 }
 
 test.for(["options", "modelId", "nothing"])("the first branch answers last, and differs in %s", async (differs) => {
-  const { result, log } = await play((run) =>
+  if (differs === "nothing") useOldJournal();
+  const { result } = await play((run) =>
     Promise.all(CUSTOMERS.map((name) => ask(name + run, { [differs]: name, isLimited: name === "ann" && run === 1 }))),
   );
   expect(result).toEqual(["ann2", "bob1", "cy1"]);
-  expect(log).not.toContain("equal input");
 });
 
 test.for(["options", "modelId"])("a new run that starts first lets the others claim theirs by %s", async (differs) => {
@@ -68,7 +81,7 @@ test.for(["modelId", "question"])("a deploy of a new %s keeps each answer with i
     return answers;
   });
   expect(result).toEqual(["ann2", "bob1", "cy1"]);
-  expect(log).toContain(changed === "modelId" ? "different settings or context" : "prompt");
+  expect(log.includes("different prompt")).toBe(changed === "question");
 });
 
 test("a deploy in the middle of a loop keeps the order of its answers", async () => {
@@ -112,16 +125,19 @@ function reversing(run: number, steps: Steps, work: (name: string) => Promise<un
 }
 
 test.for([false, true])("branches with equal input keep their answers, with generateText: %s", async (isFunction) => {
+  useOldJournal();
   const answers = await resumed((run, steps) => reversing(run, steps, (name) => ask(name + run, { isFunction })));
   expect(answers).toEqual(["ann1", "bob1", "cy1"]);
 });
 
 test("branches that repeat an equal input in another order park", async () => {
+  useOldJournal();
   const twice = async (name: string) => [await callTool(() => name), await callTool(() => name)];
   await expect(resumed((run, steps) => reversing(run, steps, twice))).rejects.toThrow("parallel run with equal input");
 });
 
 test("equal runs without tools park too if a hook may change their instructions", async () => {
+  useOldJournal();
   const prepared = (text: string) => {
     const model = new MockLanguageModelV4({ doGenerate: { ...finish, content: [{ type: "text", text }] } as never });
     return durable(generateText, { stream: false })({ model, prompt, prepareStep: () => ({ instructions: text }) });
@@ -143,6 +159,7 @@ async function streamed(text: string, hasTool: boolean, before?: () => Promise<u
 test.for(["in one turn", "in a row", "after a step", "after a run", "after I/O", "after I/O without tools"])(
   "equal runs whose branches are unknown start %s",
   async (when) => {
+    useOldJournal();
     const hasTool = !when.endsWith("without tools");
     const answers = resumed(async (run, steps) => {
       const hasStarted = signal();
@@ -274,4 +291,140 @@ test.for([undefined, true])("smoothStream warns unless stream is set: %s", async
   const call = { prompt, experimental_transform: smoothStream() as never };
   const { result, log } = await play(async () => (await agent.stream(call)).text);
   expect([result, log.includes("set stream: true")]).toEqual(["Done", !stream]);
+});
+
+/** Answers tickets with an agent whose tool knows the ticket, and records the calls. */
+function desk() {
+  const refunds: string[] = [];
+  const content = [{ type: "tool-call", toolCallId: "c", toolName: "refund", input: "{}" }];
+  const model = new MockLanguageModelV4({ doGenerate: { ...finish, content } as never });
+  const answer = async (ticket: string, { isNamed = false, question = prompt, isDynamic = false }) => {
+    const tools = { refund: { inputSchema: z.object({}), execute: () => (refunds.push(ticket), ticket) } };
+    const prepareStep = isDynamic ? () => ({ instructions: ticket }) : undefined;
+    const agent = durable(generateText, { stream: false, ...(isNamed && { name: ticket }) });
+    const { toolResults } = await agent({ model, prompt: question, tools, prepareStep });
+    return `${ticket}:${String(toolResults[0]!.output)}`;
+  };
+  return { answer, calls: () => [model.doGenerateCalls.length, refunds.toSorted().join("")] };
+}
+
+/** Starts a branch for each ticket once the earlier ones in `order` have finished, as outside I/O might. */
+function inTurn<T>(tickets: string, order: string, work: (ticket: string) => Promise<T>): Promise<T[]> {
+  const done = new Map([...order].map((ticket) => [ticket, signal()]));
+  const branch = async (ticket: string) => {
+    await done.get(order[order.indexOf(ticket) - 1]!);
+    const answer = await work(ticket);
+    done.get(ticket)!.resolve();
+    return answer;
+  };
+  return Promise.all([...tickets].map(branch));
+}
+
+/** Returns the result of `work`, which first parks `times` times for `reason`. */
+async function afterParking(reason: string, times: number, work: (run: number) => Promise<unknown>) {
+  const server = await engine();
+  let runs = 0;
+  const handler = async (_: unknown, steps: Steps) => {
+    const answers = await work(++runs);
+    await steps.call("later", "pause", null);
+    return answers;
+  };
+  // The worker runs outside the test kit, which would throw at a park.
+  await worker({ url: server.url })
+    .on("t", handler)
+    .on("pause", () => null)
+    .start();
+  const execution = await new Client({ url: server.url }).submit("t", null);
+  const result = await execution.result();
+  const parks = (await execution.steps()).filter(({ category }) => category === "step_misused");
+  expect(parks.map((park) => park.reason)).toEqual(Array(times).fill(expect.stringContaining(reason)));
+  return result;
+}
+
+test.for([false, true])("branches that share a queue need names for computed instructions: %s", async (isNamed) => {
+  const { answer, calls } = desk();
+  const answers = resumed((run) => {
+    const queue = ["a", "b"];
+    return inTurn("xy", run === 1 ? "xy" : "yx", () => answer(queue.shift()!, { isNamed, isDynamic: true }));
+  });
+  if (isNamed) expect(await answers).toEqual(["b:b", "a:a"]);
+  else await expect(answers).rejects.toThrow("a hook may change its instructions; give each run its own name");
+  expect(calls()).toEqual(isNamed ? [2, "ab"] : [0, ""]);
+});
+
+test("equal input parks every branch until the runs have names", async () => {
+  const { answer, calls } = desk();
+  const seen = new Set<string>();
+  const answers = await afterParking("another run has equal input", 2, (run) => {
+    const queue = run === 2 ? ["b", "a"] : ["a", "b"];
+    return inTurn("xy", "xy", async () => {
+      const text = await answer(queue.shift()!, { isNamed: run > 2 });
+      seen.add(text);
+      return text;
+    });
+  });
+  expect([answers, [...seen], calls()]).toEqual([
+    ["a:a", "b:b"],
+    ["a:a", "b:b"],
+    [2, "ab"],
+  ]);
+});
+
+test("a time in the prompt parks until the runs have names", async () => {
+  const { answer, calls } = desk();
+  const answers = await afterParking("its input differs from the stored input", 1, (run) =>
+    Promise.all(["a", "b"].map((ticket) => answer(ticket, { isNamed: run > 2, question: `${run} ${ticket}` }))),
+  );
+  expect([answers, calls()]).toEqual([
+    ["a:a", "b:b"],
+    [2, "ab"],
+  ]);
+});
+
+test.for([
+  ["parallel", "equal"],
+  ["parallel", "different"],
+  ["sequential", "equal"],
+  ["sequential", "different"],
+])("adding names to %s runs with %s input keeps the stored runs", async ([order, input]) => {
+  useOldJournal();
+  const { answer, calls } = desk();
+  const { result } = await play(async (run, steps) => {
+    const tickets = run === 1 ? "ab" : "abc";
+    const work = (ticket: string) => answer(ticket, { isNamed: run > 1, question: input === "equal" ? "Hi" : ticket });
+    const answers = order === "parallel" ? await inTurn(tickets, tickets, work) : [];
+    if (order === "sequential") for (const ticket of tickets) answers.push(await work(ticket));
+    await steps.sleep("first", { minutes: 1 });
+    await steps.sleep("second", { minutes: 1 });
+    return answers;
+  });
+  expect([result, calls()]).toEqual([
+    ["a:a", "b:b", "c:c"],
+    [3, "abc"],
+  ]);
+});
+
+test("a new named run leaves an unnamed branch its steps", async () => {
+  const { answer, calls } = desk();
+  const answers = await resumed((run) =>
+    inTurn(
+      "ab",
+      "ba",
+      async (ticket) => (run > 1 || ticket === "a") && answer(ticket, { isNamed: ticket === "b", question: ticket }),
+    ),
+  );
+  expect([answers, calls()]).toEqual([
+    ["a:a", "b:b"],
+    [2, "ab"],
+  ]);
+});
+
+test("a named run that is inserted takes no answer to another prompt", async () => {
+  const { answer, calls } = desk();
+  const answers = resumed(async (run) => {
+    if (run > 1) await answer("b", { isNamed: true, question: "b" });
+    await answer("a", { question: "a" });
+  });
+  await expect(answers).rejects.toThrow("is either new, or continues an unnamed run");
+  expect(calls()).toEqual([1, "a"]);
 });

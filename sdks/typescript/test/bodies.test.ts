@@ -129,23 +129,6 @@ test("a person may repeat a vote after the wait has ended, and another is refuse
   await expect(run.approve("boss", { by: "ben" })).rejects.toMatchObject({ name: "Refused" });
 });
 
-test("a default that differs from run to run is logged with its field", async () => {
-  const e = await engine();
-  const input = z.object({
-    tags: z.array(z.string()).default([]),
-    order: z.object({ id: z.string().default(() => crypto.randomUUID()) }),
-  });
-  const pay = task("pay", { input });
-  const returns = z.object({ at: z.coerce.date().default(() => new Date()) });
-  const w = worker().on(pay, (_, steps) => steps.run("stamp", () => ({}) as never, { returns }));
-  await e.start(w);
-  for (const order of [{ id: "A" }, {}, {}]) await (await e.client.submit(pay, { order })).result();
-  expect(w.lines).toEqual([
-    expect.stringContaining('"at" for the value'),
-    expect.stringContaining('"order.id" for the payload'),
-  ]);
-});
-
 test("a receive on a closed topic is misuse once nothing else can move", async () => {
   const e = await engine();
   const seen: unknown[] = [];
@@ -162,10 +145,10 @@ test("a receive on a closed topic is misuse once nothing else can move", async (
   expect(seen[0]).toEqual([1, 2]);
 });
 
-test("close leaves an unreadable message, even if later code could read it", async () => {
+test("with onBug fail, close leaves an unreadable message, even if later code could read it", async () => {
   const e = await engine();
   let returns: z.ZodType = z.number();
-  const w = worker().on("batch", async (_, steps) => {
+  const w = worker({ onBug: "fail" }).on("batch", async (_, steps) => {
     const rest = await steps.close("rest", "item", { returns });
     returns = z.unknown();
     await steps.sleep("flush", { hours: 1 });
@@ -203,10 +186,10 @@ test.for([0, 400])("a backoff after a try of %i s stays in the run only if anoth
 test("a class in a step's retryOn includes its subclasses", async () => {
   class Reset extends RangeError {}
   const e = await engine();
-  const errors = [new Reset(), new RangeError(), new TypeError(), new Reset()];
+  const errors = [new Reset(), new RangeError(), new SyntaxError(), new Reset()];
   const fail = () => Promise.reject(errors.shift()!);
   await e.start(worker().on("call", (_, steps) => steps.run("api", fail, { retryOn: [RangeError] })));
-  await expect((await e.client.submit("call")).result()).rejects.toMatchObject({ category: "TypeError" });
+  await expect((await e.client.submit("call")).result()).rejects.toMatchObject({ category: "SyntaxError" });
 });
 
 test.for(["step", "busy"])("a lost body after a %s await is undone, although its rival has failed", async (before) => {

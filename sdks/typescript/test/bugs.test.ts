@@ -1,6 +1,6 @@
 // The failures of steps for which `onBug: "park"` waits for new code.
 import { runInNewContext } from "node:vm";
-import { Client, type Execution, Permanent, type Step, type StepFailed, task, Transient } from "leasehold";
+import { Client, type Execution, Permanent, type Step, type StepFailed, type Steps, task, Transient } from "leasehold";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { engine, until, worker } from "./rig.js";
@@ -10,7 +10,7 @@ const job = task<string, unknown>("job");
 /** The worker runs outside the test kit, which would throw at a park. */
 async function setUp() {
   const e = await engine();
-  const w = worker({ url: e.url, onBug: "park", stepDefaults: { retries: 1, backoff: { seconds: 0 } } });
+  const w = worker({ url: e.url, stepDefaults: { retries: 1, backoff: { seconds: 0 } } });
   return { e, w, client: new Client({ url: e.url }) };
 }
 
@@ -28,12 +28,12 @@ function typo({ retryCount }: Step): number {
   return retryCount;
 }
 
-test("only a programming error that may be retried parks", async () => {
+test("only a programming error parks", async () => {
   const cases: Record<string, { error: Error; retryOn?: string[]; parks: boolean }> = {
     type: { error: new TypeError("x".repeat(9000)), parks: true },
     realm: { error: runInNewContext("new TypeError()") as Error, parks: true },
     listed: { error: new TypeError(), retryOn: ["TypeError"], parks: true },
-    unlisted: { error: new TypeError(), retryOn: ["network"], parks: false },
+    unlisted: { error: new TypeError(), retryOn: ["network"], parks: true },
     fetch: { error: new TypeError("fetch failed", { cause: "ECONNRESET" }), parks: false },
     range: { error: new RangeError(), parks: false },
     permanent: { error: new Permanent("no", { category: "TypeError" }), parks: false },
@@ -49,21 +49,29 @@ test("only a programming error that may be retried parks", async () => {
     expect(await parks(await client.submit(job, name)), name).toBe(expected.parks);
 });
 
-test("a handler that has compensated or chosen an error fails", async () => {
-  const { w, client } = await setUp();
-  const seen = new Set<string>();
-  w.on(job, (reaction, steps) =>
-    steps.run("ship", typo).catch(async (failure: StepFailed) => {
-      seen.add(failure.reason.split("\n")[0]!);
-      if (reaction === "compensate") await steps.run("refund", () => null);
-      throw reaction === "choose" ? new Permanent("no shipping") : failure;
-    }),
-  );
-  await w.start();
+test("a handler cannot catch the bug of a body, unless an earlier run has followed it with a step", async () => {
+  const { e, w, client } = await setUp();
+  const seen: string[] = [];
+  const order = (ship: (step: Step) => unknown) => async (_: string, steps: Steps) => {
+    await steps.run("ship", ship).catch((failure: StepFailed) => seen.push(failure.reason));
+    await steps.run("invoice", () => null);
+    return steps.receive("paid", "paid");
+  };
 
-  for (const reaction of ["log", "choose", "compensate"])
-    expect(await parks(await client.submit(job, reaction)), reaction).toBe(reaction === "log");
-  expect([...seen]).toEqual(["ReferenceError: adress"]);
+  // This worker writes the journal that 0.6.0 left when a handler had caught a bug.
+  const marked = () => Promise.reject(new Permanent("[programming error] adress"));
+  const earlier = worker({ url: e.url, onBug: "fail" }).on(job, order(marked));
+  await earlier.start();
+  const old = await client.submit(job, "");
+  await until(async () => expect((await old.steps()).at(-1)?.name).toBe("invoice"));
+  await earlier.stop();
+  seen.length = 0;
+
+  await w.on(job, order(typo)).start();
+  await old.send("paid", 1);
+  expect(await old.result()).toBe(1);
+  expect(await parks(await client.submit(job, ""))).toBe(true);
+  expect(new Set(seen)).toEqual(new Set(["adress"]));
 });
 
 test("Promise.any parks for its steps, whose retryCount continues after the park", async () => {

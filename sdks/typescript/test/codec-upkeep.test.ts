@@ -16,13 +16,15 @@ class Shelf implements lh.Store {
   readonly objects = new Map<string, { data: Uint8Array; time: number }>();
   beforeDelete?: () => Promise<unknown>;
   afterList?: () => Promise<unknown>;
+  beforeGet?: () => Promise<unknown>;
 
   put(name: string, data: Uint8Array) {
     this.objects.set(name, { data, time: Date.now() });
     return Promise.resolve();
   }
 
-  get(name: string) {
+  async get(name: string) {
+    await this.#once("beforeGet");
     const found = this.objects.get(name);
     return found ? Promise.resolve(found.data) : Promise.reject(new Error("it is missing"));
   }
@@ -38,7 +40,7 @@ class Shelf implements lh.Store {
     this.objects.delete(name);
   }
 
-  async #once(hook: "afterList" | "beforeDelete") {
+  async #once(hook: "afterList" | "beforeDelete" | "beforeGet") {
     const act = this[hook];
     this[hook] = undefined;
     await act?.();
@@ -129,10 +131,24 @@ test("a fresh backup keeps an old state that has just changed", async () => {
   expect(await removeUnused(live.client, month)).toEqual([]);
   const { client } = await shelved(join(path, "backup.db"), shelf);
   expect((await client.actor(Cart, "ann").state()).text).toBe(LARGE);
-  // This use clears the mark, so the period begins again.
-  expect(await shelf.monthLater(client)).toEqual([]);
+  expect(await shelf.monthLater(client, { adopt: true })).toEqual([]);
   await put(client, "changed");
   expect([(await shelf.monthLater(client)).length, (await shelf.monthLater(client)).length]).toEqual([0, 1]);
+});
+
+test("a copy of the store removes no object of the original", async () => {
+  const path = folder();
+  const { e, shelf, client } = await shelved(join(path, "live.db"));
+  await put(client, LARGE);
+  const backup = await fetch(`${e.url}/v1/admin/backup`, { method: "POST" });
+  writeFileSync(join(path, "copy.db"), Buffer.from(await backup.arrayBuffer()));
+  await put(client, `${LARGE}later`, "bob");
+
+  const copy = await shelved(join(path, "copy.db"), shelf);
+  await put(copy.client, "changed");
+  for (let round = 0; round < 3; round++) expect(await shelf.monthLater(copy.client)).toEqual([]);
+  expect((await client.actor(Cart, "ann").state()).text).toBe(LARGE);
+  expect((await client.actor(Cart, "bob").state()).text).toBe(`${LARGE}later`);
 });
 
 test("a submit during the deletes keeps its object", async () => {
@@ -258,6 +274,22 @@ test("reencrypt keeps digits, order and schema, and leaves a state that is busy 
   await e.client.actor(Cart, "full").start("a");
 });
 
+test.for([undefined, "0 0 1 1 *"])(
+  "reencrypt skips a schedule that is edited or deleted meanwhile: %s",
+  async (cron) => {
+    const store = new Shelf();
+    const { client: old, url } = await engine({ codec: ring(["k1"], { store }) });
+    await old.putSchedule(schedule("report", "t", LARGE, rarely));
+
+    // The payload's object is read after the schedule.
+    store.beforeGet = () =>
+      cron ? old.putSchedule(schedule("report", "t", 1, { cron })) : old.deleteSchedule("report");
+    const done = await reencrypt(new Client({ url, codec: ring(["k1", "k2"], { store }) }));
+    expect(done).toEqual({ states: 0, schedules: 0, skipped: ["schedule default/report"] });
+    expect((await old.call("list_schedules", {})).items.map((one) => one.cron)).toEqual(cron ? [cron] : []);
+  },
+);
+
 test("a key is retired by following the manual", async () => {
   const store = lh.folderStore(folder());
   const e = await engine({ now: new Date("2030-01-01") });
@@ -275,7 +307,7 @@ test("a key is retired by following the manual", async () => {
   }
   async function definitions(client: Client) {
     const views = await Promise.all(["large", "flow"].map((name) => client.getSchedule(name)));
-    return views.map((view) => ({ ...view, schedule: { ...view.schedule, updated_at: null } }));
+    return views.map((view) => ({ ...view, version: null, schedule: { ...view.schedule, updated_at: null } }));
   }
 
   await put(e.client, "plain", "plain");

@@ -160,7 +160,7 @@ const LINES = {
     await steps.spawn(line.spawn, KIND, line.child, { detached: line.detached, ...startOptions(line) });
   },
   async call(line, steps) {
-    return [await steps.call(line.call, KIND, line.child, line.spread ? { spread: true } : {})];
+    return [await steps.call(line.call, line.kind ?? KIND, line.child, line.spread ? { spread: true } : {})];
   },
   async chain(line, steps) {
     await this.ask({ effect: `${line.chain}${line.pages}`, attempt: this.ctx.attempt });
@@ -381,13 +381,14 @@ const CALLS = {
   cancel_all: ({ group }, client) => client.cancelAll({ group, reason: "by the script" }),
   promote: (_call, _client, run) => run.promote(),
   replay: (_call, _client, run) => run.replay(),
+  force_replay: ({ replays }, _client, run) => run.replay({ force: true, ifReplays: replays }),
   replay_from: ({ step }, _client, run) => run.replay({ from: step }),
   async flow({ members }, client) {
     const flow = client.flow(KIND);
     const added = new Map();
     for (const member of members) {
       const [after, takes] = [member.after, member.takes].map((names) => names?.map((name) => added.get(name)));
-      const options = { ...policyOf(member), after, takes, quorum: member.quorum };
+      const options = { ...policyOf(member), after, takes, quorum: member.quorum, cancelRest: false };
       added.set(member.name, flow.add(member.name, member.kind, payloadOf(member), options));
     }
     return Object.fromEntries(Object.entries((await flow.submit()).ids).map(([name, id]) => [name, canonical(id)]));

@@ -13,7 +13,7 @@ const { Words } = (await import(`${root}dist/worker/words.js`)) as typeof Writer
 
 const vectors = JSON.parse(
   readFileSync(new URL("../../../tests/sdks/vectors/transcripts.json", import.meta.url), "utf8"),
-) as { name: string; items: [object, string][] }[];
+) as { name: string; items: [object, string][]; gaps?: number[] }[];
 
 const words = () => new Words(current()!.lease);
 
@@ -32,11 +32,26 @@ async function talk(w: ReturnType<typeof worker>) {
   return { run, result, payloads, text: transcript.text };
 }
 
-test.for(vectors)("a transcript: $name", ({ items }) => {
+test("a transcript of 12,000 frames keeps its beginning", async () => {
+  const e = await engine();
+  const lines = Array.from({ length: 12_000 }, (_, at) => `${at}\n`);
+  await e.start(
+    worker().on("log", async (_, _steps, ctx) => void (await Promise.all(lines.map((line) => ctx.emit(line))))),
+  );
+  const run = await e.client.submit("log");
+  await run.result();
+  const transcript = new Transcript();
+  for await (const item of run.follow()) transcript.add(item);
+  expect(transcript.text).toBe(lines.join(""));
+});
+
+test.for(vectors)("a transcript: $name", ({ items, gaps }) => {
   const defaults = { type: "frame", attempt_index: 0, frame_type: "stdout", mode: "durable", encoding: "utf8" };
   const transcript = new Transcript();
-  for (const [members, text] of items) {
-    transcript.add({ ...defaults, ...members } as FollowItem);
+  for (const [at, [members, text]] of items.entries()) {
+    const add = () => transcript.add({ ...defaults, ...members } as FollowItem);
+    if (gaps?.includes(at)) expect(add).toThrow("is missing");
+    else add();
     expect(transcript.text).toBe(text);
   }
 });

@@ -2,7 +2,7 @@
 import { json } from "node:stream/consumers";
 import { child, Client, schedule, task } from "leasehold";
 import { expect, test } from "vitest";
-import { engine, mock, recorder, worker } from "./rig.js";
+import { engine, mock, worker } from "./rig.js";
 
 test("cancelAll stays in the namespace of its client", async () => {
   const { client, url } = await engine();
@@ -34,20 +34,19 @@ test("cancelAll names the remedy on an older server", async () => {
   await expect(new Client({ url }).cancelAll({ group: "g" })).rejects.toThrow("does not support this call; upgrade it");
 });
 
-test("call warns once if it omits the namespace of its client", async () => {
-  const url = await mock((_, response) => response.end("{}"));
-  const { lines, logger } = recorder();
-  const staging = new Client({ url, logger, namespace: "staging" });
-  await new Client({ url, logger }).call("search_executions", {});
+test("call refuses to omit the namespace of its client, before it sends anything", async () => {
+  let requests = 0;
+  const url = await mock((_, response) => (requests++, response.end("{}")));
+  const staging = new Client({ url, namespace: "staging" });
+  await new Client({ url }).call("search_executions", {});
   await staging.call("server_time_ms", {});
   await staging.call("search_executions", { namespace: undefined });
   await staging.call("start_bulk", { action: "cancel", filter: { namespace: "prod" } });
-  expect(lines).toEqual([]);
-  for (const kind of ["a", "b"]) {
-    await staging.call("search_executions", { kind });
-    await staging.call("start_bulk", { action: "cancel", filter: { kind } });
-  }
-  expect(lines.map((line) => line.split(" ")[0])).toEqual(['call("search_executions")', 'call("start_bulk")']);
+
+  const refusal = 'pass namespace: "staging"';
+  await expect(staging.call("search_executions", { kind: "a" })).rejects.toThrow(refusal);
+  await expect(staging.call("start_bulk", { action: "cancel", filter: { kind: "a" } })).rejects.toThrow(refusal);
+  expect(requests).toBe(4);
 });
 
 test("a handler is warned of a submit into its own group", async () => {

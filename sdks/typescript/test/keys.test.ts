@@ -11,14 +11,13 @@ test("a duplicate that differs is named on its handle, and logged or refused", a
   const strict = { ...key, refuseDifferent: true };
   const { id } = await client.submit("order", 1, key);
   expect(await client.submit("order", 1, strict)).toMatchObject({ id, duplicate: true, differs: [] });
-  expect(await client.submit("refund", 1, key)).toMatchObject({ id, duplicate: true, differs: ["kind"] });
-  await expect(client.submit("refund", 1, strict)).rejects.toMatchObject({ code: "idempotency_conflict" });
+  await expect(client.submit("refund", 1, key)).rejects.toMatchObject({ code: "idempotency_conflict" });
+  const merged = await Promise.allSettled(["order", "refund", "order"].map((kind) => client.submit(kind, 1, key)));
+  expect(merged.map(({ status }) => status)).toEqual(["fulfilled", "rejected", "fulfilled"]);
+  await expect(client.submit("order", 2, strict)).rejects.toMatchObject({ code: "idempotency_conflict" });
   const many = await Promise.all([1, 2].map((n) => client.submit("mail", n, { idempotencyKey: "k" })));
   expect(many.map((run) => run.differs)).toEqual([[], ["payload"]]);
-  expect(lines.splice(0)).toEqual([
-    expect.stringMatching(`refund.*"A-1".*${id}.*kind`),
-    expect.stringMatching("payload"),
-  ]);
+  expect(lines.splice(0)).toEqual([expect.stringMatching("payload")]);
 
   for (const n of [1, 2]) await client.submit("cart", n, { singleton: "ann" });
   await (await client.submit("brief", 1, { idempotencyKey: "b", retention: { seconds: 1 } })).cancel();
@@ -108,4 +107,13 @@ test("keepKey needs its key", async () => {
   await expect(
     new Client({ url: (await engine()).url }).submit("a", 1, { singleton: "k", keepKey: true }),
   ).rejects.toThrow("needs an idempotencyKey");
+});
+
+test("a debounce runs with the options of its last submit", async () => {
+  const { client } = await engine();
+  const debounce = { key: "doc", wait: { minutes: 1 } };
+  const submit = (lane: string) => client.submit("t", 1, { debounce, lane, tags: { "shop.customer": lane } });
+  const first = await submit("us");
+  const last = await submit("eu");
+  expect([(await first.status()).public_state, (await last.status()).lane_id]).toEqual(["cancelled", "eu"]);
 });

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { Client, limitId } from "leasehold";
 import { expect, test } from "vitest";
-import { engine, mock, proxy, recorder, root, worker } from "./rig.js";
+import { engine, mock, proxy, root, until, worker } from "./rig.js";
 
 async function take<T>(count: number, feed: AsyncIterable<T>): Promise<T[]> {
   const items: T[] = [];
@@ -20,28 +20,37 @@ test.each(["budget", "quota"] as const)("the name of a %s has the id of every SD
 
 test("limits go by name, and an older server gets only the id", async () => {
   const e = await engine();
-  const { lines, logger } = recorder();
   const refusal = '{"code":"invalid_input","error":"unknown field `name`"}';
   const url = await proxy(
     e.url,
     (_, response, body) => body.includes('"older"') && response.writeHead(400).end(refusal),
   );
-  const client = new Client({ url, logger });
+  const client = new Client({ url });
   for (const name of ["tokens", "older"]) await client.createBudget(name, { limits: { tokens: 9 } });
   await client.createQuota("seats", { concurrency: 1 });
   await e.start(worker().on("t", (_, _steps, ctx) => ctx.spend("tokens", { tokens: 4 })));
-  const run = await client.submit("t", 1, { budgets: ["tokens", "older", "tokns"], quota: "seats" });
+  const run = await client.submit("t", 1, { budgets: ["tokens", "older"], quota: "seats" });
   await run.result();
-  expect((await run.explain()).limits?.map(({ name, exists }) => name ?? exists)).toEqual([
-    "tokens",
-    true,
-    false,
-    "seats",
-  ]);
+  expect((await run.explain()).limits?.map(({ name, exists }) => name ?? exists)).toEqual(["tokens", true, "seats"]);
   expect((await client.call("get_budget_status", { budget_id: limitId("tokens", "budget") })).usage).toEqual({
     tokens: 4,
   });
-  expect(lines.join()).toContain("The budget tokns does not exist");
+});
+
+test("a submit that names a missing limit is refused", async () => {
+  const { client } = await engine();
+  await expect(client.submit("t", 1, { budgets: ["tokns"] })).rejects.toThrow(limitId("tokns", "budget"));
+  await expect(client.submit("t", 1, { quota: "seets" })).rejects.toMatchObject({ code: "quota_policy_not_found" });
+});
+
+test("a reservation waits for a missing budget, and gets nothing from an empty one", async () => {
+  const e = await engine();
+  const w = worker().on("t", async (_, _steps, ctx) => void (await ctx.reserve("credit", { tokens: 1000 })));
+  await e.start(w);
+  const run = await e.client.submit("t");
+  await until(() => w.lines.join().includes("budget credit does not exist"));
+  await e.client.createBudget("credit", { limits: { tokens: 0 } });
+  await expect(run.result()).rejects.toThrow("out of tokens");
 });
 
 test("a key finds its execution", async () => {

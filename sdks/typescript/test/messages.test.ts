@@ -183,13 +183,13 @@ test("steps and methods send once under a key", async () => {
   expect(await box("b").state()).toEqual({ items: [1, 2, 3] });
 });
 
-test("an ask that overtakes a tell gets a warning", async () => {
+test("an ask that would overtake a tell parks before it is sent", async () => {
   const { w, box } = await started(async (me, _, steps) => {
     me.tell(Box.at("b")).put(0);
     await steps.ask("put", Box.at(me.key === "apart" ? "c" : "b")).put(1, { undo: null });
   });
   await box("apart").act();
   expect(w.lines).toEqual([]);
-  await box("same").act();
-  expect(w.lines).toEqual([expect.stringContaining("the ask arrives first")]);
+  await expect(box("same").act()).rejects.toThrow("would arrive before an earlier tell");
+  expect(await box("b").state()).toEqual({ items: [0] });
 });

@@ -67,13 +67,10 @@ test("a replay repeats every failure of a join, and a body that nobody awaits st
   expect([await run.wait(), bodies]).toEqual(["completed", ["a", "b", "audit"]]);
 });
 
-test("a second open receive, another path, a branch that a park cuts off and an untaken message are logged", async () => {
+test("another path, a branch that a park cuts off and an untaken message are logged", async () => {
   const e = await engine();
   let runs = 0;
-  const w = worker().on("poll", async (_, steps) => {
-    for (const n of [1, 2]) await Promise.race([steps.receive(["get", n], "t"), steps.sleep(["nap", n], { hours: 1 })]);
-  });
-  w.on("fickle", async (_, steps, ctx) => {
+  const w = worker().on("fickle", async (_, steps, ctx) => {
     if (runs++ === 0) await steps.run("fallback", () => 1);
     await steps.sleep("nap", { hours: 1 });
     await steps.run("primary", () => e.client.execution(ctx.id).send("spare"));
@@ -83,14 +80,13 @@ test("a second open receive, another path, a branch that a park cuts off and an 
     await Promise.all([parked.then(() => steps.run("ask", () => 1)), steps.receive("answer", "answer")]);
   });
   await e.start(w);
-  await Promise.all(["poll", "fickle", "cut"].map((kind) => e.client.submit(kind)));
+  await Promise.all(["fickle", "cut"].map((kind) => e.client.submit(kind)));
   await e.advance({ hours: 1, minutes: 1 });
   await until(() => expect(w.lines.join()).toContain("parked before"));
   expect(w.lines.sort()).toEqual([
     expect.stringMatching(/parked before it reached step "ask" at .*order\.test\.ts.*steps\.busy/),
     expect.stringContaining('1 unread message on the topic "spare"'),
     expect.stringMatching(/"primary" at .*skipped the stored step "fallback"/),
-    expect.stringMatching(/"get\/2" at .*while "get\/1" still waits/),
   ]);
 });
 

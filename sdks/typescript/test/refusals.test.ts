@@ -1,9 +1,9 @@
 // Which refusals of a write fail a step, and which do not.
 import { actor, child, Client, method, type StepFailed, Wait } from "leasehold";
 import { expect, test } from "vitest";
-import { engine, proxy, serve, until, worker } from "./rig.js";
+import { engine, parked, proxy, serve, until, worker } from "./rig.js";
 
-test("an undo or a child that the worker's key may not create fails its step, and no body runs again", async () => {
+test("a child that the worker's key may not create fails its step, and such an undo parks", async () => {
   const token = "0123456789abcdef";
   const url = await serve('kind = "memory"', `token = "${token}"`);
   const key = await new Client({ url, token }).call("create_api_key", {
@@ -28,9 +28,12 @@ test("an undo or a child that the worker's key may not create fails its step, an
     ["shop", "billing", "lane billing"],
   ]) {
     const run = await new Client({ url, token, namespace }).submit("order", lane, { lane: "shop:w" });
-    const refused: unknown = expect.stringMatching(`^step_refused .*${cause}`);
-    expect([await run.result(), effects.splice(0)]).toEqual([
-      [refused, refused, "noted"],
+    expect(await parked(run)).toMatch(new RegExp(`"charge" has taken effect.*${cause}`));
+    const outcomes = (await run.steps()).flatMap(({ name, category }) =>
+      name ? [`${name} ${category ?? "done"}`] : [],
+    );
+    expect([outcomes.sort(), effects.splice(0)]).toEqual([
+      ["mail step_refused", "note done"],
       ["charge", "note"],
     ]);
   }

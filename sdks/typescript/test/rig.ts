@@ -10,10 +10,10 @@ import { performance } from "node:perf_hooks";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
-import { Worker, type WorkerOptions } from "leasehold";
+import { type Execution, Worker, type WorkerOptions } from "leasehold";
 import { type EngineOptions, startEngine } from "leasehold/testing";
 import pg from "pg";
-import { onTestFinished, vi } from "vitest";
+import { expect, onTestFinished, vi } from "vitest";
 
 export const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -51,6 +51,17 @@ export function signal<T = void>() {
 
 /** Repeats a check until it holds. */
 export const until = <T>(check: () => T | Promise<T>) => vi.waitFor(check, { timeout: 100_000, interval: 25 });
+
+/** Waits until an execution waits for a fix, after at least `count` parks if it has steps. Returns the last reason. */
+export function parked(run: Execution, count = 0): Promise<string | null | undefined> {
+  return until(async () => {
+    const { blockers } = await run.explain();
+    expect(blockers.map(({ cause }) => cause).join()).toMatch(/step_misused|step_unstored/);
+    const reasons = (await run.steps()).filter(({ category }) => category === "step_misused");
+    expect(reasons.length).toBeGreaterThanOrEqual(count);
+    return reasons.at(-1)?.reason;
+  });
+}
 
 /** Stops the SDK's monotonic clock, which then moves only by `pass`. Timers still fire. */
 export function clock() {

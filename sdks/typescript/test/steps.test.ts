@@ -1,8 +1,8 @@
 // What is particular to steps in JavaScript. The shared scenarios cover their rules.
-import { bytes, child, Client, type Json, StepFailed, StillRunning, task, Wait, type Waitpoint } from "leasehold";
+import { bytes, child, type Json, StepFailed, StillRunning, task, Wait, type Waitpoint } from "leasehold";
 import { expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
-import { engine, recorder, worker } from "./rig.js";
+import { engine, worker } from "./rig.js";
 
 test("a sleep of 30 days waits for no real time", async () => {
   const e = await engine();
@@ -69,41 +69,22 @@ test("a step gives the same value on every run, and its type is never rewritten"
   expect(seen).toEqual([values, values]);
 });
 
-test("a value that JSON would lose fails its step", async () => {
+test.for([
+  [{ ids: new Set([1]) }, '"ids" is a Set'],
+  [{ ratio: NaN }, '"ratio" is NaN'],
+  [1n, "BigInt"],
+  [new Response("text"), "the Response"],
+] as [unknown, string][])("a value that JSON would lose parks its step: $1", async ([value, fault]) => {
   const e = await engine();
-  const values: unknown[] = [{ ids: new Set([1]) }, { ratio: NaN }, 1n];
-  const w = worker().on("lossy", (_, steps) => {
-    const tries = values.map((value, at) => steps.run(["value", at], () => value));
-    return Promise.all(tries.map((step) => step.catch((error: StepFailed) => `${error.category}: ${error.reason}`)));
-  });
-  await e.start(w);
-  expect(await (await e.client.submit("lossy")).result()).toEqual([
-    'step_refused: the value is not JSON serializable: "ids" is a Set',
-    'step_refused: the value is not JSON serializable: "ratio" is NaN',
-    expect.stringMatching(/step_refused: .*BigInt/),
-  ]);
+  await e.start(worker().on("lossy", (_, steps) => steps.run("value", () => value).catch(() => "caught")));
+  await expect((await e.client.submit("lossy")).result()).rejects.toThrow(new RegExp(`has taken effect.*${fault}`));
 });
 
-test("a value whose content JSON drops is stored with a warning", async () => {
+test("an undo function that throws parks its step", async () => {
   const e = await engine();
-  const { lines, logger } = recorder();
-  const error = Object.assign(new Error("no file"), { code: "ENOENT" });
-  const sound = [{}, [], null, new Date(0), new URL("a:b"), new (class Empty {})()];
-  const values: unknown[] = [new Response("text"), { tries: [{ error }] }, { at: new Date(NaN) }, sound];
-  const w = worker().on("lossy", async (_, steps) => {
-    for (const [at, value] of values.entries()) await steps.run(["value", at], () => value);
-    return new Error("returned");
-  });
-  await e.start(w);
-  expect(await (await e.client.submit("lossy")).result()).toEqual({});
-  expect(w.lines).toEqual([
-    expect.stringMatching(/step value\/0.* Response in the value/),
-    expect.stringContaining('Error in "tries.0.error" of the value'),
-    expect.stringContaining('invalid Date in "at"'),
-    expect.stringContaining("Error in the result"),
-  ]);
-  await new Client({ url: e.url, logger }).submit("upload", { file: new ArrayBuffer(1) });
-  expect(lines).toEqual([expect.stringContaining('ArrayBuffer in "file" of the payload')]);
+  const undo = () => child("refund", 1n);
+  await e.start(worker().on("pay", (_, steps) => steps.run("charge", () => 1, { undo })));
+  await expect((await e.client.submit("pay")).result()).rejects.toThrow("cancelling will not undo the step");
 });
 
 test("parallel steps are found by name, in whatever order a run calls them", async () => {
@@ -221,19 +202,16 @@ test("the kit exposes effects outside steps, a misuse and a run that cannot end"
   await expect((await e.client.submit("nested")).result()).rejects.toThrow(/"inner" at .*steps\.test\.ts.*in the body/);
 });
 
-test("a replay that keeps a step after an undone one is logged", async () => {
+test("a replay that keeps a step after an undone one is refused", async () => {
   const e = await engine();
-  const { lines, logger } = recorder();
   const w = worker().on("vm", async (_, steps) => {
     await steps.run("create", () => 1, { undo: () => child("delete", null) });
     await steps.run("firewall", () => 1);
     await steps.run("publish", () => Promise.reject(new Error("no")), { retries: 0 });
   });
   await e.start(w.on("delete", () => 1));
-  for (const from of [undefined, "publish", "create"]) {
-    const run = await new Client({ url: e.url, logger }).submit("vm");
-    await e.advance();
-    await run.replay({ from });
-    expect(lines.splice(0)).toEqual(from === "create" ? [] : [expect.stringContaining("firewall")]);
-  }
+  const run = await e.client.submit("vm");
+  await e.advance();
+  for (const from of [undefined, "publish"]) await expect(run.replay({ from })).rejects.toThrow("firewall");
+  await run.replay({ from: "create" });
 });

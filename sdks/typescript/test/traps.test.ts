@@ -135,20 +135,18 @@ test.for(
   expect(calls).toBe(0);
 });
 
-test("a join that drops results or leaves upstreams running warns once", () => {
-  const { lines, logger } = recorder();
-  const client = new Client({ logger });
-  for (let round = 0; round < 2; round++) {
-    const flow = client.flow("quotes");
-    const all = ["a", "b", "c"].map((name) => flow.add(name, "quote"));
-    flow.add(`vague-${round}`, "pick", null, { after: all, quorum: 2 });
-    flow.add(`chord-${round}`, "sum", null, { takes: all });
-    flow.add("explicit", "pick", null, { takes: all, quorum: 1, cancelRest: false });
-    flow.add("whole", "sum", null, { after: all, quorum: 3 });
-    flow.add("named", "sum", null, { takes: all, results: true });
-    flow.add("single", "sum", null, { takes: all[0] });
-  }
-  expect(lines).toEqual([expect.stringMatching(/"pick".*cancelRest/), expect.stringMatching(/"sum".*results/)]);
+test("a join that would drop results or leaves a choice open is refused", async () => {
+  const flow = (await engine()).client.flow("quotes");
+  const all = ["a", "b", "c"].map((name) => flow.add(name, "quote"));
+  expect(() => flow.add("vague", "pick", null, { after: all, quorum: 2 })).toThrow("pass cancelRest");
+  flow.add("explicit", "pick", null, { takes: all, quorum: 1, cancelRest: false });
+  flow.add("whole", "sum", null, { after: all, quorum: 3 });
+  flow.add("named", "sum", null, { takes: all, results: true });
+  flow.add("single", "sum", null, { takes: all[0] });
+  expect(Object.keys((await flow.submit()).ids)).toHaveLength(7);
+
+  flow.add("chord", "sum", null, { takes: all });
+  await expect(flow.submit()).rejects.toThrow(/chord.*results/);
 });
 
 test("the retries of a task get a warning where a step ignores them", async () => {
@@ -192,13 +190,13 @@ test("putQuota sets a total, and lifts what it leaves out", async () => {
   await expect(client.putQuota("api", { total: 20 as never })).rejects.toThrow("{ concurrency: 20 }");
 });
 
-test("putQuota warns of a 0 that lifts a limit, but not of a limit that is left out", async () => {
+test("putQuota refuses a limit of 0, and does not warn of a limit that is left out", async () => {
   const { lines, logger } = recorder();
   const client = new Client({ url: (await engine()).url, logger });
   for (const concurrency of [6, 2]) await client.putQuota("api", { concurrency });
   expect(lines).toEqual([]);
-  await client.putQuota("api", { concurrency: 0 });
-  expect(lines).toEqual([expect.stringMatching(/^max_concurrent/)]);
+  for (const zero of [{ concurrency: 0 }, { rate: { limit: 0, per: { seconds: 1 } } }, { total: { concurrency: 0 } }])
+    await expect(client.putQuota("api", zero)).rejects.toThrow("must be at least 1");
 });
 
 test.for([
@@ -210,7 +208,9 @@ test.for([
   const { url } = await engine();
   const shop = (codec?: Codec) =>
     worker({ url, codec }).on("order", (_, steps) => steps.call("pay", "pay", payload, { spread }));
-  const before = shop(wasEncrypted ? codec : undefined).on("pay", () => Promise.reject(new Permanent("no stock")));
+  const before = shop(wasEncrypted ? codec : undefined).on(task("pay", { input: bytes }), () =>
+    Promise.reject(new Permanent("no stock")),
+  );
   await before.start();
   const run = await new Client({ url, codec }).submit("order");
   expect(await run.wait()).toBe("failed");

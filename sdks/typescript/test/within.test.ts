@@ -13,10 +13,19 @@ async function started() {
   return { e, db, within: sqlite(db) };
 }
 
+test("a submit leaves SQLite's checkpoints to the server", async () => {
+  const { e, db, within } = await started();
+  db.exec("BEGIN IMMEDIATE");
+  await new Client({ url: e.url }).submit("t", 1, { within });
+  db.exec("COMMIT");
+  expect(db.prepare("PRAGMA wal_autocheckpoint").raw().all()).toEqual([[0]]);
+});
+
 const CUT = "a😀".slice(0, 2);
 const LONG = "ü".repeat(129);
 const TEXTS = ["", "a😀", CUT, "a\0b", "a b", LONG];
 const DURATIONS = [0, 1, 1000, Number.MAX_SAFE_INTEGER].map((milliseconds) => ({ milliseconds }));
+const BUDGETS = Array.from({ length: 65 }, (_, at) => `b${at}`);
 
 const TABLE: SubmitOptions[] = [
   ...TEXTS.flatMap((text): SubmitOptions[] => [
@@ -48,7 +57,7 @@ const TABLE: SubmitOptions[] = [
   ]),
   ...[0, -1, 1.7e9, 8e15].map((time) => ({ delay: new Date(time) })),
   ...[-1, 0.5, 9000, 9001].map((priority) => ({ priority })),
-  ...[0, 64, 65].map((length) => ({ budgets: Array.from({ length }, (_, at) => `b${at}`) })),
+  ...[0, 64, 65].map((length) => ({ budgets: BUDGETS.slice(0, length) })),
   { budgets: ["b", "b"] },
   { backoff: { initial: { seconds: 9 }, max: { seconds: 1 }, multiplier: 0 } },
   { tags: { "leasehold.role": "undo" } },
@@ -62,6 +71,8 @@ const TABLE: SubmitOptions[] = [
 test("both ways accept and refuse the same options", async () => {
   const { e, db, within } = await started();
   const client = new Client({ url: e.url, logger: recorder().logger });
+  for (const quota of ["q", "a😀"]) await client.createQuota(quota, { concurrency: 1 });
+  for (const budget of ["b", "a😀", ...BUDGETS]) await client.createBudget(budget, { limits: { tokens: 1 } });
   const accepted = (submit: Promise<Execution>) => submit.catch(() => undefined);
   const overHttp = await Promise.all(TABLE.map((options, at) => accepted(client.submit(`http${at}`, 1, options))));
   const inInbox = [];

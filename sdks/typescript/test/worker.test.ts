@@ -194,7 +194,7 @@ test("a category that retryOn lacks is logged, for a step and for a task", async
   class t extends Error {}
   const e = await engine();
   const policy = { retryOn: ["RateLimited"] };
-  const call = task("call", policy);
+  const call = task("call", { ...policy, onBug: "fail" });
   const w = worker().on(call, async (_, steps) => {
     await Promise.allSettled([steps.run("api", () => Promise.reject(new t()), policy)]);
     throw new RangeError();

@@ -86,7 +86,7 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
         return Err("this bench is for --backend redis".into());
     }
     let mut report = args.common.report("shards");
-    let config = RedisConfig { flavour: Flavour::Valkey, ..RedisConfig::default() };
+    let config = RedisConfig { flavour: Flavour::Valkey, durable: true, ..RedisConfig::default() };
     let one = drain(args, &[Redis::start(&config)?]).await?;
     let three = drain(args, &ValkeyCluster::start(&config)?.nodes()[..3]).await?;
     let parameters = [("slots", json!(args.slots)), ("kib_per_s", json!(args.kib_per_s))];

@@ -110,7 +110,7 @@ pub async fn batches_double_while_the_methods_are_pure(case: &mut Case) {
 
 pub async fn followers_end_before_a_message_that_needs_more_than_its_turn(case: &mut Case) {
     let gpu = json!({"routing_requirements": {"required_capabilities": ["gpu"]}});
-    let limit = case.id().uuid();
+    let limit = crate::limited::unlimited(case, case.id().uuid()).await;
     for (member, value) in [
         ("lane_id", json!("other")),
         ("policy", gpu),

@@ -14,11 +14,13 @@ use leasehold_tests::harness::act::{cancellation, revocation};
 use leasehold_tests::harness::{LANE, TTL_MS};
 use serde_json::json;
 
-/// Creates an execution under the budget and the quota policy, whether they exist or not.
+/// Creates an execution under the budget and the quota policy, as far as they exist.
 async fn attached(case: &Case, partition: u16, priority: i32) -> ExecutionId {
     let id = case.id_in(partition);
     let mut args = case.create(id);
-    args.policy_json = Some(json!({"budget_ids": [ID], "quota_policy_id": ID}).to_string().into());
+    let budgets = Vec::from_iter(case.engine.get_budget_status(plain()).await.is_ok().then_some(ID));
+    let quota = case.engine.read_quota_policy_limits(plain()).await.unwrap().policy.map(|_| ID);
+    args.policy_json = Some(json!({"budget_ids": budgets, "quota_policy_id": quota}).to_string().into());
     args.priority = priority;
     case.engine.create_execution(args).await.unwrap();
     id
@@ -42,9 +44,9 @@ async fn slots(case: &Case) -> [u64; 2] {
 }
 
 pub async fn a_spent_budget_closes_every_way_to_a_lease_until_it_gains_room(case: &mut Case) {
-    let lost = attached(case, 0, 0).await;
-    assert!(claim(case).await.is_some(), "limits that do not exist do not bind");
     budget(case, 10, 0).await;
+    let lost = attached(case, 0, 0).await;
+    claim(case).await.unwrap();
     report(case, 10, "").await;
     let mut ids = vec![attached(case, 1, 0).await];
     let place = case.entry(ids[0]).await;
@@ -171,6 +173,9 @@ pub async fn reservations_keys_and_ledgers_go_in_time(case: &mut Case) {
         assert_eq!((stored.iter().flatten().count(), tokens(case).await), (left.len(), [42, 0]));
     }
     case.engine.delete_budget(plain()).await.unwrap();
+    // A deleted budget is remembered for as long as a ledger, so that its executions can still reserve.
+    case.advance(31 * 86_400_000);
+    case.settle().await;
     assert!(all::<Budget>(&*case.backend, config, PartitionFamily::Budget).await.is_empty());
 }
 

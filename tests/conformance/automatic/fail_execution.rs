@@ -80,7 +80,7 @@ pub async fn a_hook_starts_once_after_the_last_retry_across_a_kill_in_a_draining
 pub async fn a_scheduled_execution_or_member_that_never_ran_has_its_hook(case: &mut Case) {
     let policy = json!({
         "timeout_policy": {"execution_deadline_ms": 50},
-        "quota_policy_id": "00000000-0000-4000-8000-000000000001",
+        "quota_policy_id": crate::limited::unlimited(case, crate::limited::ID).await,
         "after_failure": {"kind": "alert", "lane": LANE},
     });
     let member = json!({"name": "a", "kind": "member", "lane": "nobody", "policy": policy});

@@ -12,7 +12,6 @@ use leasehold_contract::{
     DescribeBulk, ExplainExecution, GiveBack, ListSteps, ReplayFlow, SetRetention, TrimRetention, WriteOutcome,
 };
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::policy::RetryPolicy;
 use leasehold_core::state::PublicState;
 use leasehold_core::steps::StoredStep;
 use leasehold_tests::harness::act;
@@ -60,7 +59,7 @@ pub async fn a_failure_cancels_the_children_and_then_runs_the_undos_newest_first
     let stored = entries(case, id).await;
     assert_eq!(kinds(&stored[4..]), "ended spawn ended kept spawn ended kept");
     assert_eq!((stored[4].by_parent, stored[5].undoes, stored[8].undoes), (true, Some(2), Some(1)));
-    case.engine.replay_execution(act::replay(id)).await.unwrap();
+    case.other_refused(id, case.engine.replay_execution(act::replay(id)), "unsafe_replay").await;
 }
 
 pub async fn a_restart_deletes_the_entries_below_its_floor(case: &mut Case) {
@@ -117,7 +116,7 @@ pub async fn the_deadline_ends_a_park_and_a_child_unwinds_before_its_parent_hear
         let undo = claim(case).await;
         let (undo_id, record) = (undo.id, case.record(undo.id).await);
         assert_eq!((&*undo.task.execution_kind, record.budget_ids().len()), (kind, 0));
-        assert_eq!(record.spec.policy.as_ref().unwrap().retry_policy, Some(RetryPolicy::default()));
+        assert_eq!(record.spec.policy.as_ref().unwrap().retry_policy.as_ref().unwrap().max_retries, 150);
         let all = serde_json::from_value(json!({"action": "cancel", "filter": {"lane": "mail"}})).unwrap();
         let job = DescribeBulk::new(case.engine.start_bulk(all).await.unwrap().bulk_id);
         case.pass(TURNS_MS).await;
@@ -138,7 +137,7 @@ pub async fn a_flow_sees_an_end_at_once_and_is_neither_replayed_nor_removed_duri
     case.engine.set_retention(SetRetention { max_age_ms: Some(1000), ..SetRetention::default() }).await.unwrap();
     case.pass(1000).await;
     assert_eq!(case.engine.trim_retention(TrimRetention::default()).await.unwrap().executions, 0);
-    let replay = ReplayFlow { flow_id, from: None, requested_by: None, reason: None };
+    let replay = ReplayFlow::new(flow_id);
     meets(case.engine.replay_flow(replay.clone()).await, "execution_not_terminal");
     claim(case).await.complete(case, "1").await;
     assert_eq!(case.engine.replay_flow(replay).await.unwrap().len(), 2);

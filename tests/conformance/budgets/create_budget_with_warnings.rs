@@ -5,12 +5,10 @@ use crate::limited::{report, status, with};
 use leasehold_contract::{CreateBudget, CreateBudgetWithWarnings, LimitOutcome, ListBudgets};
 use serde_json::json;
 
-pub async fn a_zero_and_a_second_definition_are_named(case: &mut Case) {
+pub async fn a_second_definition_is_named(case: &mut Case) {
     let create =
         async |limits| case.engine.create_budget_with_warnings(with(json!({"hard_limits": limits}))).await.unwrap();
-    let first = create(json!({"cents": 0, "tokens": 50})).await;
-    assert_eq!(first.outcome, LimitOutcome::Created);
-    assert_eq!(first.warnings, ["hard_limits.cents: 0 means no limit; `leasehold budget stop` stops all work"]);
+    assert_eq!(create(json!({"tokens": 50})).await, LimitOutcome::Created.into());
     assert_eq!(create(json!({"tokens": 50})).await, LimitOutcome::AlreadySatisfied.into());
     let differs = r#"hard_limits: the budget exists and keeps {"tokens":50}, not {"tokens":2}"#;
     assert_eq!(create(json!({"tokens": 2})).await.warnings, [differs]);
@@ -48,6 +46,6 @@ pub async fn a_name_must_fit_its_id_and_is_added_by_a_repeat(case: &mut Case) {
 crate::suite::cases! {
     codes [invalid_input]
     a_name_must_fit_its_id_and_is_added_by_a_repeat
-    a_zero_and_a_second_definition_are_named
+    a_second_definition_is_named
     a_budget_takes_each_next_reset_from_its_cron_text
 }

@@ -6,7 +6,7 @@ use leasehold_contract::UsageOutcome;
 use serde_json::json;
 
 pub async fn a_misspelt_dimension_is_named(case: &mut Case) {
-    budget(case, 0, 900).await;
+    budget(case, u64::MAX, 900).await;
     for (dimension, warnings) in [("tokens", vec![]), ("token", vec![format!("budget {ID} has no limit on token")])] {
         let args = with(json!({"dimensions": {dimension: 500}}));
         let answer = case.engine.report_usage_admin_with_warnings(args).await.unwrap();

@@ -1,7 +1,9 @@
 //! `start_bulk`: changes all executions that match a filter.
 
 use crate::case::Case;
+use crate::executions::replay_execution_with_warnings::refunded;
 use crate::flows::graph;
+use crate::journal;
 use leasehold_contract::{BULK_WAIT_MS_MAX, BulkReport, BulkState, DescribeBulk, EngineResult};
 use leasehold_core::ids::{BulkId, LaneId};
 use leasehold_core::state::PublicState;
@@ -57,6 +59,14 @@ pub async fn a_flow_follows_its_cancelled_member(case: &mut Case) {
     assert_eq!(format!("{:?}", case.log(first.partition()).await).matches("CancelRequested").count(), 1);
 }
 
+pub async fn a_replay_refuses_a_refunded_order_and_goes_on(case: &mut Case) {
+    let order = refunded(case, journal::start(case).await).await;
+    journal::start(case).await.fail(case).await;
+    let report = run(case, json!({"action": "replay", "filter": {"state": "failed"}})).await;
+    assert_eq!((report.changed, report.refused, report.refusals.get("unsafe_replay")), (1, 1, Some(&1)));
+    assert_eq!(journal::state(case, order).await, PublicState::Failed);
+}
+
 pub async fn a_likely_slip_is_refused(case: &mut Case) {
     for (action, filter, priority, field) in [
         ("cancel", json!({}), None, "filter"),
@@ -79,5 +89,6 @@ crate::suite::cases! {
     codes [invalid_input]
     a_preview_counts_and_each_action_changes_only_the_matches_once
     a_flow_follows_its_cancelled_member
+    a_replay_refuses_a_refunded_order_and_goes_on
     #[pure] a_likely_slip_is_refused
 }

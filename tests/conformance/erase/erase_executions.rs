@@ -187,7 +187,7 @@ pub async fn a_member_waits_for_its_flow_and_names_the_member_that_took_its_resu
     assert_eq!(erase(case, &[upstream]).await[0].copies, [taker]);
     assert_eq!(erase(case, &[taker]).await[0].copies, []);
     assert_gone(case, &[upstream, taker, other]).await;
-    let replay = ReplayFlow { flow_id, from: Some(upstream.to_string()), requested_by: None, reason: None };
+    let replay = ReplayFlow { from: Some(upstream.to_string()), ..ReplayFlow::new(flow_id) };
     assert!(meets(case.engine.replay_flow(replay).await, "invalid_input").to_string().contains("was erased"));
 }
 

@@ -6,7 +6,7 @@ use crate::states::{ended, ended_without};
 use leasehold_contract::{AdmissionBlock, CancelExecution, Cancelled, CommandSource, FenceTriple};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::state::{AttemptLifecycle, PublicState, TerminalOutcome};
-use leasehold_tests::harness::act::cancellation;
+use leasehold_tests::harness::act::{cancellation, replay};
 
 fn others() -> [CommandSource; 3] {
     [CommandSource::FlowCascade, CommandSource::SystemTimeout, CommandSource::Custom("night shift".to_owned())]
@@ -243,11 +243,21 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
     }
 }
 
+pub async fn a_cancel_that_was_decided_on_an_earlier_run_is_refused(case: &mut Case) {
+    let id = case.waiting().await;
+    let cancel = |seen| case.engine.cancel_execution(CancelExecution { if_replays: Some(seen), ..cancellation(id) });
+    cancel(0).await.unwrap();
+    case.engine.replay_execution(replay(id)).await.unwrap();
+    case.refused(id, cancel(0), "replayed_since").await;
+    cancel(1).await.unwrap();
+}
+
 crate::suite::cases! {
     codes [
         execution_not_active execution_not_found fence_required invalid_input lease_revoked partial_fence_triple
-        stale_lease
+        replayed_since stale_lease
     ]
+    a_cancel_that_was_decided_on_an_earlier_run_is_refused
     a_waiting_execution_ends_as_cancelled
     what_never_ran_ends_wherever_it_waits
     a_running_attempt_ends_with_it

@@ -226,6 +226,7 @@ pub async fn an_engine_that_is_going_down_takes_none(case: &mut Case) {
 
 crate::suite::cases! {
     codes [
+        budget_not_found idempotency_conflict quota_policy_not_found
         invalid_capabilities invalid_input invalid_policy_json invalid_tag_key partition_unavailable payload_too_large
     ]
     a_key_lasts_until_its_execution_has_ended
@@ -249,6 +250,8 @@ crate::suite::cases! {
     a_replacement_cancels_the_holder_but_never_itself
     a_debounce_moves_payload_and_delay_until_the_holder_starts
     a_mode_needs_a_key_and_a_holder_outside_flows_and_a_quota_key_needs_a_policy
+    a_key_or_id_of_another_kind_is_refused
+    a_limit_must_exist_when_it_is_named
     a_key_counts_in_its_namespace_and_partition
     an_empty_key_is_none
     a_key_lasts_a_day

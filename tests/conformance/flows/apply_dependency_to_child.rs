@@ -243,7 +243,7 @@ pub async fn a_child_that_was_retried_waits_with_its_next_attempt(case: &mut Cas
     let flow = flow(case).await;
     let [up, down] = members(case, flow).await;
     succeed(case, down).await;
-    let replay = ReplayExecution { execution_id: down, requested_by: None, reason: None };
+    let replay = ReplayExecution::new(down);
     case.engine.replay_execution(replay).await.unwrap();
     link(case, flow, up, down).await;
     assert_eq!(case.vector(down).await, awaiting("pending_replay_attempt"));

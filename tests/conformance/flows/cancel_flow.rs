@@ -307,8 +307,21 @@ pub async fn the_suspended_end_with_all_and_not_with_the_pending(case: &mut Case
     }
 }
 
+pub async fn with_if_open_a_finished_flow_keeps_its_outcome(case: &mut Case) {
+    let if_open = |flow| CancelFlow { if_open: true, ..cancelling(flow, CancelAll) };
+    let (done, ids) = submit(case, line(case, 1)).await;
+    succeed(case, ids[0]).await;
+    refused(case, done, case.engine.cancel_flow(if_open(done), CancelWait::NoWait), "flow_already_terminal").await;
+
+    let (open, ids) = submit(case, line(case, 2)).await;
+    succeed(case, ids[0]).await;
+    case.engine.cancel_flow(if_open(open), CancelWait::NoWait).await.unwrap();
+    assert_eq!(case.engine.describe_flow(open).await.unwrap().unwrap().public_flow_state, PublicFlowState::Cancelled);
+}
+
 crate::suite::cases! {
-    codes [flow_not_found invalid_input timeout]
+    codes [flow_already_terminal flow_not_found invalid_input timeout]
+    with_if_open_a_finished_flow_keeps_its_outcome
     all_that_have_not_ended_end
     the_pending_end_and_the_running_finish
     members_are_left_alone_where_only_the_flow_is_cancelled

@@ -267,7 +267,7 @@ pub async fn resume(case: &Case, execution_id: ExecutionId) {
 
 /// Arguments that cancel a flow.
 pub fn cancelling(flow: FlowId, policy: CancellationPolicy) -> CancelFlow {
-    CancelFlow { flow_id: flow, reason: "not needed".to_owned(), cancellation_policy: policy }
+    CancelFlow { flow_id: flow, reason: "not needed".to_owned(), cancellation_policy: policy, if_open: false }
 }
 
 /// Arguments that cancel a flow and leave its members to others for a while.

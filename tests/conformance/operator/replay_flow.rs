@@ -1,6 +1,7 @@
 //! `replay_flow`: a flow goes on from where it failed.
 
 use crate::case::Case;
+use crate::executions::replay_execution_with_warnings::refunded;
 use crate::flows::cascade_completion::{go_on, smallest_step};
 use crate::flows::graph::{
     all_of, cancelling, contents, counts, fail, flow_id, public, refused, succeed, succeed_with, unheard,
@@ -16,7 +17,7 @@ use leasehold_core::state::PublicState::{Waiting, WaitingChildren};
 use leasehold_tests::harness::act;
 
 fn args(flow_id: FlowId, from: Option<&str>) -> ReplayFlow {
-    ReplayFlow { flow_id, from: from.map(str::to_owned), requested_by: None, reason: None }
+    ReplayFlow { from: from.map(str::to_owned), ..ReplayFlow::new(flow_id) }
 }
 
 async fn replay(case: &Case, flow: FlowId, from: Option<&str>) -> Vec<String> {
@@ -127,11 +128,35 @@ pub async fn a_failed_member_forgets_its_steps_only_if_its_upstream_runs_again(c
     assert_eq!((&*kinds(&stored), stored[1].from), ("result forget", Some(1)));
 }
 
+pub async fn a_member_that_was_refunded_needs_force(case: &mut Case) {
+    let (flow, _) = submit(case, line(case, 2)).await;
+    let id = refunded(case, claim(case).await).await;
+    case.settle().await;
+    for from in [None, Some("0")] {
+        let error = refused(case, flow, case.engine.replay_flow(args(flow, from)), "unsafe_replay").await;
+        assert!(error.to_string().contains(&id.plain()), "{error}");
+    }
+    assert_eq!(case.engine.replay_flow(ReplayFlow { force: true, ..args(flow, None) }).await.unwrap().len(), 2);
+}
+
+pub async fn a_replay_that_was_decided_on_an_earlier_run_is_refused(case: &mut Case) {
+    let (flow, ids) = submit(case, line(case, 2)).await;
+    fail(case, ids[0]).await;
+    let stale = ReplayFlow { if_replays: Some(0), ..args(flow, Some("0")) };
+    case.engine.replay_flow(stale.clone()).await.unwrap();
+    for id in ids {
+        succeed(case, id).await;
+    }
+    refused(case, flow, case.engine.replay_flow(stale), "replayed_since").await;
+}
+
 crate::suite::cases! {
     codes [
         execution_not_terminal flow_already_terminal flow_not_found invalid_dependency invalid_input
-        max_replays_exhausted
+        max_replays_exhausted replayed_since unsafe_replay
     ]
+    a_member_that_was_refunded_needs_force
+    a_replay_that_was_decided_on_an_earlier_run_is_refused
     the_failed_member_and_the_skipped_ones_run_again
     a_flow_stays_failed_while_a_skipped_member_is_missing
     from_a_member_all_after_it_runs_with_the_new_result

@@ -25,7 +25,12 @@ pub async fn a_removed_run_is_created_again_only_on_demand(case: &mut Case) {
     let mut args = BackfillSchedule::new("a", case.now().minus(10_000), case.now());
     case.engine.backfill_schedule(args.clone()).await.unwrap();
     let flow_id = crate::timed::shown(case, "a").await.runs[0].flow_id.unwrap();
-    let cancel = CancelFlow { flow_id, reason: "over".to_owned(), cancellation_policy: CancellationPolicy::CancelAll };
+    let cancel = CancelFlow {
+        flow_id,
+        reason: "over".to_owned(),
+        cancellation_policy: CancellationPolicy::CancelAll,
+        if_open: false,
+    };
     case.engine.cancel_flow(cancel, CancelWait::Indefinite).await.unwrap();
     case.engine.set_retention(SetRetention { max_age_ms: Some(1000), ..SetRetention::default() }).await.unwrap();
     case.advance(1000);

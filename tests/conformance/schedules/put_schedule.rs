@@ -2,7 +2,9 @@
 
 use crate::case::Case;
 use crate::timed::{of_flow, put, schedule};
-use leasehold_contract::{ListSchedules, ScheduleOutcome};
+use leasehold_contract::{
+    DeclareSchedules, DeleteSchedule, GetSchedule, ListSchedules, PauseSchedule, ScheduleOutcome,
+};
 use serde_json::json;
 
 pub async fn the_answer_has_the_outcome_and_the_next_five_times(case: &mut Case) {
@@ -14,6 +16,50 @@ pub async fn the_answer_has_the_outcome_and_the_next_five_times(case: &mut Case)
     assert_eq!(put(case, "a/ü b", &daily).await.outcome, ScheduleOutcome::Unchanged);
     assert_eq!(put(case, "a/ü b", &of_flow()).await.outcome, ScheduleOutcome::Updated);
     assert_eq!(put(case, "a/ü b", &json!({"namespace": "other"})).await.outcome, ScheduleOutcome::Created);
+}
+
+pub async fn a_version_holds_until_the_schedule_is_changed_or_deleted(case: &mut Case) {
+    let version = async || case.engine.get_schedule(GetSchedule::new("a")).await.unwrap().version;
+    let slower = |version| schedule("a", &json!({"every_ms": 20_000, "if_version": version}));
+    let first = json!({});
+
+    for edit in [json!({"jitter_ms": 5}), json!({"every_ms": 5000}), json!({"replace_unclaimed": true}), of_flow()] {
+        put(case, "a", &first).await;
+        let read = version().await;
+        put(case, "a", &edit).await;
+        case.code(case.engine.put_schedule(slower(read)).await, "invalid_input");
+    }
+
+    put(case, "a", &first).await;
+    let read = version().await;
+    case.engine.delete_schedule(DeleteSchedule::new("a")).await.unwrap();
+    case.code(case.engine.put_schedule(slower(read)).await, "invalid_input");
+    assert_eq!(put(case, "a", &first).await.outcome, ScheduleOutcome::Created);
+    case.code(case.engine.put_schedule(slower(read)).await, "invalid_input");
+
+    // A pause is no part of the definition, so the write keeps it.
+    let read = version().await;
+    case.engine.pause_schedule(PauseSchedule::new("a")).await.unwrap();
+    case.code(case.engine.declare_schedules(DeclareSchedules::new("app", vec![slower(read)])).await, "invalid_input");
+    assert_eq!(case.engine.put_schedule(slower(read)).await.unwrap().outcome, ScheduleOutcome::Updated);
+}
+
+pub async fn a_limit_must_exist_unless_the_stored_schedule_names_it_too(case: &mut Case) {
+    use crate::limited::{ID, budget, plain};
+    let limited = |name| schedule(name, &json!({"execution": {"kind": "job", "policy": {"budget_ids": [ID]}}}));
+    let declared = || DeclareSchedules::new("app", vec![limited("b")]);
+    case.code(case.engine.put_schedule(limited("a")).await, "budget_not_found");
+    case.code(case.engine.declare_schedules(declared()).await, "budget_not_found");
+
+    budget(case, 1, 0).await;
+    case.engine.put_schedule(limited("a")).await.unwrap();
+    case.engine.declare_schedules(declared()).await.unwrap();
+    case.settle().await;
+    case.engine.delete_budget(plain()).await.unwrap();
+
+    assert_eq!(case.engine.put_schedule(limited("a")).await.unwrap().outcome, ScheduleOutcome::Unchanged);
+    case.engine.declare_schedules(declared()).await.unwrap();
+    case.code(case.engine.put_schedule(limited("c")).await, "budget_not_found");
 }
 
 pub async fn a_bad_definition_stores_nothing(case: &mut Case) {
@@ -70,8 +116,10 @@ pub async fn a_due_time_outlives_a_new_target_and_a_timing_that_has_it_too(case:
 }
 
 crate::suite::cases! {
-    codes [invalid_input payload_too_large]
+    codes [invalid_input payload_too_large budget_not_found]
     the_answer_has_the_outcome_and_the_next_five_times
+    a_version_holds_until_the_schedule_is_changed_or_deleted
+    a_limit_must_exist_unless_the_stored_schedule_names_it_too
     a_bad_definition_stores_nothing
     each_timing_has_its_times_also_where_the_clock_changes
     a_due_time_outlives_a_new_target_and_a_timing_that_has_it_too

@@ -2,6 +2,7 @@
 
 use crate::case::Case;
 use crate::journal;
+use crate::limited::unlimited;
 use leasehold_contract::{ExecutionTerms, ReadExecutionPolicy};
 use leasehold_core::ids::ExecutionId;
 use serde_json::json;
@@ -15,7 +16,7 @@ pub async fn it_shows_limits_and_retries_in_a_form_that_a_create_takes(case: &mu
     assert_eq!((terms.retries, terms.max_retries, &*terms.creator_identity), (1, 2, "suite"));
     assert!(read(case, case.waiting().await).await.policy.is_null());
 
-    let (budget, quota) = (case.id().uuid().to_string(), case.id().uuid().to_string());
+    let (budget, quota) = (unlimited(case, case.id().uuid()).await, unlimited(case, case.id().uuid()).await);
     let policy =
         json!({"budget_ids": [budget], "quota_policy_id": quota, "quota_key": "ann", "retention_ms": 3_600_000});
     let terms = read(case, case.created(|create| create.policy_json = Some(policy.to_string().into())).await).await;

@@ -7,16 +7,17 @@ use leasehold_contract::ReplaySteps;
 
 pub async fn only_the_steps_that_stay_are_named(case: &mut Case) {
     let id = unwound(case, true).await;
-    let replay =
-        async |from| case.engine.replay_steps_with_warnings(ReplaySteps::new(id, from)).await.unwrap().warnings;
-    let warnings = replay(3).await.concat();
+    let mut args = ReplaySteps::new(id, 3);
+    case.refused(id, case.engine.replay_steps_with_warnings(args.clone()), "unsafe_replay").await;
+    args.force = true;
+    let warnings = case.engine.replay_steps_with_warnings(args).await.unwrap().warnings.concat();
     assert!(warnings.contains("charge") && !warnings.contains("ship"), "{warnings}");
     claim(case).await.fail(case).await;
     case.settle().await;
-    assert_eq!(replay(1).await, [""; 0]);
+    assert_eq!(case.engine.replay_steps_with_warnings(ReplaySteps::new(id, 1)).await.unwrap().warnings, [""; 0]);
 }
 
 crate::suite::cases! {
-    codes []
+    codes [unsafe_replay]
     only_the_steps_that_stay_are_named
 }

@@ -179,12 +179,6 @@ pub struct Upgrade {
     /// Submissions a second.
     #[arg(long, default_value = "100")]
     pub rate: NonZeroU32,
-    /// Compared calls for each mix of old and new nodes.
-    #[arg(long, default_value = "1000")]
-    pub calls: NonZeroUsize,
-    /// The seed of those calls.
-    #[arg(long, default_value_t = 1)]
-    pub seed: u64,
     /// Busy processes beside the run. Bounds of time grow by the slowdown that they cause.
     #[arg(long, default_value_t = 0)]
     pub busy: u8,

@@ -50,7 +50,8 @@ pub fn is_blocked(execution: &Execution) -> bool {
 /// Returns an operator's cancellation.
 pub fn cancel(execution_id: ExecutionId) -> Call {
     let source = CommandSource::OperatorOverride;
-    CancelExecution { execution_id, reason: "the end".to_owned(), source, fence: FenceTriple::NONE }.into()
+    CancelExecution { execution_id, reason: "the end".to_owned(), source, fence: FenceTriple::NONE, if_replays: None }
+        .into()
 }
 
 /// Returns a poll of all lanes by a worker with all capabilities.

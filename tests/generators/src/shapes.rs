@@ -71,12 +71,14 @@ pub fn flow(dice: &Dice, now: TimestampMs, config: &PartitionConfig, size: Size)
             2 | 3 => vec![number - 1],
             _ => (0..=dice.below(3)).map(|_| dice.below(number)).collect(),
         };
+        // A member may take only one result, unless it has a quorum.
+        let taken = upstreams.first().copied().filter(|_| dice.below(2) == 0);
         for upstream in &upstreams {
             edges.push(FlowEdgeSpec {
                 edge_id: FlowSpec::edge_id(flow_id, edges.len()),
                 upstream: name(*upstream),
                 downstream: name(number),
-                data_passing_ref: dice.below(3).eq(&0).then(|| "result".to_owned()),
+                data_passing_ref: (taken == Some(*upstream)).then(|| "result".to_owned()),
             });
         }
         let mut execution = create(dice, now, config);

@@ -54,7 +54,7 @@ impl Flavour {
 pub struct RedisConfig {
     /// Redis or Valkey.
     pub flavour: Flavour,
-    /// An append-only file, synced every second; otherwise nothing is kept.
+    /// Syncs the append-only file every second. Otherwise it is never synced, and a restart discards it.
     pub durable: bool,
     /// A node of a cluster.
     pub cluster: bool,
@@ -74,6 +74,7 @@ pub struct RedisConfig {
 pub struct Redis {
     guard: Guard,
     flavour: Flavour,
+    durable: bool,
     port: u16,
     tls: Option<Authority>,
 }
@@ -98,8 +99,13 @@ impl Redis {
         command.extend(config.sentinel_of.map(|_| "--sentinel".into()));
         // It has nothing outside its folder that an orderly end would give back.
         let guarded = Guarded { command, libraries: programs.libraries, ending: "KILL" };
-        let mut redis =
-            Self { guard: Guard::new(guarded, folder)?, flavour: config.flavour, port, tls: config.tls.clone() };
+        let mut redis = Self {
+            guard: Guard::new(guarded, folder)?,
+            flavour: config.flavour,
+            durable: config.durable,
+            port,
+            tls: config.tls.clone(),
+        };
         let port_setting = if config.tls.is_some() { "tls-port" } else { "port" };
         for _ in 0..ports::TRIES {
             redis.port = port;
@@ -212,6 +218,10 @@ impl Redis {
     /// When it does not come to serve.
     pub fn restart(&mut self) -> ServiceResult {
         self.stop()?;
+        let kept = self.data().join("appendonlydir");
+        if !self.durable && kept.exists() {
+            fs::remove_dir_all(&kept).at(&kept)?;
+        }
         self.begin()
     }
 
@@ -299,11 +309,9 @@ fn lines(config: &RedisConfig, folder: &std::path::Path) -> String {
     let mut lines = format!(
         "bind 127.0.0.1\ndir {folder}\ndaemonize no\nsave \"\"\nmaxmemory-policy noeviction\nenable-debug-command local\n"
     );
-    if config.durable {
-        lines.push_str("appendonly yes\nappendfsync everysec\n");
-    } else {
-        lines.push_str("appendonly no\n");
-    }
+    // Leasehold creates no store on a server without an append-only file.
+    lines.push_str("appendonly yes\n");
+    lines.push_str(if config.durable { "appendfsync everysec\n" } else { "appendfsync no\n" });
     if config.cluster {
         // A failover is waited for by tests. Nodes tell
         // of a replica once it has received something, a ping if nothing else.

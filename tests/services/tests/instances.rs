@@ -98,7 +98,7 @@ fn a_server_of_each_flavour_serves_and_tells_its_version() {
         let redis = redis(flavour, false);
         let version = redis.info(field).unwrap().expect("a version");
         assert!(version.split('.').next().unwrap().parse::<u32>().unwrap() >= least, "{version}");
-        assert_eq!(redis.command(&["CONFIG", "GET", "appendonly"]).unwrap(), list(&["appendonly", "no"]));
+        assert_eq!(redis.command(&["CONFIG", "GET", "appendfsync"]).unwrap(), list(&["appendfsync", "no"]));
     }
 }
 

@@ -241,6 +241,7 @@ pub fn cancellation(execution_id: ExecutionId) -> CancelExecution {
         reason: "no longer wanted".to_owned(),
         source: CommandSource::OperatorOverride,
         fence: FenceTriple::NONE,
+        if_replays: None,
     }
 }
 
@@ -251,7 +252,7 @@ pub fn revocation(execution_id: ExecutionId) -> RevokeLease {
 
 /// Arguments that run an ended execution once more.
 pub fn replay(execution_id: ExecutionId) -> ReplayExecution {
-    ReplayExecution { execution_id, requested_by: None, reason: None }
+    ReplayExecution::new(execution_id)
 }
 
 /// A policy as a caller writes it.

@@ -58,17 +58,18 @@ impl Oracle {
     fn created(&mut self, id: ExecutionId, args: &CreateExecution) {
         self.created.insert(id);
         if let Some(key) = lasting_key(args) {
+            self.by_key.entry(format!("{key} of {}", args.execution_kind)).or_default().insert(id);
             self.by_key.entry(key).or_default().insert(id);
         }
     }
 
     /// An outside writer left a create in the inbox. It is as good as an
     /// acknowledged one, except that its key may stand for another execution,
-    /// of which nobody may have heard.
+    /// of which nobody may have heard. If that is of another kind, both are stored.
     pub fn left(&mut self, id: ExecutionId, args: &CreateExecution) {
         match lasting_key(args) {
             None => self.created(id, args),
-            Some(key) => drop(self.left.insert(id, key)),
+            Some(key) => drop(self.left.insert(id, format!("{key} of {}", args.execution_kind))),
         }
     }
 

@@ -131,9 +131,6 @@ impl World {
     /// Every second one begins with format 6, and is switched during the faults. A lone node would switch at once.
     pub async fn clustered(seed: u64, partitions: PartitionConfig) -> Self {
         let mut world = Self::empty(seed, partitions);
-        if seed / 5 % 6 < 3 {
-            world.store = world.store.clone().of_format(6);
-        }
         let (clock, store) = (world.clock.clone(), world.store.clone());
         world.cluster = Some(Cluster::new(seed, clock, store, world.options(), world.audit.clone()));
         world.revive().await;

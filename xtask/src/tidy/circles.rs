@@ -36,7 +36,8 @@ const KEPT: &[(&str, &str)] = &[
     ("actors/src/apps/live/mailbox.rs", "actors/src/apps/live/"),
     // An actor's hooks take its context, which is generic over the actor.
     ("runtime/sdk/src/live/actor.rs", "runtime/sdk/src/live/context.rs"),
-    // Users match on `DependencyAlreadyExists(Box<Edge>)`, so the error keeps that type.
+    // Users match on the edge or the execution that a conflict is about, so the error keeps their types.
+    ("runtime/core/src/error/kinds.rs", "runtime/core/src/ids/execution_id.rs"),
     ("runtime/core/src/error/kinds.rs", "runtime/core/src/record/flow/edge.rs"),
 ];
 

@@ -66,7 +66,7 @@ pub(crate) async fn resume_mailbox(engine: &EngineHandle, args: ResumeMailbox) -
     if args.poison == Some(PoisonChoice::Retry) {
         let records = engine.router.submit(ReadMailbox { address: address.clone(), with_state: false }).await?;
         if let Some(poison) = records.mailbox.poison() {
-            super::steps::check_replay(engine, poison).await?;
+            super::executions::replays::check_replay(engine, poison, None, false, &mut None).await?;
         }
     }
     let mailbox = engine.router.submit(StartMailbox { address, poison: args.poison }).await?;

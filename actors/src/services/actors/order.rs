@@ -5,6 +5,7 @@
 //! only after the response to the previous one. Other executions need no order, and are sent concurrently.
 
 use crate::engine::EngineHandle;
+use crate::services::limits::known::LimitCheck;
 use leasehold_contract::{CreateExecution, CreateOutcome, EngineError, EngineResult, MailboxAddress, SEND_ITEMS_MAX};
 use leasehold_core::command::{Command, Operation, Reply, SendMessages};
 use leasehold_core::error::BugKind;
@@ -19,8 +20,12 @@ type Outcome = EngineResult<CreateOutcome>;
 /// partition need not look it up.
 pub(crate) async fn create_in_order(
     engine: &EngineHandle,
-    items: Vec<EngineResult<(CreateExecution, bool)>>,
+    mut items: Vec<EngineResult<(CreateExecution, bool)>>,
 ) -> Vec<Outcome> {
+    // A failed read fails all items, so that no message overtakes one that the caller will retry.
+    if let Err(error) = refuse_missing_limits(engine, &mut items).await {
+        return vec![Err(error); items.len()];
+    }
     let mut outcomes = vec![Err(EngineError::OutcomeUnknown { op: "create_executions" }); items.len()];
 
     let mut unordered = Vec::new();
@@ -28,14 +33,7 @@ pub(crate) async fn create_in_order(
     for (index, item) in items.into_iter().enumerate() {
         match item.and_then(|(create, minted)| Ok((address_of(&create)?, create, minted))) {
             Ok((Some(address), create, _)) => queues.entry(address).or_default().push((index, create)),
-            Ok((None, create, minted)) => {
-                // Check every command's format here, as the router checks only the first for each partition.
-                let command = create.into_command();
-                match command.check_format(engine.env.format.in_force()) {
-                    Ok(()) => unordered.push((index, (command, minted))),
-                    Err(error) => outcomes[index] = Err(error),
-                }
-            }
+            Ok((None, create, minted)) => unordered.push((index, (create.into_command(), minted))),
             Err(error) => outcomes[index] = Err(error),
         }
     }
@@ -47,6 +45,22 @@ pub(crate) async fn create_in_order(
         outcomes[index] = outcome_of::<CreateExecution>(reply);
     }
     outcomes
+}
+
+/// Replaces each item that names a missing budget or quota with its refusal.
+async fn refuse_missing_limits(
+    engine: &EngineHandle,
+    items: &mut [EngineResult<(CreateExecution, bool)>],
+) -> EngineResult<()> {
+    let mut limits = LimitCheck::new(engine);
+    for item in items {
+        if let Ok((create, _)) = item
+            && let Some(refusal) = limits.refusal(create).await?
+        {
+            *item = Err(refusal);
+        }
+    }
+    Ok(())
 }
 
 /// Returns the address of a create, if it is a message.

@@ -9,19 +9,19 @@ mod batch;
 mod messages;
 
 use crate::engine::EngineHandle;
+use crate::services::executions::replays::check_target;
 use crate::services::search::scan;
 use batch::{Batch, TURN};
 use futures::future::{BoxFuture, join_all};
 use leasehold_contract::{
-    BULK_WAIT_MS_MAX, BulkReport, BulkReports, BulkState, CancelBulk, DescribeBulk, EngineError, EngineResult,
-    ListBulks, SEARCH_READ_MAX, StartBulk,
+    BULK_WAIT_MS_MAX, BulkAction, BulkReport, BulkReports, BulkState, CancelBulk, DescribeBulk, EngineError,
+    EngineResult, ListBulks, SEARCH_READ_MAX, StartBulk,
 };
-use leasehold_core::bulk::{self, BulkJob, BulkRoll, Order};
+use leasehold_core::bulk::{self, BulkJob, BulkRoll, Order, Target};
 use leasehold_core::command::{ActInBulk, BulkTurn, KeepBulk};
-use leasehold_core::format::Format;
 use leasehold_core::ids::BulkId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Named, Record};
+use leasehold_core::record::{Execution, Named, Record};
 use leasehold_core::search::Filter;
 use messages::Messages;
 use std::collections::BTreeMap;
@@ -43,8 +43,12 @@ pub(crate) async fn start_bulk(engine: &EngineHandle, args: StartBulk) -> Engine
 
     // A dry run counts one page of matches, and stores nothing.
     let limit = job.room().min(SEARCH_READ_MAX as u64) as usize;
-    let found =
-        scan(engine, &job.order.filter, Filter::matches, job.next, limit, |execution| job.target(execution)).await?;
+    let refusal = |execution: &Execution| execution.check_replay().err().filter(|_| action == BulkAction::Replay);
+    let convert = |execution: &Execution| job.target(execution).map(|_| refusal(execution));
+    let found = scan(engine, &job.order.filter, Filter::matches, job.next, limit, convert).await?;
+    for error in found.items.iter().flatten() {
+        *job.refusals.entry(error.code().to_owned()).or_default() += 1;
+    }
     job.state = BulkState::Preview;
     job.matched = found.items.len() as u64;
     job.next = found.next.filter(|_| job.room() > 0);
@@ -176,8 +180,7 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
     let mut acted = vec![Ok(false); job.targets.len()];
     for wave in last.waves() {
         for places in wave.chunks(TURN) {
-            let act =
-                |place: &usize| engine.router.submit(ActInBulk { job: bare.clone(), target: job.targets[*place] });
+            let act = |place: &usize| act(engine, &bare, job.targets[*place]);
             for (place, outcome) in places.iter().zip(join_all(places.iter().map(act)).await) {
                 acted[*place] = unless_transient(outcome)?;
             }
@@ -189,11 +192,18 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
     let found = next.as_ref().map(|next| (next.targets.clone(), next.next)).map_err(Clone::clone);
     let next = next.unwrap_or_default();
     let incomplete = (!next.incomplete.is_empty()).then(|| next.incomplete.clone());
-    let last_message = next.last_message.filter(|_| engine.env.format.in_force() >= Format::SEVEN);
-    let turn = BulkTurn { number: job.turn, acted, found, incomplete, last_message };
+    let turn = BulkTurn { number: job.turn, acted, found, incomplete, last_message: next.last_message };
     update_job(engine, job.bulk_id, KeepBulk::Advance(job.bulk_id, turn)).await?;
     state.batch = Some(next);
     Ok(())
+}
+
+/// Changes one target. A job cannot force a replay, because nobody has looked at the executions that a filter selects.
+async fn act(engine: &EngineHandle, job: &Arc<BulkJob>, target: Target) -> EngineResult<bool> {
+    if job.order.action == BulkAction::Replay {
+        check_target(engine, target).await?;
+    }
+    engine.router.submit(ActInBulk { job: job.clone(), target }).await
 }
 
 /// Separates temporary errors of the store or the cluster from final results.

@@ -9,6 +9,7 @@ pub(crate) mod views;
 
 use crate::engine::EngineHandle;
 use crate::services::actors::order::create_in_order;
+use crate::services::limits::known::LimitCheck;
 use leasehold_contract::{BULK_MAX, EngineResult, Executions, Handle, ReplayAnswer};
 use leasehold_core::command::{
     CancelExecution, Cancelled, ChangePriority, Changed, CommandSource, CreateExecution, CreateOutcome,
@@ -25,6 +26,7 @@ const CREATE_EXECUTIONS: &str = leasehold_operations::named("create_executions")
 #[async_impl]
 impl Executions for EngineHandle {
     async fn create_execution(&self, args: CreateExecution) -> EngineResult<CreateOutcome> {
+        LimitCheck::new(self).require(&args).await?;
         self.submit(args.execution_id, args).await
     }
 
@@ -52,13 +54,13 @@ impl Executions for EngineHandle {
             reason,
             source: CommandSource::Custom("worker".to_owned()),
             fence: held.fence().into(),
+            if_replays: None,
         })
         .await
     }
 
     async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<Replayed> {
-        crate::services::steps::check_replay(self, args.execution_id).await?;
-        self.submit(args.execution_id, args).await
+        replays::replay_with_warnings(self, args).await.map(Into::into)
     }
 
     async fn replay_execution_with_warnings(&self, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
@@ -108,6 +110,7 @@ impl Executions for EngineHandle {
 impl EngineHandle {
     /// Runs [`Executions::create_execution`] for an id that was generated for this call, which saves a read.
     pub async fn create_new_execution(&self, args: CreateExecution) -> EngineResult<CreateOutcome> {
+        LimitCheck::new(self).require(&args).await?;
         self.submit(args.execution_id, Minted(args)).await
     }
 

@@ -89,7 +89,9 @@ impl Operator for EngineHandle {
     async fn replay_flow(&self, args: ReplayFlow) -> EngineResult<Vec<ReplayedMember>> {
         let flow_id = args.flow_id;
         loop {
-            if let ReplayFlowOutcome::Replayed(members) = self.submit_to_flow(flow_id, args.clone()).await? {
+            let reviewed = Some(super::replays::check_members(self, &args).await?);
+            let command = ReplayFlow { reviewed, ..args.clone() };
+            if let ReplayFlowOutcome::Replayed(members) = self.submit_to_flow(flow_id, command).await? {
                 // The partition would finish the replay by itself, but the caller's next read should see all of it.
                 if let Err(error) = self.advance_to_end(flow_id).await {
                     // The replay is stored. After an error, the client's retry would run the members once more.

@@ -5,6 +5,7 @@
 //! missing one. A digest of the whole flow tells a retry from a different flow with the same id.
 
 use crate::engine::EngineHandle;
+use crate::services::limits::known::LimitCheck;
 use leasehold_contract::{EngineResult, FlowSpec, SubmitFlowOutcome};
 use leasehold_core::command::Minted;
 use leasehold_core::command::flow::{BuildFlow, BuildOutcome, NewEdge, NewNode};
@@ -104,8 +105,13 @@ impl EngineHandle {
     pub(super) async fn build(&self, spec: FlowSpec, minted: bool) -> EngineResult<SubmitFlowOutcome> {
         let partition = self.flow_home(spec.flow_id).index;
         let (shape, _) = spec.check(partition)?;
+        let mut limits = LimitCheck::new(self);
+        for node in &spec.nodes {
+            limits.require(&node.execution).await?;
+        }
+
         let flow_id = spec.flow_id;
-        let mut digests = spec.digests(self.env.format.in_force());
+        let mut digests = spec.digests();
         let flow_kind = spec.flow_kind.clone();
         let namespace = spec.namespace.clone();
         let parts = parts(spec, &shape);

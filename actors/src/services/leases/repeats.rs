@@ -127,7 +127,7 @@ impl EngineHandle {
                 };
                 // The lease may have ended between the two reads.
                 if let Some(claimed) = held_by(&execution, request_id, &worker.worker_instance_id) {
-                    let steps = of_task(&self.env, &worker.capabilities, &execution, None);
+                    let steps = of_task(&worker.capabilities, &execution, None);
                     let task = Assignment::new(partition::task(&execution, claimed, payload), steps);
                     let task = task.with_actor(task_of(self, &execution).await?).with_fair(execution.is_fair());
                     tasks.push(task.with_terms(Some(TaskTerms::of(&execution))));

@@ -4,7 +4,7 @@
 
 use super::names;
 use super::pages::{LimitKind, check_partition_exists};
-use super::warnings::{budget_differences, budget_zeros, calendar_differences, finishing_differences};
+use super::warnings::{budget_differences, calendar_differences, finishing_differences};
 use crate::engine::EngineHandle;
 use leasehold_contract::retry::is_overload;
 use leasehold_contract::{
@@ -16,8 +16,8 @@ use leasehold_contract::{
     UsageAnswer, UsageOutcome,
 };
 use leasehold_core::command::limits::{
-    AdjustBudget, ApplyEffects, BudgetChange, CountAmounts, DefineBudget, DeleteLimit, ResetUsage, SetResetCalendar,
-    SpendBudget, Spending, StopLease, StopLimit,
+    AdjustBudget, ApplyEffects, BudgetChange, CountAmounts, DefineBudget, ResetUsage, SetResetCalendar, SpendBudget,
+    Spending, StopLease, StopLimit,
 };
 use leasehold_core::error::Entity;
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
@@ -89,7 +89,6 @@ pub(crate) async fn create_budget_with_warnings(
     };
 
     let mut answer = LimitAnswer::from(outcome);
-    answer.warnings = budget_zeros(&terms.hard_limits, &terms.soft_limits);
     // An existing budget keeps its terms, so warn about each difference.
     if answer.outcome == LimitOutcome::AlreadySatisfied {
         let stored = load(engine, id).await?;
@@ -115,20 +114,17 @@ pub(crate) async fn update_budget_with_calendar(
 ) -> EngineResult<BudgetStatus> {
     let finish_started = args.finish_started;
     let (args, cron, time_zone) = args.into_parts();
-    let UpdateBudget { budget_id: id, hard_limits, soft_limits, reset_interval_ms, stop_work } = args;
+    let UpdateBudget { budget_id: id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, stop_work } =
+        args;
     let home = partition_of(engine, id);
-    let warnings = budget_zeros(&hard_limits, &soft_limits);
 
-    let adjust = AdjustBudget { home, id, hard_limits, soft_limits, reset_interval_ms, stop_work };
-    let mut status = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
-        status(&*engine.router.submit(adjust).await?)?
-    } else {
-        let change = BudgetChange::Adjust(adjust);
-        engine.router.submit(SetResetCalendar { home, change, cron, time_zone, finish_started }).await?;
-        status(&*load(engine, id).await?)?
-    };
-    status.warnings = warnings;
-    Ok(status)
+    let adjust = AdjustBudget { home, id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, stop_work };
+    if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
+        return status(&*engine.router.submit(adjust).await?);
+    }
+    let change = BudgetChange::Adjust(adjust);
+    engine.router.submit(SetResetCalendar { home, change, cron, time_zone, finish_started }).await?;
+    status(&*load(engine, id).await?)
 }
 
 async fn set_stopped(engine: &EngineHandle, id: BudgetId, stops: bool) -> EngineResult<BudgetStatus> {
@@ -145,10 +141,7 @@ pub(crate) async fn resume_budget(engine: &EngineHandle, args: ResumeBudget) -> 
 }
 
 pub(crate) async fn delete_budget(engine: &EngineHandle, args: DeleteBudget) -> EngineResult<LimitOutcome> {
-    engine
-        .router
-        .submit(DeleteLimit { home: partition_of(engine, args.budget_id), limit: LimitId::Budget(args.budget_id) })
-        .await
+    engine.delete_limit(LimitId::Budget(args.budget_id)).await
 }
 
 pub(crate) async fn get_budget_status(engine: &EngineHandle, args: GetBudgetStatus) -> EngineResult<BudgetStatus> {

@@ -16,6 +16,7 @@
 
 pub(crate) mod budgets;
 pub(crate) mod keys;
+pub(crate) mod known;
 mod names;
 pub(super) mod pages;
 pub(crate) mod quota_record;

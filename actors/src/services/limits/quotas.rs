@@ -20,7 +20,7 @@ use leasehold_contract::{
     ResumeQuotaPolicy, StopQuotaPolicy, UpdateQuotaPolicy, UpdateQuotaPolicyWithTotal,
 };
 use leasehold_core::command::limits::{
-    AdjustQuota, ApplyEffects, DefineQuota, DeleteLimit, QuotaChange, SetTotal, StopLimit, TakeGuard,
+    AdjustQuota, ApplyEffects, DefineQuota, QuotaChange, SetTotal, StopLimit, TakeGuard,
 };
 use leasehold_core::error::Entity;
 use leasehold_core::ids::QuotaPolicyId;
@@ -166,8 +166,7 @@ pub(crate) async fn resume_quota_policy(engine: &EngineHandle, args: ResumeQuota
 
 pub(crate) async fn delete_quota_policy(engine: &EngineHandle, args: DeleteQuotaPolicy) -> EngineResult<LimitOutcome> {
     let id = args.quota_policy_id;
-    let outcome =
-        engine.router.submit(DeleteLimit { home: partition_of(engine, id), limit: LimitId::Quota(id) }).await?;
+    let outcome = engine.delete_limit(LimitId::Quota(id)).await?;
     // Visit all keys, because one that only overrides the terms has no alarm that would remove it later.
     refresh_keys(engine, id, usize::MAX, |key| has_waiters(key) || key.has_own_terms()).await;
     Ok(outcome)

@@ -1,26 +1,13 @@
-//! Builds the warnings for settings that do less than they seem to: a limit of 0, and a create of an existing limit.
+//! Builds the warnings for settings that do less than they seem to: a quota's 0, and a create of an existing limit.
 
-use leasehold_core::record::limits::{Amounts, BudgetTerms, OwnTerms, QuotaTerms, ResetCalendar};
+use leasehold_core::record::limits::{BudgetTerms, OwnTerms, QuotaTerms, ResetCalendar};
 use serde_json::{Value, json};
-
-fn zero(field: &str, word: &str) -> String {
-    format!("{field}: 0 means no limit; `leasehold {word} stop` stops all work")
-}
-
-/// Returns a warning for each limit of 0.
-pub(super) fn budget_zeros(hard_limits: &Amounts, soft_limits: &Amounts) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for (field, limits) in [("hard_limits", hard_limits), ("soft_limits", soft_limits)] {
-        let zeros = limits.iter().filter(|(_, limit)| **limit == 0);
-        warnings.extend(zeros.map(|(dimension, _)| zero(&format!("{field}.{dimension}"), "budget")));
-    }
-    warnings
-}
 
 /// Returns a warning for each limit of 0.
 pub(super) fn quota_zeros(rate: Option<u64>, cap: Option<u64>) -> Vec<String> {
     let limits = [("max_requests_per_window", rate), ("max_concurrent", cap)].into_iter();
-    limits.filter(|(_, limit)| *limit == Some(0)).map(|(field, _)| zero(field, "quota")).collect()
+    let zeros = limits.filter(|(_, limit)| *limit == Some(0));
+    zeros.map(|(field, _)| format!("{field}: 0 means no limit; `leasehold quota stop` stops all work")).collect()
 }
 
 /// Returns a warning for each field of a second create that has no effect.
@@ -32,7 +19,6 @@ fn differences(word: &str, stored: &Value, given: &Value) -> Vec<String> {
 
 /// Compares the stored definition of a budget with a second one.
 pub(super) fn budget_differences(stored: &BudgetTerms, mut given: BudgetTerms) -> Vec<String> {
-    given.hard_limits.retain(|_, limit| *limit > 0);
     given.soft_limits.retain(|_, limit| *limit > 0);
     differences("budget", &json!(stored), &json!(given))
 }

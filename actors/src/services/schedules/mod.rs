@@ -1,10 +1,12 @@
 //! Implements the operations on schedules. Their timers fire them, so there is no duty.
 
+mod limits;
 mod pages;
 
 pub(crate) use pages::{list_schedules, reconcile_schedules};
 
 use crate::engine::EngineHandle;
+use crate::services::limits::known::LimitCheck;
 use leasehold_contract::{
     BACKFILL_TIMES_MAX, BackfillSchedule, DeclareSchedules, DeleteSchedule, EngineError, EngineResult, GetSchedule,
     PauseSchedule, PutSchedule, ResumeSchedule, ScheduleAnswer, ScheduleBackfilled, ScheduleOutcome, ScheduleTriggered,
@@ -13,12 +15,12 @@ use leasehold_contract::{
 use leasehold_core::command::schedules::{
     BackfillRuns, ChangeSchedule, DeclareSet, ScheduleChange, ScheduleKept, StoreSchedule, TriggerRun,
 };
-use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
 use leasehold_core::schedule::{
-    Address, Definition, RunPolicy, ScheduleTarget, Target, Times, Timing, check_full_name, check_name, within,
+    Address, Definition, RunPolicy, Schedule, ScheduleTarget, Target, Times, Timing, check_full_name, check_name,
+    within,
 };
 use leasehold_core::time::Rfc3339;
 use std::collections::BTreeMap;
@@ -37,7 +39,7 @@ fn address(engine: &EngineHandle, namespace: Option<Namespace>, name: String) ->
 }
 
 /// Validates the arguments, and converts them to the stored form.
-fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definition> {
+fn definition(args: PutSchedule) -> EngineResult<Definition> {
     let PutSchedule { cron, time_zone, every_ms, overlap, catch_up, catch_up_window_ms, jitter_ms, .. } = args;
     let [starts_at, ends_at] = [args.starts_at, args.ends_at].map(|at| at.map(|at| at.0));
     let target = match (args.execution, args.flow) {
@@ -47,16 +49,6 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
     };
     let timing = Timing { cron, time_zone, every_ms, starts_at, ends_at };
     let definition = Definition::new(&timing, RunPolicy { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)?;
-
-    // Reject options that the store's format does not support. An older owner would store them, but ignore them.
-    let policies = match &target {
-        Target::Execution(execution) => vec![&execution.policy],
-        Target::Flow(flow) => flow.members.iter().map(|member| &member.policy).collect(),
-    };
-    for policy in policies.into_iter().flatten() {
-        let needed = Policy::first_format_of(policy.get().as_bytes());
-        engine.env.format.in_force().require(needed, "put_schedule")?;
-    }
     if args.replace_unclaimed { definition.replacing_unclaimed() } else { Ok(definition) }
 }
 
@@ -76,9 +68,11 @@ fn answer(engine: &EngineHandle, kept: ScheduleKept) -> EngineResult<ScheduleAns
 pub(crate) async fn put_schedule(engine: &EngineHandle, args: PutSchedule) -> EngineResult<ScheduleAnswer> {
     let address = address(engine, args.namespace.clone(), args.name.clone())?;
     check_name("name", &address.name)?;
-    let definition = definition(engine, args)?;
+    limits::require_limits(&mut LimitCheck::new(engine), args.name.clone(), &args).await?;
+    let if_version = args.if_version;
+    let definition = definition(args)?;
     let salt = engine.env.entropy.uuid();
-    let store = StoreSchedule { address, definition, salt, set_number: None, is_rollback: None };
+    let store = StoreSchedule { address, definition, salt, set_number: None, is_rollback: None, if_version };
     answer(engine, engine.router.submit(store).await?)
 }
 
@@ -86,11 +80,15 @@ pub(crate) async fn get_schedule(engine: &EngineHandle, args: GetSchedule) -> En
     const OP: &str = "get_schedule";
     let address = address(engine, args.namespace, args.name)?;
     let records = engine.read(OP, Partition::flow(address.partition), &[address.key(), address.target_key()]).await?;
-    let Some(schedule) = records.iter().flatten().find_map(Record::named) else {
+    let Some(schedule) = records.iter().flatten().find_map(Record::named::<Schedule>) else {
         return Ok(ScheduleAnswer::new(ScheduleOutcome::NotFound));
     };
+    let target = records.iter().flatten().find_map(Record::named::<ScheduleTarget>);
+    let version = target.as_deref().map(|target| schedule.version(target));
+
     let mut answer = answer(engine, ScheduleKept { outcome: ScheduleOutcome::Found, schedule: Some(schedule) })?;
-    match Target::of(records.iter().flatten().find_map(Record::named::<ScheduleTarget>).as_deref())? {
+    answer.version = version;
+    match Target::of(target.as_deref())? {
         Target::Execution(execution) => answer.execution = Some(execution),
         Target::Flow(flow) => answer.flow = Some(flow),
     }
@@ -158,8 +156,11 @@ pub(crate) async fn declare_schedules(
 ) -> EngineResult<SchedulesDeclared> {
     let namespace = or_default(args.namespace);
     let mut members = BTreeMap::new();
-    for (index, member) in args.schedules.into_iter().enumerate() {
+    let mut limits = LimitCheck::new(engine);
+    for (index, mut member) in args.schedules.into_iter().enumerate() {
         let name = member.name.clone();
+        member.namespace.get_or_insert_with(|| namespace.clone());
+        limits::require_limits(&mut limits, format!("{}:{name}", args.owner), &member).await?;
         let checked = check_name("name", &name).and_then(|()| match &member.namespace {
             _ if members.contains_key(&name) => {
                 Err(EngineError::invalid_input(format!("name: {name} appears more than once in the set")))
@@ -167,7 +168,10 @@ pub(crate) async fn declare_schedules(
             Some(own) if *own != namespace => {
                 Err(EngineError::invalid_input("namespace: differs from the namespace of the schedule set; omit it"))
             }
-            _ => definition(engine, member),
+            _ if member.if_version.is_some() => {
+                Err(EngineError::invalid_input("if_version: a declared schedule cannot have a condition; omit it"))
+            }
+            _ => definition(member),
         });
         members.insert(name, checked.map_err(|error| within(&format!("schedules[{index}]"), error))?);
     }

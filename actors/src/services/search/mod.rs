@@ -14,7 +14,7 @@ pub(crate) use explain::explain_execution;
 pub(crate) use find::{find_executions, search_executions};
 pub(crate) use history::{list_execution_events, seek};
 pub(crate) use lookups::{find_execution, read_execution_policy};
-pub(crate) use tree::replay_warnings;
+pub(crate) use tree::review_replay;
 
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineError, EngineResult};

@@ -1,13 +1,13 @@
-//! Reads the journal and the relatives of an execution, for its explanation and the warnings of its replay.
+//! Reads the journal and the relatives of an execution, for its explanation and for the check before its replay.
 //!
-//! `explain` reads the last 100,000 entries, and 1,000 entries each for up to 64 children. Beyond that, it gives the
-//! warning `journal_unchecked`.
+//! `explain` reads the last 100,000 entries, and as many in total of up to 1,000 children. Beyond that, it gives the
+//! warning `journal_unchecked`, and a replay needs `force`.
 //!
 //! In a large workflow, the two `descendant_` warnings can also be missing. Their checks read at most 256 children, and
 //! the last 64 journal entries of at most 15 descendants.
 
 use crate::engine::EngineHandle;
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::EngineResult;
 use leasehold_core::explain::{Review, Tree, has_failed, needs_review};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Execution, Record, RecordKey, RecordKind};
@@ -16,7 +16,7 @@ use leasehold_core::steps::{ChildRole, Journal, StoredStep};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The most entries that are read of an ended execution. A longer journal gets a warning.
+/// The most entries that are read of an ended execution. A longer journal is replayed only by force.
 const ENTRIES_MAX: u64 = 100_000;
 
 /// The last entries that are read of a waiting workflow, or of a relative.
@@ -28,27 +28,26 @@ const READ_ENTRIES: usize = 128;
 /// The most children of one parent that are read.
 const CHILDREN_MAX: usize = 256;
 
-/// The most children that are reviewed because a replay resumes them, and the entries of each.
-const RESUMED_MAX: usize = 64;
-const RESUMED_ENTRIES: u64 = 1000;
+/// The most children that are reviewed because a replay resumes them. They share another `ENTRIES_MAX`.
+const RESUMED_MAX: usize = 1000;
 
 /// The most relatives whose journals are read, and the most predecessors.
 const RELATIVES_MAX: usize = 16;
 
-/// Returns the warnings of a replay that is about to be made. The replay itself refuses an unknown execution.
-pub(crate) async fn replay_warnings(
+/// Reviews the journals on which the replay of a finished execution depends.
+pub(crate) async fn review_replay(
     engine: &EngineHandle,
-    id: ExecutionId,
+    execution: &Execution,
     from: Option<u64>,
-) -> EngineResult<Vec<String>> {
+) -> EngineResult<Review> {
     let reader = Reader { engine, op: "replay_execution" };
-    match engine.get(reader.op, id).await {
-        Ok(execution) if has_failed(&execution) => {
-            Ok(reader.review_for_replay(&execution).await?.replay_warnings(id, from))
-        }
-        Err(error) if error.code() != EngineError::execution_not_found().code() => Err(error),
-        _ => Ok(Vec::new()),
-    }
+    // A replay from the start keeps no step. It can only repeat a step whose undo has failed.
+    let starts_over = from.map_or(!has_failed(execution), |from| from <= 1);
+    let has_failed_undo = has_failed(execution) && !execution.kept_steps()?.is_empty();
+    let mut review =
+        if starts_over && !has_failed_undo { Review::default() } else { reader.review_for_replay(execution).await? };
+    reader.ancestors(execution, &mut review).await?;
+    Ok(review)
 }
 
 /// Reads as much of an execution's journal, mailbox and relatives as its explanation needs.
@@ -72,6 +71,7 @@ pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Ex
 
     if has_failed(execution) {
         tree.parent = reader.find(execution.parent()?.map(|link| link.id)).await?;
+        reader.ancestors(execution, &mut tree.review).await?;
         reader.descendants(&mut tree).await?;
     } else if let Some(holder) = reader.predecessor(execution).await? {
         let review = reader.review(&holder, TAIL_ENTRIES).await?;
@@ -98,7 +98,7 @@ impl Reader<'_> {
         let unread = journal.entries().saturating_sub(most);
         let mut review = Review::after(unread);
         let mut seqs = journal.floor + unread..=journal.length;
-        review.note_end(execution);
+        review.note_execution(execution)?;
         while !seqs.is_empty() {
             let keys: Vec<_> = seqs.by_ref().take(READ_ENTRIES).map(|seq| StoredStep::key_of(id, seq)).collect();
             let records = self.engine.env.search.read(self.engine.read(self.op, id.home(), &keys)).await?;
@@ -113,15 +113,37 @@ impl Reader<'_> {
     async fn review_for_replay(&self, execution: &Execution) -> EngineResult<Review> {
         let mut review = self.review(execution, ENTRIES_MAX).await?;
         let mut left = review.resumed_mut();
+        let mut entries_left = ENTRIES_MAX;
         for _ in 0..RESUMED_MAX {
             let Some((id, place)) = left.pop() else { break };
             let own = match self.find(Some(id)).await? {
-                Some(child) => self.review(&child, RESUMED_ENTRIES).await?,
+                Some(child) => {
+                    let own = self.review(&child, entries_left).await?;
+                    entries_left = entries_left.saturating_sub(child.journal()?.map_or(0, |journal| journal.entries()));
+                    own
+                }
                 None => Review::default(),
             };
             left.extend(place.insert(own).resumed_mut());
         }
         Ok(review)
+    }
+
+    /// Notes in `review` whether the workflows to which a child belongs have reversed work.
+    async fn ancestors(&self, execution: &Execution, review: &mut Review) -> EngineResult<()> {
+        let mut link = execution.parent()?;
+        let mut is_parent = true;
+        while let Some(spawn) = link.filter(|link| link.role == ChildRole::Attached)
+            && let Some(ancestor) = self.find(Some(spawn.id)).await?
+            && ancestor.journal()?.is_some_and(|journal| spawn.is_heard_by(&ancestor, &journal))
+            // The child of an open parent is not replayed alone.
+            && (ancestor.vector().is_terminal() || !is_parent)
+            && !review.note_ancestor(ancestor.id, &self.review(&ancestor, ENTRIES_MAX).await?, spawn.seq)
+        {
+            link = ancestor.parent()?;
+            is_parent = false;
+        }
+        Ok(())
     }
 
     /// Returns the earliest execution with the same key that this one waits for. Any between them were replaced before

@@ -10,7 +10,6 @@ pub(crate) use page::list_steps;
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, MessageSent, ReplaySteps, Replayed, SendMessage, StepsWritten, WriteSteps};
 use leasehold_core::command::{AppendSteps, Minted};
-use leasehold_core::ids::ExecutionId;
 use leasehold_core::steps::WRITE_SPAWNS_MAX;
 
 pub(crate) async fn write_steps(engine: &EngineHandle, args: WriteSteps) -> EngineResult<StepsWritten> {
@@ -27,19 +26,5 @@ pub(crate) async fn send_message(engine: &EngineHandle, args: SendMessage) -> En
 }
 
 pub(crate) async fn replay_steps(engine: &EngineHandle, args: ReplaySteps) -> EngineResult<Replayed> {
-    check_replay(engine, args.execution_id).await?;
-    engine.submit(args.execution_id, args).await
-}
-
-/// Asks the parent of a *posted* child, which may be in another partition, whether the child may be replayed. For any
-/// other child, the replay's rule checks this itself.
-pub(crate) async fn check_replay(engine: &EngineHandle, id: ExecutionId) -> EngineResult<()> {
-    const OP: &str = "replay_execution";
-    if let Some(child) = engine.find(OP, id).await?.filter(|child| child.is_posted())
-        && let Some(link) = child.parent()?
-        && let Some(parent) = engine.find(OP, link.id).await?
-    {
-        parent.check_replay_of(&child)?;
-    }
-    Ok(())
+    replay_steps_with_warnings(engine, args).await.map(Into::into)
 }

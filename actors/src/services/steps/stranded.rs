@@ -16,7 +16,6 @@ use crate::engine::EngineHandle;
 use crate::env::incidents::Incidents;
 use leasehold_contract::EngineResult;
 use leasehold_core::command::{ChildStatus, RecoverChild};
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Effect, Execution, Intent, Named, RecordKey, RecordKind};
@@ -176,7 +175,7 @@ async fn recover(
 ) -> EngineResult<bool> {
     let Some(waiting) = waiting_parent(engine, (parent, seq)).await? else { return Ok(true) };
     let is_unwinding = waiting.journal()?.is_some_and(|journal| journal.is_unwinding());
-    if (status == ChildStatus::Missing && !is_unwinding) || engine.env.format.in_force() < Format::SEVEN {
+    if status == ChildStatus::Missing && !is_unwinding {
         return Ok(false);
     }
 

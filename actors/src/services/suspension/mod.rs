@@ -153,7 +153,6 @@ impl EngineHandle {
     }
 
     async fn suspend_with(&self, suspend: Suspend) -> EngineResult<SuspendOutcome> {
-        suspend.check_format(self.env.format.in_force())?;
         self.submit(suspend.execution_id, suspend).await.map(|outcome| self.suspend_outcome(*outcome))
     }
 

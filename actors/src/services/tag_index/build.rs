@@ -4,7 +4,7 @@
 //! progress without them.
 //!
 //! An indexed execution carries a mark, so a commit knows which entries exist even during the build. The build rewrites
-//! each tagged execution once. Nothing is indexed before format 7, because older nodes would not maintain the entries.
+//! each tagged execution once.
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::lock;
@@ -29,7 +29,7 @@ const COMMIT_ENTRIES: usize = 512;
 /// The partitions that are built at once. Their steps share commits.
 const PARTITIONS_AT_ONCE: usize = 2;
 
-/// The interval at which the duty checks, in memory, whether the format was upgraded or the node has a new id.
+/// The interval at which the duty checks, in memory, whether the node has a new id.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 fn has_always_had_index(engine: &EngineHandle) -> bool {
@@ -47,9 +47,6 @@ pub(super) async fn progress(engine: &EngineHandle, partition: Partition) -> Eng
 /// Returns true if every execution has its entries.
 pub(super) async fn is_complete(engine: &EngineHandle, op: &'static str) -> EngineResult<bool> {
     let env = &engine.env;
-    if env.format.in_force() < Format::SEVEN {
-        return Ok(false);
-    }
     // A restore or a shard's failover can undo part of the build, so "complete" is cached only for one node id.
     let incarnation = engine.identity();
     if has_always_had_index(engine) || incarnation.is_some() && *lock(&env.search.tags_complete_in) == incarnation {
@@ -95,7 +92,7 @@ pub(crate) async fn run(engine: EngineHandle) {
 
 /// Returns true if this node should build now. A full store needs its remaining room for running work.
 fn may_build(engine: &EngineHandle) -> bool {
-    engine.env.format.in_force() >= Format::SEVEN && engine.owns_system_partition() && !engine.env.backend.is_full()
+    engine.owns_system_partition() && !engine.env.backend.is_full()
 }
 
 async fn build(engine: &EngineHandle) -> EngineResult<()> {

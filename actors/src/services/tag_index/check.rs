@@ -9,7 +9,6 @@ use crate::services::repairs;
 use leasehold_backend::{AUDIT_PAGE, AuditCursor};
 use leasehold_contract::{EngineError, EngineResult, IndexFlaw, IndexFlawKind, IndexReconciled};
 use leasehold_core::command::{IndexTags, RepairTagEntry};
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::tag_index::{TagEntry, TagProgress};
@@ -22,9 +21,9 @@ const OP: &str = "reconcile_execution_index";
 const EXECUTIONS: u8 = 200;
 const ENTRIES: u8 = 201;
 
-/// Returns the start of the first pass, if the store has a tag index.
-pub(crate) fn start(engine: &EngineHandle) -> Option<AuditCursor> {
-    (engine.env.format.in_force() >= Format::SEVEN).then(|| AuditCursor { pass: EXECUTIONS, ..AuditCursor::default() })
+/// Returns the start of the first pass.
+pub(crate) fn start() -> AuditCursor {
+    AuditCursor { pass: EXECUTIONS, ..AuditCursor::default() }
 }
 
 /// Returns true if the place lies in one of these passes.

@@ -35,6 +35,8 @@ pub(crate) struct Reports {
 pub(crate) struct Retention {
     /// The format in which the store was made.
     pub born_format: OnceLock<u32>,
+    /// The id under which the store owns, and may delete, the objects of a codec.
+    pub object_owner: OnceLock<uuid::Uuid>,
     /// The time between the store's last use and the start of this node, by the store's clock.
     pub unused_ms: OnceLock<u64>,
     /// Locked during a turn of the sweep and a change of the rules, so that nothing is deleted under a replaced rule.
@@ -50,8 +52,8 @@ pub(crate) struct Retention {
 
 impl Default for Retention {
     fn default() -> Self {
-        let (born_format, unused_ms, plan, wake, committed, reports) = Default::default();
-        Self { born_format, unused_ms, plan, wake, committed, reports, ended: AtomicI64::new(i64::MAX) }
+        let (born_format, object_owner, unused_ms, plan, wake, committed, reports) = Default::default();
+        Self { born_format, object_owner, unused_ms, plan, wake, committed, reports, ended: AtomicI64::new(i64::MAX) }
     }
 }
 

@@ -113,8 +113,6 @@ pub(super) struct Board {
     /// The bytes that each worker may still prefetch. Once its backlog ends, a worker has no entry until it offers
     /// credits again.
     prefetching: BTreeMap<WorkerKey, PollBudget>,
-    /// True if the store's format lets an attempt time out at its worker's renewal, instead of by a timer.
-    pub(super) has_timeouts_on_call: bool,
     /// First worker of the next round. It rotates so that no worker is always first.
     turn: WorkerKey,
     /// The dispatcher has been told to match.
@@ -142,7 +140,6 @@ impl Default for Board {
             workers: BTreeMap::new(),
             open_lanes: OpenLanes::default(),
             prefetching: BTreeMap::new(),
-            has_timeouts_on_call: false,
             turn: WorkerKey(0),
             match_queued: false,
             round: None,

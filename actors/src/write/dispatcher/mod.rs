@@ -63,7 +63,6 @@ pub use current::CurrentDispatcher;
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Assignment;
 use leasehold_core::capability::CapabilitySet;
-use leasehold_core::format::Format;
 use leasehold_core::ids::{LaneId, NodeId, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Holder;
@@ -239,8 +238,6 @@ impl DispatcherHandle {
         let Some(env) = self.inner.router.get().map(Router::env) else { return };
         // While the store is slow, limit the executions that are being claimed.
         board.in_flight_max = env.commit_allowance.is_reduced().then(|| env.changes_max());
-        // From format 7 on, an attempt can time out at its worker's renewal instead of by a timer.
-        board.has_timeouts_on_call = env.format.in_force() >= Format::SEVEN;
     }
 
     /// Runs a matching pass. `queued` is true for the pass that the actor runs in response to [`Gathered`].

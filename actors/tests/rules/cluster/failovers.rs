@@ -1,7 +1,6 @@
 //! A failover of the store while an intent is on its way to another node.
 
-use super::CONFIG;
-use super::format::of_format;
+use super::{CONFIG, Cluster};
 use crate::fixture::settle;
 use crate::posts::spread;
 use crate::steps::claim;
@@ -12,8 +11,8 @@ const CHILDREN: usize = 16;
 
 #[tokio::test]
 async fn another_node_creates_no_child_whose_spawn_is_lost() {
-    for (format, is_lost) in [(6, false), (6, true), (7, false), (7, true)] {
-        let cluster = of_format(format, 2).await;
+    for is_lost in [false, true] {
+        let cluster = Cluster::of(2).await;
         let [sender, target] = &cluster.nodes[..] else { panic!("two nodes") };
         cluster.create(0, 0).await;
         let parent = claim(sender).await;
@@ -31,6 +30,6 @@ async fn another_node_creates_no_child_whose_spawn_is_lost() {
 
         let keys = CONFIG.flows().flat_map(|partition| cluster.store.keys(partition).0);
         let children = keys.filter(|key| matches!(key, RecordKey::Execution(_))).count() - 1;
-        assert_eq!(children, if is_lost { 0 } else { CHILDREN }, "format {format}");
+        assert_eq!(children, if is_lost { 0 } else { CHILDREN });
     }
 }

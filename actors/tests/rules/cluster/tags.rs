@@ -3,26 +3,26 @@
 use super::{Cluster, SETTLE_MS};
 use crate::fixture::{Fixture, cancellation};
 use crate::tags::{count_entries, fill, search, search_all, tagged};
-use leasehold_backend::{SeededEntropy, upgrade};
+use leasehold_backend::{Lifecycle as _, SeededEntropy};
 use leasehold_contract::{
     CreateExecution, EraseExecutions, Executions, ReconcileIndex, ReplayExecution, Retention, SetExecutionTag,
     SetRetention, TrimRetention, Upkeep,
 };
 use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
-use leasehold_memory::{CommitFault, CrashPoint, HeartbeatFault, MemoryStore};
+use leasehold_memory::{CommitFault, CrashPoint, HeartbeatFault, MemoryBackend, MemoryStore};
 use serde_json::json;
 use std::sync::Arc;
 
 const KEY: &str = "shop.order";
 const VALUES: [&str; 4] = ["a", "a=b", "", " é\u{10ffff}%\n"];
 
-async fn before_switch(seed: u64, nodes: usize) -> Cluster {
+/// Starts one node on a store that was created before the tag index existed.
+async fn upgraded(seed: u64) -> Cluster {
     let entropy = Arc::new(SeededEntropy::new(seed));
     let mut cluster = Cluster { store: MemoryStore::new().of_format(6), entropy, ..Cluster::new() };
-    for _ in 0..nodes {
-        cluster.join(|_| {}).await;
-    }
+    MemoryBackend::new(cluster.store.clone(), cluster.clock.clone()).switch_format(&[]).await.unwrap();
+    cluster.join(|_| {}).await;
     cluster.pass(SETTLE_MS + 500).await;
     cluster
 }
@@ -60,7 +60,7 @@ async fn churn(node: &Fixture, steps: usize) {
                 engine.erase_executions(EraseExecutions::new(vec![execution_id])).await.unwrap();
             }
             _ => {
-                let replay = ReplayExecution { execution_id, requested_by: None, reason: None };
+                let replay = ReplayExecution::new(execution_id);
                 engine.replay_execution(replay).await.unwrap();
             }
         }
@@ -97,12 +97,12 @@ async fn index_and_scan_agree_through_changes_retention_and_crashes_during_the_b
     let seeds = if std::env::var_os("LEASEHOLD_TEST_FULL_SIZE").is_some() { 50 } else { 2 };
     for seed in 0..seeds {
         println!("seed {seed}");
-        let mut node = before_switch(seed, 1).await.nodes.remove(0);
+        let mut node = upgraded(seed).await.nodes.remove(0);
         churn(&node, 120).await;
-        assert_eq!(count_entries(&node).await, 0, "an older node could not maintain entries");
-
-        // The next node is no member of a cluster, so it switches the format.
+        node.store.remove_tag_index();
         node.crash().await;
+        assert_eq!(count_entries(&node).await, 0);
+
         let mut crashes = 0;
         while !uses_index(&node).await {
             assert!(crashes < 50, "the build makes no progress");
@@ -128,18 +128,23 @@ async fn index_and_scan_agree_through_changes_retention_and_crashes_during_the_b
 
 #[tokio::test]
 async fn a_cursor_of_a_scan_continues_in_the_index_on_any_node() {
-    let cluster = before_switch(1, 2).await;
+    let mut cluster = upgraded(1).await;
     let node = &cluster.nodes[0];
     fill(node, 30, |_| tagged(node, &[(KEY, "a")])).await;
     // One partition takes several steps, some of which end inside a page.
     let tags = [(KEY, "a"), ("app.env", "live"), ("app.team", "mail")];
     fill(node, 500, |_| CreateExecution { execution_id: node.id(), ..tagged(node, &tags) }).await;
     let all = search_all(node, json!({"limit": 1000})).await;
-    let cursor = search(node, json!({"tag": "shop.order=a", "limit": 7})).await.next;
+    cluster.engine(0).shutdown().await;
+    cluster.nodes.clear();
+    cluster.store.remove_tag_index();
+    for _ in 0..2 {
+        cluster.join(|_| {}).await;
+    }
 
-    cluster.pass(6000).await;
+    let node = &cluster.nodes[0];
     assert_eq!(count_entries(node).await, 0);
-    upgrade::switch(&node.store_view(), &*cluster.clock).await.unwrap();
+    let cursor = search(node, json!({"tag": "shop.order=a", "limit": 7})).await.next;
     cluster.pass(12_000).await;
 
     for node in &cluster.nodes {
@@ -150,8 +155,9 @@ async fn a_cursor_of_a_scan_continues_in_the_index_on_any_node() {
 
 #[tokio::test]
 async fn a_partition_that_loses_its_index_in_a_failover_is_scanned_and_built_again() {
-    let mut node = before_switch(1, 1).await.nodes.remove(0);
+    let mut node = upgraded(1).await.nodes.remove(0);
     fill(&node, 5, |_| CreateExecution { execution_id: node.id(), ..tagged(&node, &[(KEY, "a")]) }).await;
+    node.store.remove_tag_index();
     node.crash().await;
     let fail_over = node.store.back_up_partition(Partition::flow(0));
     node.pass(6).await;

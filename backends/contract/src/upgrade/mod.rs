@@ -1,9 +1,8 @@
-//! Upgrades a store: [`run`] converts formats 1 and 2, and [`switch`] takes formats 3 to 6 to format 7.
+//! Upgrades a store: [`run`] converts formats 1 and 2, and [`switch`] takes formats 3 to 7 to format 8.
 //!
 //! # Model
 //!
-//! The switch changes no record and only locks out older versions, so nodes of this version keep serving. The
-//! conversion runs while no node serves:
+//! Both run while no node serves. The switch changes no record and only locks out older versions. The conversion:
 //!
 //! 1. Waits until no node of an older version is alive, and locks those versions out in the same step.
 //! 2. Moves the waitpoints and signals of format 1 under their execution, partition by partition, in batches.
@@ -30,11 +29,8 @@ use older_nodes::OlderNodes;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// The format of a new store, and of one that is switched.
-pub const FORMAT: u32 = 7;
-
-/// The oldest format that a node serves. Any node [switches](switch) an older store before it starts.
-pub const OLDEST_SERVED_FORMAT: u32 = 6;
+/// The only format that a node serves.
+pub const FORMAT: u32 = 8;
 
 /// The oldest format that needs only the [`switch`], and no conversion. Every format from this one up to the one before
 /// [`FORMAT`] can be switched.
@@ -120,17 +116,11 @@ pub trait Upgrade: Backend {
 
 /// Waits until no older node is alive, and upgrades a prepared store to [`FORMAT`]. Idempotent.
 pub async fn switch(store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
-    switch_if_below(FORMAT, store, clock).await
-}
-
-/// Like [`switch`], but stops once the store has at least the format `least`, even if an older version upgraded it.
-pub async fn switch_if_below(least: u32, store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
     let mut older = OlderNodes::default();
-    while store.format().await? < least {
+    while store.format().await? < FORMAT {
         let nodes = store.switch_format(&older.gone).await?;
         if nodes.is_empty() {
-            let format = store.format().await?;
-            tracing::info!(format, "the store's format was upgraded");
+            tracing::info!(format = FORMAT, "the store's format was upgraded");
             return Ok(());
         }
         older.wait(nodes, store, clock).await?;

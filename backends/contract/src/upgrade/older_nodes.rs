@@ -37,8 +37,7 @@ impl OlderNodes {
         for row in living.iter().filter(|row| !self.warned.contains(&row.node)) {
             tracing::warn!(
                 node = %row.node,
-                "the store upgrade is waiting for a node that runs an older version; stop that node. To avoid downtime \
-                 in a cluster, upgrade one release at a time"
+                "the store upgrade is waiting for a node that runs an older version; stop that node"
             );
         }
         self.warned = living.iter().map(|row| row.node).collect();

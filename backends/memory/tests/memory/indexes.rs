@@ -64,10 +64,12 @@ fn any_command(owner: &mut Owner, entropy: &SeededEntropy, executions: u64) -> C
             source,
         }
         .into_command(),
-        8 => CancelExecution { execution_id, reason: "test".to_owned(), source, fence }.into_command(),
+        8 => {
+            CancelExecution { execution_id, reason: "test".to_owned(), source, fence, if_replays: None }.into_command()
+        }
         9 => Delay { execution_id, fence, source, delay_until: until }.into_command(),
         10 => ChangePriority { execution_id, new_priority: pick(9) as i32 }.into_command(),
-        11 => ReplayExecution { execution_id, requested_by: None, reason: None }.into_command(),
+        11 => ReplayExecution::new(execution_id).into_command(),
         12 => {
             let reason = "test".to_owned();
             RevokeLease { execution_id, expected_lease_id: None, worker_instance_id: None, reason }.into_command()

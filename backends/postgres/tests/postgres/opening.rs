@@ -56,11 +56,24 @@ async fn a_store_that_was_closed_has_its_data_when_it_is_opened_again() {
 }
 
 #[tokio::test]
+async fn a_store_keeps_its_location_and_another_schema_has_its_own() {
+    let location = async |place: &TestSchema| {
+        let store = place.open(&clock()).await.unwrap();
+        store.prepare(&PartitionConfig::default()).await.unwrap();
+        store.location().await.unwrap()
+    };
+    let (one, other) = (TestSchema::fresh(), TestSchema::fresh());
+    let first = location(&one).await;
+    assert_eq!(location(&one).await, first);
+    assert_ne!(location(&other).await, first);
+}
+
+#[tokio::test]
 async fn preparing_twice_gives_the_same_identity() {
     let place = TestSchema::fresh();
     let one = prepare(&place).await.unwrap();
     assert_eq!(prepare(&place).await.unwrap(), one);
-    assert_eq!(one.schema_version, 13);
+    assert_eq!(one.schema_version, 14);
     assert_eq!(one.store_id.get_version_num(), 4);
     assert_ne!(prepare(&TestSchema::fresh()).await.unwrap().store_id, one.store_id);
 }
@@ -133,15 +146,15 @@ async fn a_newer_schema_is_refused_and_left_alone() {
 async fn a_newer_schema_is_served_while_every_migration_admits_this_program() {
     let place = TestSchema::fresh();
     prepare(&place).await.unwrap();
-    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (14, 13)").await;
-    assert_eq!(prepare(&place).await.unwrap().schema_version, 14);
+    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (15, 14)").await;
+    assert_eq!(prepare(&place).await.unwrap().schema_version, 15);
     engine(&place).await.created([1]).await;
     let report = inspect(place.options(&clock())).await.unwrap();
     assert_eq!((report.obstacle(&PartitionConfig::default()), report.upgrade), (None, None));
 
-    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (15, 14), (16, 13)").await;
+    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (16, 15), (17, 14)").await;
     let message = refusal(prepare(&place).await);
-    assert!(message.contains("version 16") && message.contains("does not admit this one"), "{message}");
+    assert!(message.contains("version 17") && message.contains("does not admit this one"), "{message}");
 }
 
 #[tokio::test]

@@ -8,13 +8,14 @@ use leasehold_core::command::CreateExecution;
 use leasehold_core::partition::PartitionConfig;
 use sqlx::{AssertSqlSafe, Executor};
 
-/// Returns the statement with which a program of a format from 3 to 6 registers a node.
+/// Returns the statement with which a program of a format from 3 to 7 registers a node.
 fn registration(format: u32, row: &NodeRow) -> AssertSqlSafe<String> {
     let program = match format {
         3 => 9,
         4 => 10,
         5 => 11,
-        _ => 12,
+        6 => 12,
+        _ => 13,
     };
     AssertSqlSafe(format!(
         "WITH added AS (INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format, program) \
@@ -31,7 +32,7 @@ impl Older for TestSchema {
         store.prepare(&PartitionConfig::default()).await.unwrap();
         store.close().await;
         let back = "DROP FUNCTION refuse_older_program, keep_heads CASCADE; DROP TABLE heads, claims CASCADE; \
-            DELETE FROM migrations WHERE version > 12";
+            DELETE FROM migrations WHERE version > 13";
         let rest = match format {
             3 => "DELETE FROM migrations WHERE version > 9",
             4 => concat!(
@@ -42,9 +43,14 @@ impl Older for TestSchema {
                 "DELETE FROM migrations WHERE version > 11;",
                 include_str!("../../migrations/0011_format_5.sql")
             ),
-            _ => concat!(
+            6 => concat!(
+                "DELETE FROM migrations WHERE version > 12;",
                 include_str!("../../migrations/0011_format_5.sql"),
                 include_str!("../../migrations/0012_format_6.sql")
+            ),
+            _ => concat!(
+                include_str!("../../migrations/0011_format_5.sql"),
+                include_str!("../../migrations/0013_format_7.sql")
             ),
         };
         place.execute(back).await;
@@ -82,7 +88,7 @@ leasehold_backend_suite::with_membership!(TestSchema);
 
 #[tokio::test]
 async fn the_switch_does_not_wait_for_a_backup() {
-    for format in [3, 4, 5, 6] {
+    for format in [3, 4, 5, 6, 7] {
         let place = TestSchema::of_format(format).await;
         let (engine, mut backup) = (Engine::at(&place).await, place.raw().await);
         backup

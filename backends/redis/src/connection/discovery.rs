@@ -130,7 +130,7 @@ impl Connections {
         };
 
         *outcome = found.map(|topology| {
-            if topology.differs_from(&before) {
+            if topology.replaces_a_primary_of(&before) {
                 // The new primary may lack recent commits, so the node must reload its partitions.
                 self.topology_builder.runs.replaced();
             }

@@ -178,11 +178,15 @@ impl Topology {
         self.ranges.iter().find(|range| (range.first..=range.last).contains(&slot)).map(|range| range.primary)
     }
 
-    /// Returns true if slots that were served in `before` now have another primary.
-    pub(super) fn differs_from(&self, before: &Self) -> bool {
-        let address = |topology: &Self, slot| topology.of(slot).map(|primary| primary.address.clone());
-        let moved = |slot| address(before, slot).is_some_and(|served| address(self, slot) != Some(served));
-        if self.clustered { self.ranges.iter().any(|range| moved(range.first) || moved(range.last)) } else { moved(0) }
+    /// Returns true if a primary of `before` has been replaced by a new one, as in a failover.
+    ///
+    /// Resizing a Cluster only adds or only removes primaries, and moves each slot with all its data.
+    pub(super) fn replaces_a_primary_of(&self, before: &Self) -> bool {
+        self.lacks_a_primary_of(before) && before.lacks_a_primary_of(self)
+    }
+
+    fn lacks_a_primary_of(&self, other: &Self) -> bool {
+        other.primaries.iter().any(|theirs| self.primaries.iter().all(|ours| ours.address != theirs.address))
     }
 
     pub(crate) async fn close(&self) {
@@ -293,6 +297,34 @@ mod tests {
         {
             assert_eq!(host_of(&announced, "asked:1").unwrap(), host);
         }
+    }
+
+    #[test]
+    fn only_a_replaced_primary_is_a_failover() {
+        let timeouts = Timeouts { connect: std::time::Duration::ZERO, response: std::time::Duration::ZERO };
+        let topology = |hosts: &str| {
+            let urls: Vec<_> = hosts.chars().map(|host| format!("redis://{host}")).collect();
+            let builder = TopologyBuilder {
+                address: Address::parse(&urls).unwrap(),
+                role: Role::Primary,
+                readers: 1,
+                timeouts: ChannelTimeouts { reads: timeouts, writes: timeouts },
+                counters: Arc::default(),
+                runs: Arc::default(),
+                heartbeats: Arc::default(),
+            };
+            Topology { primaries: builder.seeds(), ..Topology::default() }
+        };
+        for (before, after, is_failover) in [
+            ("a", "b", true),
+            ("abc", "abd", true),
+            ("abc", "cab", false),
+            ("abc", "abcd", false),
+            ("abc", "ab", false),
+        ] {
+            assert_eq!(topology(after).replaces_a_primary_of(&topology(before)), is_failover, "{before} to {after}");
+        }
+        assert!(!topology("a").replaces_a_primary_of(&Topology::default()));
     }
 
     #[test]

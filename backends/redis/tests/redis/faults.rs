@@ -175,8 +175,9 @@ async fn a_server_that_evicts_is_refused_before_anything_is_written() {
 
 #[tokio::test]
 async fn without_an_append_only_file_fsynced_is_refused() {
-    let server = Redis::start(&RedisConfig::default()).unwrap();
+    let server = server(Flavour::Valkey, &[("appendonly", "no")]);
     let mut options = options(&server);
+    options.require_aof = false;
     options.durability = Durability::Fsynced;
     let clock = std::sync::Arc::new(leasehold_backend::ManualClock::new(START));
     let store = open(options, &clock).await.unwrap();

@@ -47,10 +47,11 @@ async fn a_store_that_was_closed_has_its_data_when_it_is_opened_again(server: Se
 
 async fn two_prefixes_are_two_stores(server: Server) {
     let (one, two) = (open(options(server), &clock()).await.unwrap(), open(options(server), &clock()).await.unwrap());
+    assert_ne!(one.location().await.unwrap(), two.location().await.unwrap());
     let one = one.prepare(&PartitionConfig::default()).await.unwrap();
     let two = two.prepare(&PartitionConfig::default()).await.unwrap();
     assert_ne!(one.store_id, two.store_id);
-    assert_eq!((one.schema_version, one.store_id.get_version_num()), (7, 4));
+    assert_eq!((one.schema_version, one.store_id.get_version_num()), (8, 4));
 }
 
 async fn other_partition_counts_are_refused_and_change_nothing(server: Server) {
@@ -77,15 +78,15 @@ async fn a_newer_schema_is_served_while_it_admits_this_program(server: Server) {
     let engine = engine(server).await;
     let mut raw = Raw::to(&engine.options, "s").await;
     let meta = raw.system_key("meta");
-    raw.run::<()>(redis::cmd("HSET").arg(&meta).arg(&["schema", "8", "oldest_program", "7"])).await;
-    let store = prepared(engine.options.clone()).await.unwrap();
-    assert_eq!(store.prepare(&PartitionConfig::default()).await.unwrap().schema_version, 8);
-    crate::support::engine_with(engine.options.clone(), 2, &[9]).await.created([9]).await;
-    assert_eq!(raw.run::<u32>(redis::cmd("HGET").arg(&meta).arg("schema")).await, 8);
-
     raw.run::<()>(redis::cmd("HSET").arg(&meta).arg(&["schema", "9", "oldest_program", "8"])).await;
+    let store = prepared(engine.options.clone()).await.unwrap();
+    assert_eq!(store.prepare(&PartitionConfig::default()).await.unwrap().schema_version, 9);
+    crate::support::engine_with(engine.options.clone(), 2, &[9]).await.created([9]).await;
+    assert_eq!(raw.run::<u32>(redis::cmd("HGET").arg(&meta).arg("schema")).await, 9);
+
+    raw.run::<()>(redis::cmd("HSET").arg(&meta).arg(&["schema", "10", "oldest_program", "9"])).await;
     let message = refusal(prepared(engine.options.clone()).await);
-    assert!(message.contains("version 9") && message.contains("does not admit this one"), "{message}");
+    assert!(message.contains("version 10") && message.contains("does not admit this one"), "{message}");
 }
 
 async fn keys_of_another_program_are_refused_and_left_alone(server: Server) {
@@ -130,7 +131,7 @@ async fn functions_that_were_flushed_are_loaded_again_and_no_call_is_lost(server
     for partition in 0..8 {
         let loads = engine.store.stats().libraries_loaded;
         let mut raw = Raw::of(&engine, partition).await;
-        raw.run::<()>(redis::cmd("FUNCTION").arg("DELETE").arg("leasehold_v9")).await;
+        raw.run::<()>(redis::cmd("FUNCTION").arg("DELETE").arg("leasehold_v10")).await;
         let ids = engine.created([partition, (partition + 1) % 8]).await;
         for id in ids {
             let queue = engine.store.stored_index(id).await.unwrap().unwrap().queue;

@@ -35,7 +35,7 @@ async fn cards_of_buried_nodes_are_removed(server: Server) {
     assert_eq!(raw.run::<Vec<String>>(&cards).await, [second.node.to_string()]);
 
     // A burial that leaves the card, as those of older programs do.
-    let members = raw.system_key("leases7");
+    let members = raw.system_key("leases8");
     raw.run::<()>(redis::cmd("HSET").arg(members).arg(second.node.to_string()).arg("0 1")).await;
     first.neighbour(3, &[]).await;
     assert_eq!(raw.run::<Vec<String>>(&cards).await, [""; 0]);

@@ -42,7 +42,8 @@ macro_rules! suite_on {
                         3 => "members",
                         4 => "leases",
                         5 => "leases5",
-                        _ => "leases6",
+                        6 => "leases6",
+                        _ => "leases7",
                     }));
                     put.arg(row.node.to_string()).arg(format!("{} 0", row.expires_at.0));
                     raw.refusal(&put).await.inspect(|error| assert_eq!(error.code(), Some("WRONGTYPE"))).is_none()

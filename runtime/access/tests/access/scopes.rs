@@ -175,7 +175,7 @@ async fn a_person_votes_under_their_own_name_at_their_own_waitpoint_and_once() {
 async fn the_audit_calls_a_replay_with_warnings_by_its_released_name() {
     let world = World::new().await;
     let a = world.tenant("a").await;
-    let replay = ReplayExecution { execution_id: id(1), requested_by: None, reason: None };
+    let replay = ReplayExecution::new(id(1));
     assert_eq!(code(a.replay_execution_with_warnings(replay).await), "execution_not_found");
     assert_eq!(code(a.replay_steps_with_warnings(ReplaySteps::new(id(1), 1)).await), "execution_not_found");
     let audit = world.engine.list_audit(ListAudit::default()).await.unwrap().items;

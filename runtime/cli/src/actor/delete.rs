@@ -189,6 +189,7 @@ async fn cancel_all(server: &Server, target: &Target) -> Result<u64, CliError> {
             reason,
             source,
             fence: FenceTriple::default(),
+            if_replays: None,
         }))
     };
     loop {

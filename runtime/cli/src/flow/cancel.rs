@@ -37,7 +37,7 @@ impl CancelFlowArgs {
         let (id, server) = (flow_id(&self.id)?, self.connection.server()?);
         let query = CancelFlowQuery { wait_ms: self.wait.then_some(WAIT_MS), wait: None };
         let (reason, cancellation_policy) = (self.reason.clone(), Some(self.policy.clone()));
-        let request = CancelFlowRequest { reason, cancellation_policy, flow_id: None };
+        let request = CancelFlowRequest { reason, cancellation_policy, if_open: true, flow_id: None };
         let answer = server.ask(server.routes().cancel_flow(&id, &query, &request)).await?;
         if self.connection.json {
             output::json(&json!(answer));

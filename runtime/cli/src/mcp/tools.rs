@@ -25,8 +25,9 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("actors", "actor list", "name prefix stuck details idle min_bytes schema_below namespace limit cursor"),
     ("actor_state", "actor state", "address namespace"),
     ("submit", "submit", "kind payload as_declared idempotency_key lane namespace priority tag in"),
-    ("replay", "replay", "id reason from"),
-    ("cancel", "cancel", "id reason"),
+    // Only a person can judge whether `--force` is safe.
+    ("replay", "replay", "id reason from if_replays"),
+    ("cancel", "cancel", "id reason if_replays"),
 ];
 
 /// The length of a list without `limit`. Those of the commands would overflow an answer.
@@ -97,7 +98,6 @@ impl Tool {
         let mut command = ClientCommand::from_arg_matches(&matches).map_err(refuse)?;
         if let (ClientCommand::Submit(args), Some((_, leaf))) = (&mut command, matches.subcommand()) {
             args.note_typed(&|id| leaf.value_source(id) == Some(ValueSource::CommandLine));
-            args.note_limits(leaf);
         }
         Ok(command)
     }
@@ -154,7 +154,7 @@ fn schema(name: &str, arg: &Arg) -> Value {
     let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
     let (kind, help) = match (name, value_name(arg)) {
         ("limit", _) => ("integer", format!("The maximum number of items to return; {LIMIT} by default")),
-        ("after" | "priority", _) => ("integer", help),
+        ("after" | "priority" | "if_replays", _) => ("integer", help),
         ("payload", _) => (
             "string",
             "The payload for the handler, as text. Most tasks expect JSON; the `tasks` tool shows the schema"

@@ -87,7 +87,7 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
         Some(_) if invocation.is_typed("url") => invocation.misuse("--profile and --url cannot be used together"),
         Some(name) => Some(name),
         None if has_url || invocation.is_typed("config") => {
-            warn_of_unused_codec(invocation);
+            overridden_codec(invocation).as_ref().map(codec::choose).transpose()?;
             return Ok(None);
         }
         None => invocation.text(PROFILE),
@@ -124,20 +124,15 @@ fn choose(invocation: &Invocation) -> Result<Option<Target>, CliError> {
     }))
 }
 
-/// Warns if an address overrides a profile that would have encrypted the command's values.
-fn warn_of_unused_codec(invocation: &Invocation) {
-    let Some(url) = invocation.text("url").filter(|_| changes(invocation)) else { return };
+/// Returns the codec of a profile that an address overrides, so that the command's values are still encrypted.
+fn overridden_codec(invocation: &Invocation) -> Option<codec::Settings> {
+    let url = invocation.text("url").filter(|_| changes(invocation))?;
     // An address must work without the file, since it is the remedy for a damaged one.
-    let Ok(profiles) = Profiles::load() else { return };
+    let profiles = Profiles::load().ok()?;
     let named = invocation.text(PROFILE);
-    let Some(name) = named.as_ref().or(profiles.current.as_ref()) else { return };
-    let is_same = |other: &str| other.trim_end_matches('/') == url.trim_end_matches('/');
-    if profiles.get(name).is_ok_and(|profile| profile.codec.is_some() && (named.is_some() || is_same(&profile.url))) {
-        output::note(&output::printable(&format!(
-            "warning: --url or LEASEHOLD_URL overrides the profile {name}, so values are sent without its codec; \
-             use --profile {name} instead"
-        )));
-    }
+    let profile = profiles.get(named.as_ref().or(profiles.current.as_ref())?).ok()?;
+    let is_same = profile.url.trim_end_matches('/') == url.trim_end_matches('/');
+    profile.codec.clone().filter(|_| named.is_some() || is_same)
 }
 
 /// Asks at the terminal, also while the standard input is a pipe. Returns false without a terminal.

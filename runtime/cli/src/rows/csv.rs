@@ -115,15 +115,15 @@ impl<'a> Csv<'a> {
         }
 
         if may_have_title && given.is_none() && header::stands_apart(&rows) {
-            warnings
-                .push(at(first.line, &format!("this row is used as the header; pass --header to confirm, or {TITLE}")));
+            return Err(at(
+                first.line,
+                &format!("this row may be a title; pass --header if it is the header, or {TITLE}"),
+            ));
         }
         rows.drain(..usize::from(has_header));
-        if header::begins_with_words(&rows) {
-            warnings.push(at(
-                rows[0].line,
-                "this row looks like units or column names, but is submitted; remove it if it is not data",
-            ));
+        if header::begins_with_words(&rows) && self.layout.format.is_none() {
+            let remedy = format!("remove it, pass --format csv to submit it too, or {TITLE}");
+            return Err(at(rows[0].line, &format!("this row looks like units or column names; {remedy}")));
         }
         Ok(rows)
     }

@@ -49,17 +49,28 @@ fn each_way_to_save_a_table_gives_the_same_payloads() {
 }
 
 #[test]
-fn the_header_is_found_and_a_doubt_gets_a_warning() {
+fn a_row_that_may_not_be_what_it_seems_is_refused() {
+    for (text, cause) in [
+        ("Guests\n\nname\nAnn", "line 1: this row may be a title"),
+        ("Guests, March\n\nname,town\nAnn,Rome", "line 1: this row may be a title"),
+        ("part,mass\n,kg\nnail,2", "line 2: this row looks like units"),
+        ("Newsletter\nemail\na@b.c", "line 2: this row looks like units or column names"),
+    ] {
+        let refusal = read("-", text.as_bytes()).unwrap_err();
+        assert!(refusal.contains(cause), "{text}: {refusal}");
+    }
+}
+
+#[test]
+fn the_header_is_found_and_a_skipped_title_gets_a_warning() {
     for (words, text, first, warning) in [
         ("-", "Newsletter March\n\nemail\na@b.c", r#"{"email":"a@b.c"}"#, "`Newsletter March` was skipped"),
         ("-", "Orders;\nof 2026;\n;\na;b\n1;2", r#"{"a":"1","b":"2"}"#, "line 2: `of 2026` was skipped"),
-        ("-", "Guests\n\nname\nAnn", r#"{"Guests":"name"}"#, "line 1: this row is used as the header"),
+        ("- --header", "Guests\n\nname\nAnn", r#"{"Guests":"name"}"#, ""),
         ("- --header", "email\n\na@b.c\nd@e.f", r#"{"email":"a@b.c"}"#, ""),
         ("- --skip-lines 0", "user name\n\nann\nbob2", r#"{"user name":"ann"}"#, ""),
         ("-", "a,b\r\r\n1,2\r\r\n3,4", r#"{"a":"1","b":"2"}"#, ""),
-        ("-", "part,mass\n,kg\nnail,2", r#"{"part":"","mass":"kg"}"#, "line 2: this row looks like units"),
-        ("-", "Newsletter\nemail\na@b.c", r#"{"Newsletter":"email"}"#, "line 2: this row looks like units or column"),
-        ("-", "Guests, March\n\nname,town\nAnn,Rome", r#"{"Guests":"name","March":"town"}"#, "used as the header"),
+        ("- --format csv", "part,mass\n,kg\nnail,2", r#"{"part":"","mass":"kg"}"#, ""),
         ("- --header --columns a,b", "Sales\n\nland,2025\nDE,1", r#"{"a":"DE","b":"1"}"#, "`Sales` was skipped"),
         ("-", "order id\nA-1\n\nnone\nA-3", r#"{"order id":"A-1"}"#, ""),
         ("-", "day (dd/mm/yyyy)\n01/02/2027", r#"{"day (dd/mm/yyyy)":"01/02/2027"}"#, ""),

@@ -12,7 +12,7 @@ use leasehold_client::StatusCode;
 use leasehold_client::wire::{CreateExecutionAnswer, CreateExecutionRequest, CreateExecutionsRequest, CreatedItem};
 use leasehold_contract::retry::OVERLOAD_MAX;
 use leasehold_contract::{BULK_MAX, DIFFERS_UNKNOWN, FindExecution, Looking};
-use leasehold_core::ids::{ExecutionId, Namespace};
+use leasehold_core::ids::Namespace;
 use serde_json::json;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -50,7 +50,6 @@ struct Counts {
     has_other_payload: bool,
     /// The existing rows whose executions retention has removed, so that they cannot be compared.
     removed: u64,
-    first_created: Option<ExecutionId>,
     warnings: Vec<String>,
 }
 
@@ -80,14 +79,14 @@ pub(super) async fn submit(
     let ended = args.reconnect.until(&args.connection, String::new(), send).await;
 
     let Batches { file, template, counts, pending, .. } = batches.into_inner();
-    let Counts { created, existing, different, removed, first_created, mut warnings, .. } = counts;
+    let Counts { created, existing, different, removed, mut warnings, .. } = counts;
     if is_numbered && removed > 0 {
         warnings.push(format!(
             "rows that could not be checked for changes, because their earlier executions were removed: {removed}"
         ));
     }
-    if let Some(id) = first_created.filter(|_| ended.is_ok()) {
-        warnings.extend(args.warnings(server, &template, id, true).await);
+    if created > 0 && ended.is_ok() {
+        warnings.extend(args.warnings(server, &template, true).await);
     }
     if let Some(Row { line, .. }) = pending.first() {
         warnings.push(format!("stopped at line {line}; run the same command again to submit the rest"));
@@ -239,10 +238,7 @@ impl Counts {
 
     fn add(&mut self, line: u64, answer: CreateExecutionAnswer) {
         match answer {
-            CreateExecutionAnswer::Created { execution, .. } => {
-                self.created += 1;
-                self.first_created.get_or_insert(execution.execution_id);
-            }
+            CreateExecutionAnswer::Created { .. } => self.created += 1,
             CreateExecutionAnswer::Duplicate { differs, .. } if differs.is_empty() || differs == [DIFFERS_UNKNOWN] => {
                 self.existing += 1;
                 self.removed += u64::from(!differs.is_empty());

@@ -3,11 +3,11 @@
 //! The server knows only the keys of rows. So a small local file remembers how the rows of each name were keyed.
 
 use super::SubmitArgs;
-use super::file::{Checked, digest, warn};
+use super::file::{Checked, digest};
 use crate::error::CliError;
 use crate::{output, profile};
 use std::fs;
-use std::io::{self, IsTerminal};
+use std::io;
 use std::path::{Path, PathBuf};
 
 const REMEDY: &str = "if a file will change, use --key-content or --key-field from its first submission";
@@ -29,7 +29,7 @@ impl Earlier {
         Some(Self { record: folder.join(format!("{target:032x}")), name: name.into_owned() })
     }
 
-    /// Warns, and asks at a terminal, if the rows have other keys than last time.
+    /// Fails if the rows have other keys than last time, unless `--yes` or a person confirms the submit.
     /// Returns a warning that is not shown yet.
     pub fn compare(&self, args: &SubmitArgs, file: &Checked) -> Result<Option<String>, CliError> {
         match fs::read_to_string(&self.record) {
@@ -37,20 +37,20 @@ impl Earlier {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Ok(Some(self.trouble(&error))),
             _ => return Ok(None),
         }
-        let warning = format!(
-            "a file named {} was submitted before with different rows, \
-             columns or keys, so rows that were already submitted will run again; {REMEDY}",
+
+        let risk = format!(
+            "a file named {} was submitted before with different rows, columns or keys, so any rows that it had \
+             then would run again",
             self.name
         );
-        if args.connection.json {
-            return Ok(Some(warning));
-        }
-        warn(&warning);
-        let asks = !args.rows.yes && io::stdin().is_terminal() && io::stderr().is_terminal();
-        if !asks || output::is_confirmed(&format!("Submit all {} rows?", file.count)) {
+        let question = output::printable(&format!("{risk}. Submit all {} rows?", file.count));
+        if args.rows.yes || (!args.connection.json && output::is_confirmed(&question)) {
             return Ok(None);
         }
-        Err(CliError::Failed("nothing was submitted; put only the new rows into a file".to_owned()))
+        Err(CliError::Failed(format!(
+            "nothing was submitted, because {risk}; put only the new rows into a file with another name, or pass \
+             --yes to submit all rows; {REMEDY}"
+        )))
     }
 
     /// Stores how the rows are keyed now. Returns a warning if that fails.

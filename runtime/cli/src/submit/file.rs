@@ -37,9 +37,9 @@ pub(super) struct FileArgs {
     /// Each row gets an idempotency key, which lasts for 7 days unless the policy sets `dedup_window_ms`. By default
     /// the key consists of the kind, a digest of all payloads and the row number, so changing any row submits all rows
     /// again. If the file will change, use --key-field or --key-content from the very first submit, because switching
-    /// later gives the rows new keys. The command warns you if the keys have changed since you last submitted a file
-    /// with that name. It keeps that record in `~/.local/state/leasehold`, so it cannot warn you on another machine or
-    /// about piped input.
+    /// later gives the rows new keys. If the keys have changed since you last submitted a file with that name, the
+    /// command asks you to confirm, and a script needs --yes. It keeps that record in `~/.local/state/leasehold`, so it
+    /// cannot notice a change on another machine or in piped input.
     ///
     /// With --idempotency-key NAME, the name replaces the kind in each key, so a new name submits the same rows again.
     /// Without --key-field or --key-content, the key is then `file:NAME:NUMBER`: add rows only at the end of the file,

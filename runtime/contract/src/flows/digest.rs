@@ -8,7 +8,6 @@ use super::spec::FlowSpec;
 use leasehold_core::command::CreateExecution;
 use leasehold_core::envelope::{self, Fingerprint, UNKEYED};
 use leasehold_core::flow::results::own_payload;
-use leasehold_core::format::Format;
 use leasehold_core::partition::fnv1a64;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
@@ -52,11 +51,9 @@ impl FlowSpec {
 
     /// Returns the digest to store, and then those that it had under other keys of its codec or an earlier format.
     #[doc(hidden)]
-    pub fn digests(&self, format: Format) -> Vec<u64> {
+    pub fn digests(&self) -> Vec<u64> {
         let mut both = [self.digests_with(by_value), self.digests_with(by_bytes)];
-        // An older node knows only the digest by bytes. The other stays in the list, because another node may already
-        // have seen the format upgrade.
-        if format < Format::SIX || self.nodes.iter().any(|node| hides_value(&node.execution)) {
+        if self.nodes.iter().any(|node| hides_value(&node.execution)) {
             both.reverse();
         }
         both.concat()

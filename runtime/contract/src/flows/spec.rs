@@ -120,7 +120,8 @@ impl FlowSpec {
     ///
     /// In this order: `invalid_input` for a size, a member's name, a member outside the flow's partition or namespace
     /// or with an idempotency key, a join, or a dependency on an unknown member; then `self_referencing_edge` and
-    /// `cycle_detected`; and last `invalid_input` for a quorum that is larger than its join.
+    /// `cycle_detected`; and last `invalid_input` for a quorum that is larger than its join, or a member that would
+    /// lose one of the results that it takes.
     pub fn check(&self, partition: u16) -> Result<(Shape, Vec<u32>), EngineError> {
         if self.nodes.is_empty() {
             return Err(EngineError::invalid_input("nodes: a flow needs at least one member"));
@@ -172,6 +173,11 @@ impl FlowSpec {
                 return Err(refuse(index, &what));
             }
         }
+
+        let references = self.edges.iter().map(|edge| edge.data_passing_ref.as_deref());
+        shape.check_taken_results(references, |at| {
+            (&self.nodes[at].name, self.nodes[at].execution.payload_encoding.as_deref())
+        })?;
         Ok((shape, order))
     }
 }
@@ -229,6 +235,22 @@ mod tests {
         let (shape, order) = spec(&["c", "a", "b"], &[("a", "b"), ("b", "c")]).check(3).unwrap();
         assert_eq!(order, [1, 2, 0]);
         assert_eq!(shape.edges[0], ShapeEdge { upstream: 1, downstream: 2 });
+    }
+
+    #[test]
+    fn a_member_takes_several_results_only_if_it_gets_them_all_or_has_a_quorum() {
+        let mut both = spec(&["a", "b", "c"], &[("a", "c"), ("b", "c")]);
+        both.edges[0].data_passing_ref = Some("result".to_owned());
+        both.check(3).unwrap();
+        both.edges[1].data_passing_ref = Some("result".to_owned());
+        assert!(refusal(&both).contains("the member c takes the results of a and b"));
+
+        let mut all = both.clone();
+        all.nodes[2].execution.payload_encoding = Some(results::ENCODING.into());
+        all.check(3).unwrap();
+        both.nodes[2].policy =
+            Some(PolicySpec { kind: "quorum".into(), on_satisfied: Some("let_run".into()), k: Some(1) });
+        both.check(3).unwrap();
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! the wire protocol's codes.
 
 use super::ErrorClass;
-use crate::ids::{AttemptId, FlowId, LeaseEpoch};
+use crate::ids::{AttemptId, ExecutionId, FlowId, LeaseEpoch};
 use crate::record::flow::Edge;
 use crate::state::{LifecyclePhase, TerminalOutcome};
 
@@ -22,6 +22,22 @@ pub struct NotActive {
     pub lifecycle_phase: LifecyclePhase,
     /// Its live or last attempt.
     pub attempt_id: Option<AttemptId>,
+}
+
+/// The ways in which a submit differs from the execution that already has its idempotency key or id.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Difference {
+    /// The existing execution.
+    pub execution_id: ExecutionId,
+    /// The parts that differ: `kind`, `payload`, `lane` or `policy`. It is `unknown` if the execution was removed.
+    pub parts: Vec<String>,
+}
+
+impl super::EngineError {
+    /// A submit differs in these parts from the execution that has its idempotency key or id.
+    pub fn idempotency_conflict(execution_id: ExecutionId, parts: Vec<String>) -> Self {
+        ConflictKind::IdempotencyConflict(Box::new(Difference { execution_id, parts })).into()
+    }
 }
 
 /// Expands to a row's own class, or else to the default of its group.
@@ -158,6 +174,7 @@ code_table! {
             "handle_from_other_backend" HandleFromOtherBackend "the handle was issued by another backend";
             "missing_token" MissingToken "the call needs the token of its waitpoint";
             "token_expired" TokenExpired "the key of the waitpoint token verifies no more";
+            "unsafe_replay" UnsafeReplay "the replay could build on work that was reversed";
             "hmac_secret_not_initialized" HmacSecretNotInitialized "no secret for waitpoint tokens is installed";
         }
     }
@@ -200,8 +217,11 @@ code_table! {
         "active_attempt_exists" ActiveAttemptExists [Bug] "an attempt is still running";
         "dependency_already_exists" DependencyAlreadyExists(Box<Edge>) "the dependency exists already";
         beyond {
+            "replayed_since" ReplayedSince
+                "the execution has been replayed since you saw it, so nothing was changed; look at it again";
             "already_member_of_different_flow" AlreadyMemberOfDifferentFlow(FlowId) "the execution is in another flow";
             "edge_group_already_fired" EdgeGroupAlreadyFired "the join has fired already";
+            "idempotency_conflict" IdempotencyConflict(Box<Difference>) "the idempotency key or id is already in use";
         }
     }
 

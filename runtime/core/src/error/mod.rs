@@ -11,7 +11,9 @@ mod kinds;
 pub use cause::Reading;
 pub use cause::RefusalCause;
 pub use class::{BackendErrorKind, ErrorClass};
-pub use kinds::{ALL_CODES, BugKind, ConflictKind, ContentionKind, Entity, NotActive, StateKind, ValidationKind};
+pub use kinds::{
+    ALL_CODES, BugKind, ConflictKind, ContentionKind, Difference, Entity, NotActive, StateKind, ValidationKind,
+};
 
 use thiserror::Error;
 
@@ -325,6 +327,9 @@ fn conflict(kind: &ConflictKind) -> String {
         ConflictKind::AlreadyMemberOfDifferentFlow(flow) => &flow.to_string(),
         ConflictKind::RotationConflict(kid) => kid,
         ConflictKind::DependencyAlreadyExists(edge) => &edge.edge_id.to_string(),
+        ConflictKind::IdempotencyConflict(first) => {
+            &format!("{} differs ({}); use a new key or id", first.execution_id, first.parts.join(", "))
+        }
         _ => "",
     };
     labelled(kind.code(), kind.meaning(), detail)

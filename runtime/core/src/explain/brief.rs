@@ -9,7 +9,7 @@ use crate::record::Execution;
 use crate::record::flow::Beneath;
 use crate::search::last_error;
 use crate::state::{BlockingReason, EligibilityState, LifecyclePhase, PublicState};
-use crate::steps::NEVER;
+use crate::steps::{BUG_PREFIX, NEVER};
 use crate::time::{Rfc3339, TimestampMs};
 
 impl Cause {
@@ -17,10 +17,13 @@ impl Cause {
     ///
     /// The record says nothing about lanes, workers and limits, so `Queued` and `LimitQueue` stand for all such causes.
     pub fn of(execution: &Execution) -> Option<Self> {
+        if let Some((cause, _)) = worker_fault(execution) {
+            return Some(cause);
+        }
+
         let vector = execution.vector();
         Some(match (vector.lifecycle_phase(), vector.eligibility_state()) {
             (LifecyclePhase::Terminal, _) => return None,
-            _ if codec_fault(execution).is_some() => Self::CodecFailing,
             (LifecyclePhase::Active, _) if !vector.is_reclaimable() => return None,
             (LifecyclePhase::Suspended, _) => match vector.blocking_reason() {
                 BlockingReason::WaitingForApproval => Self::ApprovalMissing,
@@ -51,15 +54,19 @@ impl Cause {
     }
 }
 
-/// Returns the report of a worker that has delayed or still holds the execution because of its codec.
-pub(super) fn codec_fault(execution: &Execution) -> Option<String> {
+/// Returns the report of a worker that has delayed or still holds the execution, because of its codec or a bug.
+pub(super) fn worker_fault(execution: &Execution) -> Option<(Cause, String)> {
     let report = execution.codec_fault()?;
     let vector = execution.vector();
     let is_leased = vector.lifecycle_phase() == LifecyclePhase::Active && !vector.is_reclaimable();
     // The fault is shown even while the execution waits for a limit, because only the next run can show that it is
     // fixed.
     let waits = matches!(vector.public_state(), PublicState::Delayed | PublicState::RateLimited);
-    (is_leased || waits).then(|| format!("{WAITS}{report}"))
+    (is_leased || waits).then(|| match report.strip_prefix(BUG_PREFIX) {
+        Some(bug) if execution.delay_until.is_some_and(|at| at >= NEVER) => (Cause::StepUnstored, bug.to_owned()),
+        Some(bug) => (Cause::StepMisused, bug.to_owned()),
+        None => (Cause::CodecFailing, format!("{WAITS}{report}")),
+    })
 }
 
 /// Tells the backoff before a retry from a requested delay. The waits of a workflow are in `steps::cause`.
@@ -82,7 +89,7 @@ pub fn waiting(execution: &Execution) -> Option<String> {
         Cause::StepBackoff => format!("waiting to retry a step{until}"),
         Cause::WaitsForChildren => "waiting for its children".to_owned(),
         Cause::WaitsForPredecessor => "waiting for its predecessor".to_owned(),
-        Cause::StepMisused => "waiting for corrected code".to_owned(),
+        Cause::StepMisused | Cause::StepUnstored => "waiting for corrected code".to_owned(),
         Cause::CodecFailing => "waiting for its worker's codec".to_owned(),
         Cause::HandlerMissing => "waiting for a handler".to_owned(),
         Cause::BehindInMailbox => "waiting in its mailbox".to_owned(),

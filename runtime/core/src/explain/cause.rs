@@ -11,7 +11,7 @@
 //! |---|---|
 //! | `step_refused` | The server rejected a step or a child |
 //! | `cancel_met_handler` | The handler was running at the cancellation, so its last side effects are unknown |
-//! | `replay_skips_steps` | A replay without `--from` may build on work that was reversed |
+//! | `replay_skips_steps` | A plain replay is refused, because it could build on work that was reversed |
 //! | `undo_failed` | An undo did not succeed. The suggested command replays the undo |
 //! | `messages_untaken` | The workflow finished without reading some of its messages |
 //! | `descendant_open` | A descendant was not cancelled, because its own parent had already completed |
@@ -25,6 +25,7 @@
 //! |---|---|
 //! | `blocked` | The application has blocked the execution, or a part of its record cannot be read |
 //! | `lease_lingers` | The attempt was cancelled or has timed out, but its handler may still be running |
+//! | `step_unstored` | A step or a child has run, but its result cannot be stored, or it has a bug and allows no retry |
 //! | `child_in_transit` | A child or its result is moving between partitions |
 //! | `waits_for_predecessor` | An earlier execution with the same key or schedule has not settled |
 
@@ -93,6 +94,7 @@ causes! {
     WaitsForPredecessor "waits_for_predecessor" Own Nobody,
     StepBackoff "step_backoff" Own Nobody,
     StepMisused "step_misused" Own Repair,
+    StepUnstored "step_unstored" Own Repair,
     CodecFailing "codec_failing" Own Repair,
     BehindInMailbox "behind_in_mailbox" Own Nobody,
     MailboxPaused "mailbox_paused" Own Repair,

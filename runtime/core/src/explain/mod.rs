@@ -83,7 +83,8 @@ pub struct Explanation {
     /// Problems that a finished execution left behind, such as a failed undo or unread messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Blocker>,
-    /// The step to replay from, if a plain replay would repeat an undone step and keep a later body or child.
+    /// The step from which a replay does the reversed work again, if a plain replay is refused. All later steps run
+    /// again too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay_from: Option<ReplayFrom>,
 }

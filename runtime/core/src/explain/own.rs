@@ -20,8 +20,8 @@ use crate::time::{Rfc3339, TimestampMs};
 
 /// Returns the blockers that follow from the execution's own state, most direct first.
 pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
-    if let Some(fault) = brief::codec_fault(execution) {
-        let blocker = Blocker::new(Cause::CodecFailing, OPERATOR, fault).until(brief::due_at(execution));
+    if let Some((cause, fault)) = brief::worker_fault(execution) {
+        let blocker = Blocker::new(cause, OPERATOR, fault).until(brief::due_at(execution));
         return vec![blocker.help(&["inspect", &execution.id.plain()])];
     }
 

@@ -1,9 +1,9 @@
-//! Summarises a workflow's journal, to warn an operator about what a replay would repeat or skip.
+//! Summarises a workflow's journal, to find out what a replay would repeat or skip.
 //!
 //! A `Review` reads the entries in order, and tracks the state of each step without keeping its value. Its queries then
 //! find *stale* work: a step that a replay keeps, although it may depend on something that was reversed. For example, a
 //! workflow reserves a room, sends a confirmation and fails, so its undo cancels the reservation. A plain replay
-//! reserves another room, but skips the confirmation.
+//! reserves another room, but skips the confirmation. `verdict.rs` refuses such a replay.
 //!
 //! - A step is *forgotten* if a later entry says that it must run again.
 //! - A step is *given up* if the handler continued without waiting for it, for example after a timeout.
@@ -13,13 +13,16 @@
 //! steps again, and `None` stands for a plain replay.
 
 mod failures;
+mod references;
+mod verdict;
 
-use super::{ReplayFrom, quoted};
+use super::ReplayFrom;
 use crate::envelope::readable;
 use crate::ids::ExecutionId;
 use crate::state::PublicState;
 use crate::steps::{EntryKind, NOT_STARTED, STEP_REFUSED, StepEntry, StoredStep};
 use crate::text::fitted;
+use references::References;
 use std::cmp::min_by_key;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +31,9 @@ pub(super) const NAMED_MAX: usize = 10;
 
 /// The length to which a warning cuts the error that it quotes.
 const REASON_BYTES: usize = 240;
+
+/// Starts the name of the entry that an SDK stores before it runs the first step after a failure.
+const FALLBACK_MARKER: &str = "leasehold.wait/fallback/";
 
 /// The latest try of an undo.
 #[derive(Clone, Debug)]
@@ -51,6 +57,8 @@ struct Step {
     has_acted: bool,
     /// True once its undo has started, unless that undo failed.
     is_undone: bool,
+    /// The result whose idempotency key is part of this step's name.
+    named_after: Option<u64>,
     /// The steps that its result has reversed, with `undoes`.
     reverses: Vec<String>,
     /// The entry of the message that the step has consumed.
@@ -100,6 +108,16 @@ pub struct Review {
     failures: BTreeMap<String, u64>,
     /// The execution's failure reason, if it has ended as failed.
     failure_reason: Option<String>,
+    /// True if the execution has completed.
+    is_completed: bool,
+    /// The `failures` that were forgotten before the handler did anything about them.
+    unfollowed: BTreeSet<String>,
+    /// The marker and name of a step that started after a failure, if no step has succeeded since. The step may have
+    /// taken effect even if it failed.
+    attempted: Option<(u64, String)>,
+    references: References,
+    /// The nearest ancestor that may have reversed work on which this execution depends, with a clause that says how.
+    ancestor: Option<(ExecutionId, String)>,
 }
 
 impl Review {
@@ -143,6 +161,8 @@ impl Review {
             untaken: std::mem::take(&mut self.untaken),
             unread: self.unread,
             failure_reason: self.failure_reason.take(),
+            is_completed: self.is_completed,
+            references: self.references.restarted(),
             ..Self::default()
         };
     }
@@ -158,11 +178,17 @@ impl Review {
         for seq in seqs {
             self.forget(seq);
         }
+        for name in entry.names.iter().flatten() {
+            if self.failures.get(name).is_some_and(|seq| !self.is_followed(*seq)) {
+                self.unfollowed.insert(name.clone());
+            }
+        }
 
         // The loop has marked the forgotten children as resumed, but those covered by `from` start afresh.
         if entry.from.is_some() {
             self.resumed.retain(|_, child| child.seq < from);
             self.failures.retain(|_, seq| *seq < from);
+            self.attempted.take_if(|(seq, _)| *seq >= from);
         }
     }
 
@@ -186,7 +212,7 @@ impl Review {
         if is_result {
             self.failures.remove(name);
         } else if entry.kind == EntryKind::Error && entry.wake_at.is_none() {
-            self.failures.entry(name.to_owned()).or_insert(entry.seq);
+            self.note_failure(name, entry.seq);
         }
 
         let step = Step {
@@ -196,10 +222,22 @@ impl Review {
             // The result of a choice or a wait has no duration.
             has_acted: entry.kind == EntryKind::Spawn || is_result && (entry.took_ms.is_some() || entry.undo.is_some()),
             is_undone: false,
+            named_after: self.references.find(name),
             reverses: entry.names.clone().unwrap_or_default(),
             message: entry.of.filter(|_| is_result),
             child_id: entry.child_id,
         };
+
+        if is_result && entry.undo.is_some() {
+            self.references.add(name, entry.seq);
+        }
+        if name.starts_with(FALLBACK_MARKER) {
+            // The marker's value is the step's name, unless it is encrypted.
+            let marked = entry.bytes().and_then(|value| serde_json::from_slice::<String>(value).ok());
+            self.attempted = Some((entry.seq, marked.unwrap_or_else(|| name.to_owned())));
+        } else if step.has_acted {
+            self.attempted = None;
+        }
 
         self.taken.extend(step.message.and_then(|seq| self.untaken.remove_entry(&seq)));
         self.children.extend(entry.child_id);
@@ -273,19 +311,13 @@ impl Review {
     /// Returns the steps with side effects that a replay does not repeat, by their entries. A resumed child counts if
     /// it keeps such a step.
     fn kept(&self) -> BTreeMap<u64, &str> {
-        let own = self.steps.iter().filter(|(_, step)| step.has_acted && !step.is_undone);
+        let is_stored = |seq: u64| self.steps.get(&seq).is_some_and(|step| !step.is_undone);
+        // A step that is named after the key of an undone step gets a new name, so a replay never uses its result.
+        let is_kept = |step: &Step| step.has_acted && !step.is_undone && step.named_after.is_none_or(is_stored);
+        let own = self.steps.iter().filter(|(_, step)| is_kept(step));
         let keeps = |child: &Resumed| child.review.as_ref().is_some_and(|review| !review.kept().is_empty());
         let children = self.resumed.iter().filter(|(_, child)| keeps(child)).map(|(name, child)| (child.seq, &**name));
         own.map(|(seq, step)| (*seq, &*step.name)).chain(children).collect()
-    }
-
-    /// Returns each resumed descendant that has stale work, with the result of its own `stale`.
-    pub(super) fn stale_children(&self, from: Option<u64>) -> Vec<(ExecutionId, ReplayFrom, String)> {
-        let stale = self.all_resumed(from).into_iter().filter_map(|(name, child)| {
-            let (first, clause) = child.review.as_ref()?.stale(None)?;
-            Some((child.id, first, format!("resumes the child {name:?}, which {clause}")))
-        });
-        stale.collect()
     }
 
     /// Returns the newest undo that has not finished.
@@ -322,20 +354,15 @@ impl Review {
         })
     }
 
-    /// Returns the newest failed undo whose step a replay `from` an entry would repeat.
-    pub(super) fn failed_undo_from(&self, from: u64) -> Option<ExecutionId> {
-        self.failed_undos.range(from..).next_back().map(|(_, undo)| undo.id)
-    }
-
     /// Finds the undone work on which a replay `from` an entry would build.
     ///
     /// Returns the step from which all of that work runs again, and a clause that names it.
-    pub(super) fn stale(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
+    fn stale(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
         match (self.undone_before_kept(from), self.reversed_after_failure(from)) {
             (Some((undone, first)), Some((reversed, second))) => {
                 Some((min_by_key(undone, reversed, |from| from.seq), format!("{first}, and {second}")))
             }
-            (undone, reversed) => undone.or(reversed),
+            (undone, reversed) => undone.or(reversed).or_else(|| self.forgotten_reversal(from?)),
         }
     }
 
@@ -358,42 +385,6 @@ impl Review {
             format!("repeats the undone steps {} but skips the later steps {}", listed(&undone), listed(&later));
         Some((ReplayFrom { seq: first.first_seq, name: first.name.clone() }, clause))
     }
-
-    /// Returns the sentence on the entries and children that were not read, if there are any.
-    pub(super) fn unchecked(&self) -> Option<String> {
-        let is_whole = |child: &Resumed| child.review.as_ref().is_some_and(|review| review.unread == 0);
-        match (self.unread, self.all_resumed(None).iter().filter(|(_, child)| !is_whole(child)).count()) {
-            (0, 0) => None,
-            (0, children) => {
-                Some(format!("{children} of the children that a replay resumes were not checked for undos"))
-            }
-            (entries, _) => {
-                Some(format!("the first {entries} journal entries were not checked for undos and messages"))
-            }
-        }
-    }
-
-    /// Returns the warnings of a replay, which runs all steps `from` an entry on again.
-    pub fn replay_warnings(&self, id: ExecutionId, from: Option<u64>) -> Vec<String> {
-        let own = self.stale(from).map(|(first, clause)| (id, first, clause));
-        let stale = own.into_iter().chain(self.stale_children(from)).map(|(id, first, clause)| {
-            let id = id.plain();
-            let option = quoted(&first.option());
-            let remedy = format!("cancel it and run `leasehold replay {id} {option}`");
-            format!("this replay {clause}; if later steps depend on the undone work, {remedy}")
-        });
-
-        let children = self.all_resumed(from).into_iter().filter_map(|(_, child)| child.review.as_ref());
-        let undos = self.failed_undos(from).chain(children.flat_map(|review| review.failed_undos(None)));
-        let mut undos = undos.map(|(_, text)| text);
-        let followed = self.followed_failures(from).into_iter().map(|clause| {
-            format!("this replay {clause}; if those steps have reversed earlier work, cancel the execution")
-        });
-
-        let mut warnings: Vec<_> = stale.chain(followed).chain(undos.by_ref().take(NAMED_MAX)).collect();
-        warnings.extend(further_undos(undos.count()).into_iter().chain(self.unchecked()));
-        warnings
-    }
 }
 
 /// Returns the sentence on the failed undos that are not named, if there are any.
@@ -411,123 +402,4 @@ fn listed(names: &[&str]) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    const ID: ExecutionId = ExecutionId::from_parts(0, uuid::Uuid::nil());
-
-    /// Folds entries that are written as a kind, a name and the number of the entry that they refer to.
-    fn review(entries: &str) -> Review {
-        let mut review = Review { failure_reason: Some("step \"ship\" failed".to_owned()), ..Review::default() };
-        for (text, seq) in entries.split(", ").zip(1..) {
-            let words: Vec<_> = text.split(' ').collect();
-            let (name, of) = (words.get(1), words.last().unwrap().parse::<u64>().ok());
-            let mut entry = match words[0] {
-                "make" => json!({"kind": "result", "name": name, "undo": {"execution_kind": "drop"}}),
-                "body" => json!({"kind": "result", "name": name, "took_ms": 0}),
-                "undo" => json!({"kind": "spawn", "name": name, "undoes": of, "child_id": ID}),
-                "kept" => json!({"kind": "kept", "name": name, "undoes": of}),
-                "failed" => json!({"kind": "ended", "of": of, "outcome": "failed"}),
-                "cut" => json!({"kind": "ended", "of": of, "outcome": "cancelled", "by_parent": true}),
-                "from" => json!({"kind": "forget", "from": of}),
-                "names" => json!({"kind": "forget", "names": [name]}),
-                "restart" => json!({"kind": "forget", "floor": 1}),
-                "final" => json!({"kind": "error", "name": name}),
-                "retry" => json!({"kind": "error", "name": name, "wake_at": 1}),
-                "reverse" => json!({"kind": "result", "name": name, "took_ms": 0, "names": [words[2]]}),
-                kind => json!({"kind": kind, "name": name, "topic": name, "of": of}),
-            };
-            (entry["seq"], entry["at"]) = (json!(seq), json!(0));
-            review.push(&serde_json::from_str(&entry.to_string()).unwrap());
-        }
-        review
-    }
-
-    #[test]
-    fn only_a_kept_body_or_child_after_an_undone_step_is_stale() {
-        for (entries, from, advised) in [
-            ("make a, body b, undo a 1", None, Some(1)),
-            ("body z, error a, make a, spawn b, undo a 3", None, Some(2)),
-            ("make a, body b, undo a 1, make a, undo a 4", None, Some(1)),
-            ("make a, body b, body c, undo a 1", Some(3), Some(1)),
-            ("make a, body b, undo a 1", Some(2), None),
-            ("body b, make a, sleep c, result choice, error d, undo a 2", None, None),
-            ("make a, make b, undo b 2, undo a 1", None, None),
-            ("make a, spawn b, spawn c, names b, cut 3, undo a 1", None, None),
-            ("make a, body b, undo a 1, failed 3, kept a 1", None, None),
-            ("make a, body b, undo a 1, from 1, make a, undo a 5", None, None),
-            ("gave_up a, make a, body b, undo a 2", None, None),
-            ("gave_up a, make a, body b, forget 1, undo a 2", None, Some(2)),
-        ] {
-            assert_eq!(review(entries).stale(from).map(|(from, _)| from.seq), advised, "{entries}");
-        }
-    }
-
-    #[test]
-    fn a_replay_starts_from_a_step_that_the_handler_reversed_after_a_failure() {
-        const REFUNDED: &str = "body z, make charge, final ship, reverse refund charge";
-        for (entries, from, advised) in [
-            (REFUNDED.to_owned(), None, Some(2)),
-            (REFUNDED.to_owned(), Some(3), Some(2)),
-            (REFUNDED.to_owned(), Some(2), None),
-            // Workers of 0.5.0 forget the failure.
-            (format!("{REFUNDED}, names ship"), None, Some(2)),
-            (format!("{REFUNDED}, names ship, final ship"), None, Some(2)),
-            // The handler has gone on, and a plain replay repeats only its last step.
-            (format!("{REFUNDED}, final mail, names mail"), None, None),
-            (format!("{REFUNDED}, body alert"), None, Some(2)),
-            ("make a, final b, reverse refund a, body next".to_owned(), None, None),
-            (format!("{REFUNDED}, from 2, make charge"), None, None),
-            ("make charge, spawn ship, failed 2, reverse refund charge".to_owned(), None, Some(1)),
-            ("make charge, retry ship, body ship, reverse refund charge".to_owned(), None, None),
-            ("final ship, body lock, reverse unlock lock, names ship".to_owned(), None, None),
-        ] {
-            assert_eq!(review(&entries).stale(from).map(|(from, _)| from.seq), advised, "{entries} from {from:?}");
-        }
-    }
-
-    #[test]
-    fn a_replay_names_the_steps_that_followed_a_failure_which_it_repeats() {
-        for (entries, from, named) in [
-            ("body charge, final ship, body refund, names ship", None, Some("\"refund\"")),
-            ("final ship, body refund, names ship, final ship, names ship", None, Some("\"refund\"")),
-            ("spawn ship, body other, failed 1, body refund, names ship", None, Some(": \"refund\";")),
-            ("final ship, body refund, body mail, names ship", Some(3), Some(": \"refund\";")),
-            ("final ship, body refund, names ship", Some(1), None),
-            ("final ship, body fallback", None, None),
-            ("retry ship, body sibling, final ship, names ship", None, None),
-            ("final ship, body alert, names ship, body ship, final mail, names mail", None, None),
-        ] {
-            let mut warnings = review(entries).replay_warnings(ID, from);
-            warnings.retain(|warning| warning.contains("failed step"));
-            assert_eq!(warnings.len(), usize::from(named.is_some()), "{entries}: {warnings:?}");
-            assert!(named.is_none_or(|names| warnings[0].contains(names)), "{warnings:?}");
-        }
-    }
-
-    #[test]
-    fn a_warning_names_at_most_twenty_steps() {
-        let all = ["make a#", "body b#", "undo a# #"].map(|it| (1..=30).map(|n| it.replace('#', &n.to_string())));
-        let warnings = review(&all.into_iter().flatten().collect::<Vec<_>>().join(", ")).replay_warnings(ID, None);
-        assert_eq!([warnings[0].matches('"').count(), warnings[0].matches("and 20 more").count()], [40, 2]);
-    }
-
-    #[test]
-    fn a_failed_undo_says_whether_the_replay_repeats_its_step() {
-        for (rest, from, fate) in
-            [(", kept a 1", None, "keeps"), (", kept a 1", Some(1), "repeats"), ("", None, "repeats")]
-        {
-            assert!(review(&format!("make a, undo a 1, failed 2{rest}")).replay_warnings(ID, from)[0].contains(fate));
-        }
-        assert!(Review::after(7).replay_warnings(ID, None)[0].contains("first 7 journal entries were not checked"));
-    }
-
-    #[test]
-    fn a_forget_frees_a_message_and_a_restart_does_not() {
-        for (rest, count) in [("close t", 1), ("from 3", 2), ("restart, from 1", 1)] {
-            let review = review(&format!("message t, message t, result r 1, {rest}"));
-            assert_eq!(review.untaken(), Some((count, "\"t\"".to_owned())), "{rest}");
-        }
-    }
-}
+mod tests;

@@ -70,6 +70,7 @@ pub(super) fn cause(execution: &Execution) -> Option<Cause> {
     let Ok(journal) = execution.journal().transpose()? else { return Some(Cause::Blocked) };
     let park = journal.park.as_ref()?;
     Some(match WAITS.iter().find(|wait| park.waits_for.iter().any(|one| one.kind == wait.kind)) {
+        _ if is_misuse(park) && park.wake_at.is_none() => Cause::StepUnstored,
         _ if is_misuse(park) => Cause::StepMisused,
         Some(wait) => wait.cause,
         None if journal.open_children > 0 => Cause::WaitsForChildren,
@@ -89,6 +90,11 @@ fn named(park: &StepPark, wait: &Wait, id: &str, until: Option<TimestampMs>) -> 
     let &Wait { kind, cause, owner, words } = wait;
     let names: Vec<_> = park.waits_for.iter().filter(|one| one.kind == kind).map(|one| one.name.as_str()).collect();
     let first = *names.first()?;
+    if kind == EntryKind::Error && is_misuse(park) && park.wake_at.is_none() {
+        let detail = "a step has run but has no stored result, so cancelling will not undo its effect; \
+                      deploy a fix, then promote the execution to repeat the step with the same key";
+        return Some(Blocker::new(Cause::StepUnstored, APPLICATION, detail).help(&["steps", id]));
+    }
     if kind == EntryKind::Error && is_misuse(park) {
         let detail = "its handler misuses steps or has a bug, and will be retried until you deploy a fix";
         return Some(Blocker::new(Cause::StepMisused, APPLICATION, detail).until(until).help(&["steps", id]));

@@ -7,7 +7,7 @@
 //! starts.
 
 use super::review::{NAMED_MAX, Review, further_undos};
-use super::{APPLICATION, Blocker, Cause, ENGINE, Explanation, OPERATOR, ReplayFrom, WORKER};
+use super::{APPLICATION, Blocker, Cause, ENGINE, Explanation, OPERATOR, WORKER};
 use crate::command::CommandSource;
 use crate::flow::name_list;
 use crate::ids::{ExecutionId, LaneId};
@@ -177,7 +177,7 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
         );
         Blocker::new(Cause::DescendantOpen, OPERATOR, detail).help(&["cancel", &id])
     }));
-    explanation.warnings.extend(review.unchecked().map(|text| see_steps(Cause::JournalUnchecked, OPERATOR, text)));
+    explanation.warnings.extend(review.unchecked(None).map(|text| see_steps(Cause::JournalUnchecked, OPERATOR, text)));
 }
 
 /// Extends the blockers that a typo may have caused: a message sent to another topic, or a task sent to the wrong lane.
@@ -212,49 +212,27 @@ fn warn_of_failed_undos(id: &str, tree: &Tree, warnings: &mut Vec<Blocker>) {
     }));
 }
 
-/// Suggests `replay --from` if a plain replay would keep steps that may build on undone work.
-///
-/// The first blocker says how the execution ended, and carries the suggested command. The plain replay then moves to a
-/// warning, because `--from` runs the later steps again with new idempotency keys, which repeats their side effects.
+/// Warns if a plain replay would be refused, and replaces it in the first blocker, which carries the suggested command.
 fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
-    if execution.is_erased() {
+    let review = &tree.review;
+    let hazards = review.hazards(None);
+    if execution.is_erased() || hazards.is_empty() {
         return;
     }
 
-    let own = tree.review.stale(None);
-    let replay =
-        |blocker: Blocker, id: ExecutionId, from: &ReplayFrom| blocker.help(&["replay", &id.plain(), &from.option()]);
-    let skips = |clause: &str| {
-        let detail = format!("a plain replay {clause}; use it only if no later step depends on the undone work");
-        Blocker::new(Cause::ReplaySkipsSteps, OPERATOR, detail)
-    };
+    explanation.replay_from = review.replay_from();
+    let detail =
+        format!("a plain replay is refused, because it {}; {}", hazards.join(", and "), review.remedy(execution.id));
+    let warning = Blocker::new(Cause::ReplaySkipsSteps, OPERATOR, detail);
+    // A failed undo has its own warning.
+    if hazards.len() > usize::from(review.failed_undo().is_some()) {
+        explanation.warnings.push(warning.help(&["steps", &execution.id.plain()]));
+    }
 
-    // A child with the same problem must be replayed first. The parent's replay then uses the child's new result.
-    let children = tree.review.stale_children(own.as_ref().map(|(from, _)| from.seq));
-    explanation.warnings.extend(children.iter().map(|(id, from, clause)| replay(skips(clause), *id, from)));
-
-    let mut warning = own.as_ref().map(|(_, clause)| skips(clause));
-    explanation.replay_from = own.map(|(from, _)| from);
-
-    // Suggest nothing if a replay would be rejected: the blocker has no command then, or the parent is still open.
+    // Suggest nothing if any replay would be rejected: the blocker has no command then, or the parent is still open.
     let is_awaited = is_up_to_parent(execution, tree) && !tree.parent.as_deref().is_some_and(has_failed);
     if let Some(end) = explanation.blockers.first_mut().filter(|end| end.command.is_some() && !is_awaited) {
-        warning = warning.map(|warning| Blocker { command: end.command.clone(), ..warning });
-        if let Some((child, ..)) = children.last() {
-            *end = end.clone().help(&["explain", &child.plain()]);
-        } else if let Some(from) = &explanation.replay_from {
-            *end = match tree.review.failed_undo_from(from.seq) {
-                // `--from` would repeat a step whose first effect still stands.
-                Some(undo) => end.clone().help(&["replay", &undo.plain()]),
-                None => replay(end.clone(), execution.id, from),
-            };
-        }
+        let words = review.next_command(execution.id);
+        *end = end.clone().help(&words.iter().map(String::as_str).collect::<Vec<_>>());
     }
-    explanation.warnings.extend(warning);
-
-    // The journal cannot tell a refund from an alert, so the plain replay stays the suggested command.
-    explanation.warnings.extend(tree.review.followed_failures(None).into_iter().map(|clause| {
-        let detail = format!("a plain replay {clause}; do not use it if those steps have reversed earlier work");
-        Blocker::new(Cause::ReplaySkipsSteps, OPERATOR, detail).help(&["steps", &execution.id.plain()])
-    }));
 }

@@ -23,7 +23,7 @@ impl Graph {
     /// Plans the replay of the missing members, or of the member `from`, and of what follows from them.
     ///
     /// Leaves out a downstream that also needs a lost member outside the replay.
-    pub(crate) fn plan_replay(&self, from: Option<&str>) -> Result<Vec<ReplayStep>, EngineError> {
+    pub fn plan_replay(&self, from: Option<&str>) -> Result<Vec<ReplayStep>, EngineError> {
         self.nodes.iter().try_for_each(|node| node.execution.check_unwound())?;
         let starts = match from {
             Some(name) => self.named(name)?,

@@ -2,7 +2,7 @@
 //! flow's executions, and an *edge* makes a downstream node wait for an upstream node.
 
 use super::policy::EdgeGroupPolicy;
-use super::{check_edges, check_nodes};
+use super::{check_edges, check_nodes, results};
 use crate::error::{ConflictKind, EngineError, RefusalCause};
 
 /// One dependency of a declared graph; nodes are numbered from 0.
@@ -24,6 +24,39 @@ pub struct Shape {
 }
 
 impl Shape {
+    /// Refuses a node that waits for all its upstreams and takes the results of several, because each result would
+    /// replace the previous one as its payload.
+    ///
+    /// `references` has the `data_passing_ref` of each edge, and `node` returns a node's name and payload encoding. Call
+    /// [`Self::check`] first.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input`.
+    pub fn check_taken_results<'a>(
+        &self,
+        references: impl IntoIterator<Item = Option<&'a str>>,
+        node: impl Fn(usize) -> (&'a str, Option<&'a str>),
+    ) -> Result<(), EngineError> {
+        let mut taken = vec![None; self.policies.len()];
+        let edges = self.edges.iter().zip(references);
+        for (edge, _) in edges.filter(|(_, reference)| reference.is_some_and(|text| !text.is_empty())) {
+            let at = edge.downstream as usize;
+            let first = *taken[at].get_or_insert(edge.upstream);
+            let (name, encoding) = node(at);
+            let waits_for_all = matches!(self.policies[at], EdgeGroupPolicy::AllOf | EdgeGroupPolicy::Always);
+            let gets_all = encoding == Some(results::ENCODING);
+            if first != edge.upstream && waits_for_all && !gets_all {
+                let (one, other) = (node(first as usize).0, node(edge.upstream as usize).0);
+                return Err(EngineError::invalid_input(format!(
+                    "the member {name} takes the results of {one} and {other}, but would get only one of them; \
+                     set `results` to get them all, or take one and list the others in `after`"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks the sizes, the ends of each dependency and the absence of cycles, in time proportional to the graph.
     ///
     /// Returns the nodes in an order in which each follows all its upstreams: layer by layer, and by number within a

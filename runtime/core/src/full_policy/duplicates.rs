@@ -41,8 +41,8 @@ pub(super) enum Mode {
     Keep,
     /// The holder is cancelled unless it has finished, and a new execution takes over the key.
     Replace,
-    /// A holder that has not started gets the new payload and start time, so a burst of submits runs once. If the
-    /// holder has started, it continues, and a new execution takes over the key.
+    /// A holder that has not started gets the new payload and start time, or is replaced if other options differ. So a
+    /// burst of submits runs once. If the holder has started, it continues, and a new execution takes over the key.
     Debounce,
 }
 
@@ -52,7 +52,7 @@ pub(super) enum Mode {
 pub struct Duplicates {
     /// The effect on the holder. `None` means `Mode::Keep`.
     pub(super) on_duplicate: Option<Mode>,
-    /// The longest time after the holder's creation to which debounces may postpone its start. `None` means no limit.
+    /// The longest time after a burst's first submit to which debounces may postpone the start. `None` means no limit.
     pub(super) debounce_max_ms: Option<u64>,
     /// True if the execution that a debounce creates must wait until a holder that has started is settled.
     pub(super) debounce_waits: Option<bool>,
@@ -149,7 +149,7 @@ impl Duplicates {
     }
 
     /// Returns the latest time to which a debounce may delay an execution.
-    pub(crate) fn latest(self, created_at: TimestampMs) -> TimestampMs {
-        self.debounce_max_ms.map_or(TimestampMs(i64::MAX), |ms| created_at.plus(ms))
+    pub(crate) fn latest(self, first_submit: TimestampMs) -> TimestampMs {
+        self.debounce_max_ms.map_or(TimestampMs(i64::MAX), |ms| first_submit.plus(ms))
     }
 }

@@ -7,6 +7,7 @@
 
 use super::options::Policy;
 use crate::ids::QuotaPolicyId;
+use crate::mailbox::patient_retries;
 use crate::trace::TraceContext;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -55,7 +56,7 @@ impl Policy {
             request.retain(|_, value| !value.is_null());
         }
         if matches!(role, Role::Undo | Role::Hook) {
-            prepare_cleanup(request);
+            prepare_cleanup(role, request);
         }
 
         inherit(request, "fair_key", fair_key.as_ref());
@@ -95,11 +96,13 @@ fn inherit(request: &mut Map<String, Value>, name: &str, value: Option<impl Seri
 }
 
 /// Applies the defaults of an undo or a hook: nothing may end it before it has run, and it is retried.
-fn prepare_cleanup(request: &mut Map<String, Value>) {
+fn prepare_cleanup(role: Role, request: &mut Map<String, Value>) {
     request.retain(|name, _| !NOT_FOR_CLEANUP.contains(&name.as_str()));
 
-    // An empty object means the default retries. A mailbox has its own default.
+    // An undo that gives up leaves a charge in place, so it is retried for about a day. An empty object means
+    // the default retries. A mailbox has its own default.
     if request.get("mailbox").is_none_or(Value::is_null) {
-        request.entry("retry_policy").or_insert_with(|| json!({}));
+        let retries = || if role == Role::Undo { json!(patient_retries()) } else { json!({}) };
+        request.entry("retry_policy").or_insert_with(retries);
     }
 }

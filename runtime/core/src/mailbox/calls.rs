@@ -198,11 +198,17 @@ pub struct ReplayKeepingSteps {
     /// The reason, at most 4,096 bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// Replays even if that could build on reversed work, such as shipping an order that was refunded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+    /// The `replays` that you last saw. Refused with `replayed_since` if the execution has been replayed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_replays: Option<u32>,
 }
 
 impl ReplayKeepingSteps {
     /// Returns the arguments without a requester.
     pub const fn new(execution_id: ExecutionId) -> Self {
-        Self { execution_id, requested_by: None, reason: None }
+        Self { execution_id, requested_by: None, reason: None, force: false, if_replays: None }
     }
 }

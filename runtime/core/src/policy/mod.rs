@@ -252,7 +252,7 @@ pub struct RoutingRequirements {
 pub struct StreamPolicy {
     /// The durability with which frames are written.
     pub durability_mode: String,
-    /// The number of durable frames to keep. 0 selects the default of 10,000.
+    /// The number of durable frames to keep. With 0, the default, a stream is trimmed only beyond about 256 MiB.
     pub retention_maxlen: u64,
     /// The minimum time to keep the execution and its frames after it finishes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -261,7 +261,7 @@ pub struct StreamPolicy {
 
 impl Default for StreamPolicy {
     fn default() -> Self {
-        Self { durability_mode: "buffered".to_owned(), retention_maxlen: 10_000, retention_ttl_ms: None }
+        Self { durability_mode: "buffered".to_owned(), retention_maxlen: 0, retention_ttl_ms: None }
     }
 }
 

@@ -100,6 +100,13 @@ impl TagEntry {
         !execution.has_extension::<TagsIndexed>() && !Self::required(execution).is_empty()
     }
 
+    /// Returns an execution as format 6 stored it, without the mark. It serves tests of the build.
+    pub fn unmarked(execution: &Execution) -> Execution {
+        let mut unmarked = execution.clone();
+        unmarked.remove_extension::<TagsIndexed>();
+        unmarked
+    }
+
     /// Returns true if two versions certainly require the same entries. It hashes nothing.
     pub(crate) fn are_unchanged(old: &Execution, new: &Execution) -> bool {
         old.tags == new.tags

@@ -6,14 +6,15 @@
 //! declares in code.
 
 use super::target::Target;
-use super::{SCHEDULE_SET_BYTES_MAX, SCHEDULE_SET_MAX, SCHEDULE_TARGET_BYTES_MAX};
+use super::{SCHEDULE_SET_BYTES_MAX, SCHEDULE_SET_MAX, SCHEDULE_TARGET_BYTES_MAX, digest};
 use crate::calendar::Calendar;
 use crate::codec::Stored;
 use crate::error::{EngineError, ValidationKind};
 use crate::record::Extensions;
-use crate::record::schedule::{CatchUp, Overlap, ReplaceUnclaimed, RunPolicy, Timing};
+use crate::record::schedule::{CatchUp, Overlap, ReplaceUnclaimed, RunPolicy, Schedule, ScheduleTarget, Timing};
 use crate::text;
 use std::collections::BTreeMap;
+use uuid::Uuid;
 
 /// The shortest `catch_up_window_ms`. Every timer is a little late, so a shorter one would drop runs on a healthy node.
 const WINDOW_MS_MIN: u64 = 1000;
@@ -35,6 +36,16 @@ impl Stored for Definition {
 }
 
 crate::wire::serde_as_stored!(Definition);
+
+impl Schedule {
+    /// Returns a digest of the schedule's definition. It includes the salt, so it also changes if the schedule is
+    /// deleted and created again.
+    pub fn version(&self, target: &ScheduleTarget) -> Uuid {
+        // A version is never stored, so the `Debug` form need not be stable.
+        let rules = format!("{:?}", (&self.timing, self.conduct, self.replaces_unclaimed()));
+        Uuid::from_u128(digest(&[&self.salt, rules.as_bytes(), target.json.as_bytes()]))
+    }
+}
 
 impl Definition {
     /// Checks a definition.

@@ -346,9 +346,9 @@ impl ScheduledFlow {
         }
 
         let mut shape = Shape { policies: Vec::new(), edges: Vec::new() };
-        for (ends, data_passing_ref) in dependencies {
+        for (ends, data_passing_ref) in &dependencies {
             text::optional(text::label, "data_passing_ref", data_passing_ref.as_deref())?;
-            shape.edges.push(ends);
+            shape.edges.push(*ends);
         }
 
         let nodes = self.build(sample, &[], Uuid::nil(), TimestampMs(0))?.nodes;
@@ -364,7 +364,9 @@ impl ScheduledFlow {
                 return refuse(format!("{place}: join: {name} has only {inbound} dependencies; lower k or add some"));
             }
         }
-        shape.check().map(drop)
+        shape.check()?;
+        let references = dependencies.iter().map(|(_, reference)| reference.as_deref());
+        shape.check_taken_results(references, |at| (&nodes[at].name, nodes[at].create.payload_encoding.as_deref()))
     }
 }
 

@@ -190,7 +190,7 @@ impl Extension for Parent {
 impl Parent {
     /// Returns true if `parent` still accepts this child's outcome: it is the same execution, is not being deleted, and
     /// has not restarted since the spawn.
-    pub(crate) fn is_heard_by(&self, parent: &Execution, journal: &Journal) -> bool {
+    pub fn is_heard_by(&self, parent: &Execution, journal: &Journal) -> bool {
         parent.spec.created_at == self.created_at
             && !parent.is_being_removed()
             && (journal.restarted_at + 1..=journal.length).contains(&self.seq)
@@ -231,8 +231,13 @@ impl Execution {
         self.has_extension::<Parent>()
     }
 
+    /// Returns true if it is a child whose outcome goes to its parent.
+    pub fn is_attached(&self) -> Result<bool, EngineError> {
+        Ok(self.parent()?.is_some_and(|parent| parent.role == ChildRole::Attached))
+    }
+
     /// Refuses a replay while it unwinds.
-    pub(crate) fn check_unwound(&self) -> Result<(), EngineError> {
+    pub fn check_unwound(&self) -> Result<(), EngineError> {
         if self.journal()?.is_some_and(|journal| journal.is_unwinding()) {
             let context =
                 format!("{} is still cancelling its children or running its undos; replay it afterwards", self.id);
@@ -243,7 +248,7 @@ impl Execution {
 
     /// Rejects the replay of an attached child, which only its parent's replay may run again, and that of an execution
     /// which is still unwinding.
-    pub(crate) fn check_replay(&self) -> Result<(), EngineError> {
+    pub fn check_replay(&self) -> Result<(), EngineError> {
         if let Some(parent) = self.parent()?.filter(|parent| parent.role == ChildRole::Attached) {
             return Err(RefusalCause::AttachedChild.error(&[&self.id, &parent.id]));
         }

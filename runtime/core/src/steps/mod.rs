@@ -60,6 +60,9 @@ pub const STEPS_2_CAPABILITY: &str = "leasehold.steps.2";
 /// The category of the error that a worker stores for a child or a step which the server has refused.
 pub const STEP_REFUSED: &str = "step_refused";
 
+/// Begins a step's final error if only new code can fix it, and the progress message of a child that waits for a fix.
+pub const BUG_PREFIX: &str = "[programming error] ";
+
 /// The start of the failure reason of a posted child whose partition has rejected its create.
 pub(crate) const NOT_STARTED: &str = "the child could not be started: ";
 

@@ -23,7 +23,7 @@ wire_enum!(
     /// The rule by which a frame is kept.
     #[derive(Default)]
     StreamMode {
-        /// Kept up to the policy's `retention_maxlen`.
+        /// Kept up to about 256 MiB for each attempt, or up to the policy's `retention_maxlen`.
         #[default]
         Durable = "durable",
         /// A merge patch of the summary. The newest 64 are kept as frames.

@@ -7,13 +7,28 @@
 
 use super::cursor::FrameId;
 use super::frame::{Frame, StoredFrame, StreamId, StreamMode};
+use crate::error::EngineError;
 use crate::ids::LeaseEpoch;
-use crate::record::{Extensions, Named, RecordKey, RecordKind};
+use crate::record::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::time::TimestampMs;
 use std::ops::Range;
 
 /// The number of the newest summary patches that stay readable as frames.
 const PATCHES_KEPT: u64 = 64;
+
+/// The size up to which durable frames are kept, unless the policy gives a number. It bounds a stream that never ends.
+const DURABLE_BYTES_KEPT: u64 = 256 << 20;
+
+/// The number of durable frames that are kept whatever their size, unless the policy gives a number.
+const DURABLE_FRAMES_KEPT: u64 = 10_000;
+
+/// The total size of the durable frames that were ever appended to a stream.
+#[derive(bincode::Encode, bincode::Decode)]
+struct DurableBytes(u64);
+
+impl Extension for DurableBytes {
+    const TAG: u16 = Tag::DurableBytes as u16;
+}
 
 /// The frames of one mode, by their places.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
@@ -72,9 +87,15 @@ impl StreamHead {
         if self.expires_at.is_some_and(|at| at <= now) { track.next..track.next } else { track.first..track.next }
     }
 
-    /// Adds a frame and returns its record. Older frames of its mode are hidden beyond the limit, which is `maxlen` for
-    /// durable ones.
-    pub(crate) fn push(&mut self, frame: &Frame, payload: Vec<u8>, maxlen: u64, now: TimestampMs) -> StoredFrame {
+    /// Adds a frame and returns its record. Older frames of its mode are hidden beyond the limit. For durable ones that
+    /// is `maxlen`, or without it their size.
+    pub(crate) fn push(
+        &mut self,
+        frame: &Frame,
+        payload: Vec<u8>,
+        maxlen: Option<u64>,
+        now: TimestampMs,
+    ) -> Result<StoredFrame, EngineError> {
         let last = self.last_id();
         let id = FrameId { ms: last.ms.max(now.0.max(0) as u64), seq: last.seq + 1 };
 
@@ -85,12 +106,7 @@ impl StreamHead {
         self.tracks[StreamMode::BestEffort as usize].first = live.start;
         self.expires_at = ttl_ms.filter(|_| live.end == last.seq).map(|ttl_ms| now.plus(2 * u64::from(ttl_ms)));
 
-        let kept = match ttl_ms {
-            Some(ttl_ms) => self.measure(frame, ttl_ms, id.ms),
-            None if frame.mode == StreamMode::Summary => PATCHES_KEPT,
-            None => maxlen,
-        };
-        let track = &mut self.tracks[frame.mode as usize];
+        let track = self.tracks[frame.mode as usize];
         let stored = StoredFrame {
             id,
             frame_type: frame.type_name().to_owned(),
@@ -101,11 +117,27 @@ impl StreamHead {
             ..StoredFrame::empty(self.stream, frame.mode, track.next)
         };
 
+        let kept = match (ttl_ms, maxlen) {
+            (Some(ttl_ms), _) => self.measure(frame, ttl_ms, id.ms),
+            _ if frame.mode == StreamMode::Summary => PATCHES_KEPT,
+            (None, Some(maxlen)) => maxlen,
+            (None, None) => self.weigh(&stored)?,
+        };
+        let track = &mut self.tracks[frame.mode as usize];
         track.next += 1;
         track.first = track.first.max(track.next.saturating_sub(kept));
         track.last_id = id;
         track.weight_max = track.weight_max.max(stored.weight() as u32);
-        stored
+        Ok(stored)
+    }
+
+    /// Counts the size of a durable frame, and returns the number of frames to keep. The head does not know the size of
+    /// each older frame, so it uses their average. That keeps all frames until their total exceeds the limit.
+    fn weigh(&mut self, frame: &StoredFrame) -> Result<u64, EngineError> {
+        let total = self.extensions.get::<DurableBytes>()?.map_or(0, |bytes| bytes.0) + frame.weight() as u64;
+        self.extensions.set(&DurableBytes(total))?;
+        let fitting = u128::from(DURABLE_BYTES_KEPT) * u128::from(frame.place + 1) / u128::from(total);
+        Ok(u64::try_from(fitting).unwrap_or(u64::MAX).max(DURABLE_FRAMES_KEPT))
     }
 
     /// Updates the rate, and returns the number of best-effort frames to keep.
@@ -121,5 +153,29 @@ impl StreamHead {
         let floor = frame.maxlen_floor.unwrap_or(64).max(1);
         let ceiling = frame.maxlen_ceiling.unwrap_or(16_384).max(floor);
         ((self.rate_hz * f64::from(ttl_ms) / 500.0).ceil() as u64).clamp(floor.into(), ceiling.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{AttemptIndex, ExecutionId};
+
+    #[test]
+    fn durable_frames_are_trimmed_only_beyond_their_total_size() {
+        let execution_id = ExecutionId::from_parts(0, uuid::Uuid::nil());
+        let mut head = StreamHead::new(StreamId { execution_id, attempt_index: AttemptIndex(0) });
+        let now = TimestampMs(0);
+        let mut push = |count: u64, bytes: usize| {
+            for _ in 0..count {
+                head.push(&Frame::default(), vec![0; bytes], None, now).unwrap();
+            }
+            head.visible(StreamMode::Durable, now)
+        };
+
+        push(1, 65_536);
+        assert_eq!(push(60_000, 4000), 0..60_001);
+        let kept = push(20_000, 4000);
+        assert!((63_000..64_000).contains(&(kept.end - kept.start)), "{kept:?}");
     }
 }

@@ -55,6 +55,26 @@ fn an_entry_whose_id_or_key_is_taken_leaves_and_changes_nothing() {
 }
 
 #[test]
+fn an_entry_whose_key_belongs_to_another_kind_is_held_until_it_is_released() {
+    let mut world = World::new();
+    let first = CreateExecution { idempotency_key: Some("once".into()), ..world.create_args() };
+    world.run(entry(1, &first)).expect("an outcome");
+    let [other, repeat] = [(); 2].map(|()| CreateExecution {
+        execution_id: world.create_args().execution_id,
+        execution_kind: "refund".into(),
+        ..first.clone()
+    });
+    let execution_id = other.execution_id;
+
+    world.run(entry(2, &other)).expect("an outcome");
+    let reason = world.execution(execution_id).blocking_detail.clone().expect("it is held");
+    assert!(reason.contains("idempotency_conflict") && reason.contains(&first.execution_id.plain()), "{reason}");
+    assert_eq!(world.run(entry(3, &repeat)), Ok(AdmitOutcome::Admitted(CreateOutcome::Duplicate { execution_id })));
+    world.run(leasehold_core::command::ReleaseHold { execution_id }).expect("it is held");
+    world.claim(execution_id);
+}
+
+#[test]
 fn an_entry_that_does_not_parse_leaves_with_an_event() {
     let mut world = World::new();
     let args = world.create_args();

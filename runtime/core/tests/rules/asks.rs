@@ -53,7 +53,7 @@ fn the_life_of_an_execution_asks_for_nothing_it_does_not_name() {
     silent(&mut w, RenewLease { execution_id: id, attempt_index, fence, lease_ttl_ms: TTL_MS });
     silent(&mut w, ApplyDueTimers { execution_id: id, holder_gone: None });
     silent(&mut w, complete_args(id, fence));
-    silent(&mut w, ReplayExecution { execution_id: id, requested_by: None, reason: None });
+    silent(&mut w, ReplayExecution::new(id));
     // The attempt before becomes a record of its own, which nobody looks for.
     let fence = claim(&mut w, id);
     assert_eq!(w.attempt(id, 0).index.0, 0);
@@ -75,8 +75,13 @@ fn delays_losses_and_cancellations_ask_for_nothing_either() {
     silent(&mut w, reclaim_grant_args(id));
     let args = w.reclaim_args(id);
     silent(&mut w, args);
-    let cancel =
-        CancelExecution { execution_id: id, reason: String::new(), source: operator(), fence: FenceTriple::NONE };
+    let cancel = CancelExecution {
+        execution_id: id,
+        reason: String::new(),
+        source: operator(),
+        fence: FenceTriple::NONE,
+        if_replays: None,
+    };
     silent(&mut w, cancel);
     let other = w.create();
     silent(&mut w, grant_args(other));

@@ -8,7 +8,7 @@ use leasehold_core::index::{Queue, index_entries};
 use leasehold_core::state::{AttemptLifecycle, AttemptState, PublicState};
 
 fn cancel(id: ExecutionId, source: CommandSource, fence: FenceTriple) -> CancelExecution {
-    CancelExecution { execution_id: id, reason: "not needed".into(), source, fence }
+    CancelExecution { execution_id: id, reason: "not needed".into(), source, fence, if_replays: None }
 }
 
 fn others() -> [CommandSource; 4] {

@@ -265,7 +265,7 @@ fn epochs_grow_through_retry_resume_reclaim_and_replay() {
     let args = world.resume_args(id);
     let resumed = world.run(args).unwrap();
     world.run(complete_args(id, resumed.fence().into())).unwrap();
-    world.run(leasehold_core::command::ReplayExecution { execution_id: id, requested_by: None, reason: None }).unwrap();
+    world.run(leasehold_core::command::ReplayExecution::new(id)).unwrap();
     let replayed = world.claim(id);
     let leases = [retried, reclaimed, resumed, replayed];
     assert_eq!(leases.iter().map(|lease| lease.lease_epoch.0).collect::<Vec<_>>(), [2, 3, 4, 5]);

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use leasehold_core::command::{
     Admit, AdmitOutcome, CancelExecution, CreateExecution, CreateOutcome, FenceTriple, HoldExecution, ReleaseHold,
 };
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::inbox;
 use leasehold_core::record::{BlobKey, BlobKind, Record, RecordKey};
 use leasehold_core::state::PublicState;
@@ -35,7 +35,7 @@ fn payload(world: &World, id: ExecutionId) -> Bytes {
 
 fn cancel(world: &mut World, execution_id: ExecutionId) {
     let (reason, fence) = (String::new(), FenceTriple::default());
-    world.run(CancelExecution { execution_id, reason, source: operator(), fence }).unwrap();
+    world.run(CancelExecution { execution_id, reason, source: operator(), fence, if_replays: None }).unwrap();
 }
 
 #[test]
@@ -135,6 +135,43 @@ fn a_payload_in_another_encoding_replaces_the_holder_that_it_would_debounce() {
 }
 
 #[test]
+fn a_debounce_with_other_options_replaces_its_holder_and_keeps_the_latest_start() {
+    const RETRIED: &str = r#"{"on_duplicate":"debounce","debounce_max_ms":2500,"retry_policy":{"max_retries":7}}"#;
+    let changes: [fn(&mut CreateExecution); 4] = [
+        |args| args.lane_id = LaneId::new("eu"),
+        |args| args.priority = 77,
+        |args| args.tags = [("shop.customer".to_owned(), "bob".to_owned())].into(),
+        |args| args.policy_json = Some(RETRIED.into()),
+    ];
+    for change in changes {
+        let mut world = World::new();
+        let (first, _) = send(&mut world, DEBOUNCE, "a", 1000);
+        world.pass(900);
+        let mut args = CreateExecution { delay_until: Some(world.now.plus(9000)), ..keyed(&mut world, DEBOUNCE, "b") };
+        change(&mut args);
+        let second = world.run(args.clone()).unwrap().execution_id();
+        assert_eq!((second, world.public_state(first)), (args.execution_id, PublicState::Cancelled));
+        assert_eq!(world.execution(second).delay_until, Some(START.plus(2500)));
+
+        world.pass(900);
+        let (third, _) = send(&mut world, DEBOUNCE, "c", 9000);
+        assert_eq!(world.public_state(second), PublicState::Cancelled);
+        assert_eq!(world.execution(third).delay_until, Some(START.plus(2500)));
+    }
+}
+
+#[test]
+fn a_debounce_that_replaces_a_held_holder_is_held_too() {
+    let mut world = World::new();
+    let (execution_id, _) = send(&mut world, DEBOUNCE, "a", 0);
+    world.run(HoldExecution { execution_id, reason: None }).unwrap();
+    let held = *world.execution(execution_id).vector();
+    let other = CreateExecution { priority: 77, ..keyed(&mut world, DEBOUNCE, "b") };
+    let second = world.run(other).unwrap().execution_id();
+    assert_eq!((world.public_state(execution_id), *world.execution(second).vector()), (PublicState::Cancelled, held));
+}
+
+#[test]
 fn a_repeat_under_its_id_changes_neither_itself_nor_its_successor() {
     for policy in [REPLACE, DEBOUNCE] {
         let mut world = World::new();
@@ -167,7 +204,7 @@ fn a_holder_of_another_kind_or_in_a_flow_is_refused_and_left_alone() {
         let mut world = World::new();
         let (first, _) = send(&mut world, "{}", "a", 0);
         let other = CreateExecution { execution_kind: "other".into(), ..keyed(&mut world, policy, "b") };
-        assert!(detail(&refused(world.run(other), "invalid_input")).contains("has the kind job"));
+        refused(world.run(other), "idempotency_conflict");
         let mut member = (*world.execution(first)).clone();
         member.flow_id = Some(world.mint().into());
         world.records.insert(RecordKey::Execution(first.uuid()), Record::Execution(member.into()));

@@ -112,7 +112,7 @@ fn an_execution_keeps_an_unknown_tag_through_its_ends_and_a_replay() {
     w.keeps_tag(&key, ChangePriority { execution_id, new_priority: 9 });
     let fence = w.claim(execution_id).fence().into();
     w.keeps_tag(&key, fail_args(execution_id, fence));
-    w.keeps_tag(&key, ReplayExecution { execution_id, requested_by: None, reason: None });
+    w.keeps_tag(&key, ReplayExecution::new(execution_id));
     let fence = w.claim(execution_id).fence().into();
     w.keeps_tag(&key, complete_args(execution_id, fence));
 }
@@ -123,8 +123,15 @@ fn a_budget_keeps_an_unknown_tag() {
     w.run(DefineBudget { home: HOME, id: BUDGET, terms: BudgetTerms::default() }).unwrap();
     w.tag::<Budget>(&limit.key(), |budget| &mut budget.extensions);
     let (hard_limits, soft_limits) = (Amounts::from([("tokens".to_owned(), 9)]), Amounts::new());
-    let adjust =
-        AdjustBudget { home: HOME, id: BUDGET, hard_limits, soft_limits, reset_interval_ms: None, stop_work: None };
+    let adjust = AdjustBudget {
+        home: HOME,
+        id: BUDGET,
+        hard_limits,
+        remove_hard_limits: Vec::new(),
+        soft_limits,
+        reset_interval_ms: None,
+        stop_work: None,
+    };
     w.keeps_tag(&limit.key(), adjust);
     w.keeps_tag(&limit.key(), spend(Spending::Report));
     // Its receipt keeps the record.
@@ -136,6 +143,7 @@ fn a_budget_keeps_an_unknown_tag() {
 fn a_reservation_keeps_an_unknown_tag_until_it_is_settled() {
     let (mut w, limit) = (World::new(), LimitId::Budget(BUDGET));
     let key = About::Reservation("key".into()).key(limit);
+    w.run(DefineBudget { home: HOME, id: BUDGET, terms: BudgetTerms::default() }).unwrap();
     w.run(spend(Spending::Reserve(None))).unwrap();
     w.tag::<Reservation>(&key, |reservation| &mut reservation.extensions);
     assert_eq!(w.run(spend(Spending::Reserve(None))).unwrap().0, UsageOutcome::AlreadyApplied);

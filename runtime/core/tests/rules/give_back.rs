@@ -116,8 +116,8 @@ const PRELUDES: &[(&str, Prelude)] = &[
 
 fn replay(w: &mut World, execution_id: ExecutionId) {
     let (reason, source) = ("over".to_owned(), CommandSource::OperatorOverride);
-    w.run(CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }).unwrap();
-    w.run(ReplayExecution { execution_id, requested_by: Some("ann".to_owned()), reason: None }).unwrap();
+    w.run(CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE, if_replays: None }).unwrap();
+    w.run(ReplayExecution { requested_by: Some("ann".to_owned()), ..ReplayExecution::new(execution_id) }).unwrap();
 }
 
 #[test]

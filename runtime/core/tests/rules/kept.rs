@@ -47,7 +47,7 @@ fn others() -> (World, Vec<Event>) {
     let fence = w.run(args).unwrap().fence().into();
     w.run(fail_args(id, fence)).unwrap();
     note(&w);
-    w.run(ReplayExecution { execution_id: id, requested_by: None, reason: None }).unwrap();
+    w.run(ReplayExecution::new(id)).unwrap();
     note(&w);
     let fence = w.claim(id).fence().into();
     w.run(complete_args(id, fence)).unwrap();

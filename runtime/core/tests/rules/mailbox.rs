@@ -98,13 +98,13 @@ fn a_long_queue_keeps_its_order_whichever_pages_are_emptied() {
             ids.sort_by_key(|id| fnv1a64(id.uuid().as_bytes()));
             for execution_id in ids {
                 let (reason, source, fence) = (String::new(), operator(), FenceTriple::NONE);
-                world.run(CancelExecution { execution_id, reason, source, fence }).unwrap();
+                world.run(CancelExecution { execution_id, reason, source, fence, if_replays: None }).unwrap();
                 cancelled.push(execution_id);
             }
             assert_eq!(listed(&mut world), model);
         }
         for &execution_id in &cancelled[..130] {
-            world.run(ReplayExecution { execution_id, requested_by: None, reason: None }).unwrap();
+            world.run(ReplayExecution::new(execution_id)).unwrap();
             model.push(execution_id);
         }
         assert!(world.largest < 10, "no change grows with the queue: {}", world.largest);
@@ -169,7 +169,7 @@ fn only_a_resume_ends_the_pause_of_an_operator_in_which_the_front_has_failed() {
         world.run(StopMailbox { address: address(), reason: Some("audit".to_owned()) }).unwrap();
         fail(&mut world, execution_id);
         if replays {
-            world.run(ReplayExecution { execution_id, requested_by: None, reason: None }).unwrap();
+            world.run(ReplayExecution::new(execution_id)).unwrap();
         }
         assert_eq!(read(&mut world).pause.as_ref().unwrap().reason.as_deref(), Some("audit"));
         world.run(StartMailbox { address: address(), poison: (!replays).then_some(PoisonChoice::Retry) }).unwrap();

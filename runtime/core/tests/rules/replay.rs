@@ -10,7 +10,7 @@ use leasehold_core::record::{BlobKey, BlobKind, Lineage};
 use leasehold_core::state::{AttemptLifecycle, AttemptState, AttemptType, PublicState};
 
 fn replay(id: ExecutionId) -> ReplayExecution {
-    ReplayExecution { execution_id: id, requested_by: Some("ops".into()), reason: Some("again".into()) }
+    ReplayExecution { requested_by: Some("ops".into()), reason: Some("again".into()), ..ReplayExecution::new(id) }
 }
 
 #[test]
@@ -119,5 +119,5 @@ fn texts_are_bounded() {
     let mut args = replay(id);
     args.requested_by = Some("b".repeat(KIND_BYTES_MAX + 1));
     refused(world.run(args), "invalid_input");
-    world.run(ReplayExecution { execution_id: id, requested_by: None, reason: None }).unwrap();
+    world.run(ReplayExecution::new(id)).unwrap();
 }

@@ -145,7 +145,13 @@ impl Situation {
             S::Cancelled | S::CancelledUnstarted => {
                 let reason = "staged".to_owned();
                 world
-                    .run(CancelExecution { execution_id: id, reason, source: operator(), fence: FenceTriple::NONE })
+                    .run(CancelExecution {
+                        execution_id: id,
+                        reason,
+                        source: operator(),
+                        fence: FenceTriple::NONE,
+                        if_replays: None,
+                    })
                     .unwrap();
             }
             S::TimedOut => {
@@ -160,7 +166,7 @@ impl Situation {
             }
             S::ReplayPending => {
                 complete(world, id, fence);
-                world.run(ReplayExecution { execution_id: id, requested_by: None, reason: None }).unwrap();
+                world.run(ReplayExecution::new(id)).unwrap();
             }
         }
     }

@@ -186,12 +186,13 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
 /// Returns the payload and its encoding. A copied payload that was not edited keeps its exact bytes.
 fn payload(cx: &Cx, original: Option<&Original>) -> EngineResult<(Bytes, Option<String>)> {
     let text = lines(cx.form.raw("payload").unwrap_or_default());
-    if let Some(Original { payload: Some(bytes), encoding, .. }) = original
-        && editable(bytes).is_none_or(|before| lines(before) == text)
+    let is_text = cx.form.get("text").is_some();
+    if let Some(Original { payload: Some(bytes), encoding, fields, .. }) = original
+        && editable(bytes).is_none_or(|before| lines(before) == text && fields.get("text").is_some() == is_text)
     {
         return Ok((bytes.clone(), encoding.clone()));
     }
-    if cx.form.get("text").is_some() {
+    if is_text {
         return Ok((text.into(), None));
     }
     let json = text.trim_start_matches('\u{feff}').trim();

@@ -39,7 +39,7 @@ pub(crate) const fn heading(cause: Cause) -> Option<(&'static str, Tone)> {
         Cause::LaneDisabled => ("Its lane is disabled", Tone::Late),
 
         Cause::DependencyFailed => ("Skipped, because a dependency did not succeed", Tone::Idle),
-        Cause::StepMisused => ("Waiting for a code fix", Tone::Late),
+        Cause::StepMisused | Cause::StepUnstored => ("Waiting for a code fix", Tone::Late),
         Cause::CodecFailing => ("Waiting for its worker's codec", Tone::Late),
         Cause::BehindInMailbox => ("Waiting in its mailbox", Tone::Idle),
         Cause::MailboxPaused => ("Its mailbox is paused", Tone::Late),

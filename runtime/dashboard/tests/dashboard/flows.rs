@@ -84,6 +84,17 @@ async fn the_graph_shows_stacks_joins_and_the_failed_branch_and_replays_from_a_m
 }
 
 #[tokio::test]
+async fn a_flow_that_completes_while_its_cancel_dialog_is_open_stays_completed() {
+    let site = Site::new().await;
+    let root = site.root().await;
+    let flow = site.client.flow("publish").node("fetch", member(&site, "fetch")).send().await.unwrap();
+    let question = root.get(&(path(flow.flow_id) + "/cancel")).await;
+    site.complete("fetch", "").await;
+    assert_eq!(root.confirm(&question, &[]).await.status, StatusCode::CONFLICT);
+    assert_eq!(root.get(&path(flow.flow_id)).await.text(".title .pill"), "Completed");
+}
+
+#[tokio::test]
 async fn markup_in_the_names_of_a_flow_stays_text() {
     let site = Site::new().await;
     let flow =

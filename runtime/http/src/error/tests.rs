@@ -136,6 +136,7 @@ fn each_conflict_is_409_under_its_own_name() {
         (ConflictKind::ActiveAttemptExists, "active_attempt_exists"),
         (ConflictKind::DependencyAlreadyExists(Box::new(dependency())), "dependency_already_exists"),
         (ConflictKind::AlreadyMemberOfDifferentFlow(FlowId::new()), "conflict"),
+        (ConflictKind::ReplayedSince, "replayed_since"),
         (ConflictKind::EdgeGroupAlreadyFired, "edge_group_already_fired"),
     ] {
         let (status, body) = told(kind);

@@ -40,7 +40,8 @@ pub(crate) async fn handle(
         Proof::Handle(held) => api.engine.cancel(&held.handle, request.reason).await?,
         Proof::Fence(fence) => {
             let source = CommandSource::parse(&request.source);
-            let cancel = CancelExecution { execution_id, reason: request.reason, source, fence };
+            let cancel =
+                CancelExecution { execution_id, reason: request.reason, source, fence, if_replays: request.if_replays };
             api.engine.cancel_execution(cancel).await?
         }
     };

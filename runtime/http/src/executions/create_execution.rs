@@ -6,7 +6,7 @@
 //! key is looked up only in that id's partition.
 //!
 //! A duplicate lists in `differs` how the request differs from the existing execution. With `refuse_different`, such a
-//! request is rejected instead.
+//! request is rejected instead. The engine always rejects one of another kind.
 
 use super::policies::Policies;
 use crate::api::Api;

@@ -60,7 +60,13 @@ handlers! {
 
     // Run a finished execution again.
     replay_execution_with_warnings(Target(execution_id = body.execution_id), Body<ReplayExecutionRequest>(body))
-        calls(ReplayExecution { execution_id, requested_by: body.requested_by, reason: body.reason })
+        calls(ReplayExecution {
+            execution_id,
+            requested_by: body.requested_by,
+            reason: body.reason,
+            force: body.force,
+            if_replays: body.if_replays,
+        })
         -> Json<ReplayWithWarningsAnswer>;
 
     // Set one tag of an execution.

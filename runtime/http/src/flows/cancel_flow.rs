@@ -49,6 +49,7 @@ pub(crate) async fn handle(
         flow_id: target.agreeing(request.flow_id.as_deref())?,
         reason: request.reason,
         cancellation_policy: policy(request.cancellation_policy.as_deref())?,
+        if_open: request.if_open,
     };
     Ok(Json(api.engine.cancel_flow(cancel, wait(&waiting)?).await?))
 }

@@ -16,10 +16,13 @@ requests!(optional: ReplayFlowRequest);
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
-    Body(ReplayFlowRequest { flow_id, from, requested_by, reason }): Body<ReplayFlowRequest>,
+    Body(ReplayFlowRequest { flow_id, from, requested_by, reason, force, if_replays }): Body<ReplayFlowRequest>,
 ) -> Result<Json<ReplayFlowAnswer>, Refusal> {
     let flow_id = target.agreeing(flow_id.as_deref())?;
-    let replayed = api.engine.replay_flow(ReplayFlow { flow_id, from, requested_by, reason }).await?;
+    let replayed = api
+        .engine
+        .replay_flow(ReplayFlow { from, requested_by, reason, force, if_replays, ..ReplayFlow::new(flow_id) })
+        .await?;
     let outcome = if replayed.is_empty() { "nothing_to_replay" } else { "replayed" };
     let members = replayed
         .into_iter()

@@ -44,7 +44,7 @@ async fn before(api: &Harness, first: Client) -> HttpEngine {
 }
 
 fn replay(id: &str) -> ReplayExecution {
-    ReplayExecution { execution_id: id.parse().unwrap(), requested_by: None, reason: None }
+    ReplayExecution::new(id.parse().unwrap())
 }
 
 fn poll(request_id: Option<RequestId>) -> PollTasks {

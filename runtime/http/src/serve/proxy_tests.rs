@@ -58,7 +58,7 @@ async fn a_balancers_own_error_counts_as_a_broken_connection() {
         assert_eq!((error.code(), error.is_retryable()), ("transport", true));
         let execution_id = api.completed("mail").await.parse().unwrap();
         fail(1);
-        let replay = engine.replay_execution(ReplayExecution { execution_id, requested_by: None, reason: None });
+        let replay = engine.replay_execution(ReplayExecution::new(execution_id));
         assert_eq!(replay.await.unwrap_err().code(), "outcome_unknown");
     }
 }

@@ -18,7 +18,6 @@
 use super::Shown;
 use super::view::{Member, View, short, spelled, tenths};
 use leasehold::cluster::ClusterReport;
-use leasehold_backend::upgrade::FORMAT;
 use leasehold_cli::output::printable;
 use leasehold_cli::{Table, age};
 use serde_json::{Value, json};
@@ -66,13 +65,6 @@ pub(super) fn nodes(view: &View) -> Shown {
     let mut lines = vec![if view.members.is_empty() { "no node is running".to_owned() } else { table.to_string() }];
     lines.push(summary.join("    "));
     lines.extend(view.wishes.hold.iter().map(|hold| printable(&format!("held by {}: \"{}\"", hold.by, hold.reason))));
-    if view.format < FORMAT {
-        lines.push(format!(
-            "the store has format {} and has not been upgraded to format {FORMAT}; run `leasehold migrate` once all \
-             nodes run the new version",
-            view.format
-        ));
-    }
     if !super::troubles(view).is_empty() {
         lines.push("the cluster has a problem; run `leasehold cluster why` for details".to_owned());
     }
@@ -84,7 +76,6 @@ pub(super) fn nodes(view: &View) -> Shown {
         "balanced": free == 0 && view.table.is_balanced(),
         "record_version": record,
         "format": view.format,
-        "awaits_switch": view.format < FORMAT,
         "hold": view.wishes.hold,
     });
     Shown { text: lines.join("\n"), json }

@@ -3,12 +3,11 @@
 use super::{Config, StoreKind, Token, address, of};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::net::{IpAddr, SocketAddr};
-use std::num::NonZeroU16;
+use std::num::{NonZeroU16, NonZeroU32};
+use std::time::Duration;
 use toml::Table;
 
 const SECRET_BYTES_MIN: usize = 16;
-const LEASE_MS: u32 = 6_000;
-const HEARTBEAT_MS: u32 = 2_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -135,14 +134,14 @@ pub(super) fn shorten_lease(config: &mut Config, given: &Table) {
     if config.cluster.listen.is_none() {
         return;
     }
-    let is_given = |key| given.get("node").is_some_and(|node| node.get(key).is_some());
+    let if_given = |key, ms: NonZeroU32| given.get("node")?.get(key).map(|_| Duration::from_millis(ms.get().into()));
     let node = &mut config.node;
-    if !is_given("heartbeat_ms") {
-        node.heartbeat_ms = of(HEARTBEAT_MS.min(node.lease_ms.get() / 3));
-    }
-    if !is_given("lease_ms") {
-        node.lease_ms = of(LEASE_MS.max(node.heartbeat_ms.get().saturating_mul(3)));
-    }
+    let (lease, heartbeat) = leasehold::cluster::lease_and_heartbeat(
+        if_given("lease_ms", node.lease_ms),
+        if_given("heartbeat_ms", node.heartbeat_ms),
+    );
+    let in_ms = |time: Duration| of(time.as_millis().try_into().unwrap_or(u32::MAX));
+    (node.lease_ms, node.heartbeat_ms) = (in_ms(lease), in_ms(heartbeat));
 }
 
 #[cfg(test)]

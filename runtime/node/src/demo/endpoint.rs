@@ -66,7 +66,13 @@ impl Endpoint {
         if let Some(proxy) = &self.proxy {
             let (source, fence) = (CommandSource::OperatorOverride, FenceTriple::NONE);
             proxy
-                .cancel_execution(CancelExecution { execution_id: id, reason: reason.to_owned(), source, fence })
+                .cancel_execution(CancelExecution {
+                    execution_id: id,
+                    reason: reason.to_owned(),
+                    source,
+                    fence,
+                    if_replays: None,
+                })
                 .await?;
         } else {
             self.client.cancel(id, reason).await?;
@@ -88,11 +94,7 @@ impl Endpoint {
     pub async fn replay(&self, id: ExecutionId, reason: &str) -> Result<(), Box<dyn Error>> {
         if let Some(proxy) = &self.proxy {
             proxy
-                .replay_execution(ReplayExecution {
-                    execution_id: id,
-                    requested_by: None,
-                    reason: Some(reason.to_owned()),
-                })
+                .replay_execution(ReplayExecution { reason: Some(reason.to_owned()), ..ReplayExecution::new(id) })
                 .await?;
         } else {
             self.client.replay(id, reason).await?;

@@ -42,7 +42,7 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
                 Ok(_) => Finding::ok("config", from),
                 Err(error) => Finding::failure("config", error, "fix this setting, or the server will not start"),
             });
-            findings.extend(unused_store_urls(&config).map(|url| Finding::warning("config", url.what, url.mend)));
+            findings.extend(unused_store_urls(&config).map(|url| Finding::failure("config", url.what, url.mend)));
 
             let limit = match config.store.kind {
                 _ if args.keys => GIVE_UP_COUNTING_AFTER,

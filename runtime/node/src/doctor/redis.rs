@@ -123,7 +123,9 @@ fn schema(report: &Report, config: &PartitionConfig) -> Finding {
     if let Some(mark) = &report.mark {
         return of_obstacle(CHECK, &mark.obstacle());
     }
-    if let Some(obstacle) = report.contents.obstacle(&report.prefix, config) {
+    if let Some(obstacle) =
+        report.contents.obstacle(&report.prefix, config).or_else(|| report.creation_obstacle.clone())
+    {
         return of_obstacle(CHECK, &obstacle);
     }
     let prefix = &report.prefix;

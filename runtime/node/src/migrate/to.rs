@@ -215,7 +215,8 @@ fn print_next_steps(source: StoreKind, target: StoreKind) {
         StoreKind::Redis => "\"redis\", point store.redis.url",
         StoreKind::Sqlite | StoreKind::Memory => "\"sqlite\", point store.path",
     };
-    output::note(&format!("next, set store.kind to {settings} at the new store, and start the server"));
+    let unset = if source == target || source == StoreKind::Sqlite { "" } else { " remove the old store's URL," };
+    output::note(&format!("next, set store.kind to {settings} at the new store,{unset} and start the server"));
     if source != StoreKind::Redis {
         output::note("your own tables stay in the old database: `transact` still works there, but `within` now fails");
     }

@@ -7,7 +7,6 @@
 use super::Move;
 use super::scan::SMALL_ROWS;
 use leasehold_backend::transfer::{Mark, Stage, Transfer};
-use leasehold_backend::upgrade::OLDEST_SERVED_FORMAT;
 use leasehold_backend::{NodeRow, Setting, StoreError, StoreResult};
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::PartitionConfig;
@@ -17,6 +16,9 @@ use leasehold_core::time::TimestampMs;
 
 /// Synchronised clocks still differ a little. That is harmless, because a partition's time never goes back.
 const CLOCK_TOLERANCE_MS: u64 = 1000;
+
+/// The oldest format whose executions can be read before the store is upgraded.
+const OLDEST_READABLE_FORMAT: u32 = 6;
 
 /// Checks that the target is empty, or is the unfinished copy of this source.
 pub(super) fn pair(job: &Move<'_>, source: Option<&Mark>, target: Option<&Mark>) -> StoreResult<()> {
@@ -72,7 +74,7 @@ pub(super) async fn idle(source: &dyn Transfer, config: PartitionConfig) -> Stor
 
     no_stranded_work(source).await?;
     // Executions in such a store cannot be read yet. The move repeats these checks after the upgrade.
-    if source.format().await? < OLDEST_SERVED_FORMAT {
+    if source.format().await? < OLDEST_READABLE_FORMAT {
         return Ok(());
     }
     no_live_leases(source, config, now).await

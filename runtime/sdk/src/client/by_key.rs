@@ -66,9 +66,8 @@ impl<T> Submission<T> {
         self
     }
 
-    /// Fails with `invalid_input` if it is a duplicate of another kind, payload, lane or policy.
-    ///
-    /// The error's message contains `idempotency_conflict`.
+    /// Fails with `idempotency_conflict` if it is a duplicate with another payload, lane or policy. A duplicate of
+    /// another kind always fails.
     pub const fn refuse_different(mut self) -> Self {
         self.draft.refuses_different = true;
         self

@@ -36,9 +36,11 @@ both_clients!(
             sweep(&*self.target, older_than, Sweep::Remove).await
         }
 
-        /// Gives this engine the objects without an owner, such as those of 0.3.0, and returns their number.
+        /// Gives this engine the objects without an owner, and those that its store wrote before it was restored or
+        /// moved. Returns their number.
         ///
-        /// [`Self::remove_unused`] may then delete them. So call it only if no other engine needs them.
+        /// [`Self::remove_unused`] may then delete them. So call it only if no other engine needs them, and never on a
+        /// copy that runs beside its original.
         pub async fn adopt_objects(&self) -> EngineResult<u64> {
             self.target.codec().adopt(self.engine()).await
         }
@@ -61,7 +63,7 @@ both_clients!(
         /// size limit once encrypted. To encrypt such large states, add object storage to the codec. An actor's state
         /// also gets the new key with its next successful message.
         ///
-        /// Do not edit schedules at the same time, because this call could overwrite your edit. A declared schedule
+        /// It also skips a state or schedule that changes during the call, so call it again. A declared schedule
         /// gets the new key when its worker declares it again, so delete any schedules that workers no longer declare.
         /// A periodic reminder that a method sets again keeps its timing if its period is unchanged.
         ///

@@ -108,7 +108,7 @@ impl Flow {
     }
 
     /// Acts as [`Self::after`], and makes a result the node's payload: that of the upstream whose success lets the node
-    /// run. Of several upstreams, that is logged unless the node has a quorum. [`Self::with_results`] passes all.
+    /// run. Of several upstreams, it needs a quorum, or [`Self::with_results`] to pass them all.
     ///
     /// If the upstream returns no result, the node keeps its own payload.
     pub fn takes<N: Into<String>>(self, upstreams: impl IntoIterator<Item = N>) -> Self {
@@ -177,10 +177,25 @@ impl Flow {
     /// A validation error such as `invalid_input`, `self_referencing_edge` or `cycle_detected`, or a retryable error
     /// during an outage.
     pub async fn send(mut self) -> EngineResult<SubmittedFlow> {
-        super::warnings::warn_of_dropped_results(&self.draft);
+        self.draft.nodes.iter().try_for_each(refuse_dropped_results)?;
         self.draft.encode(&*self.target).await?;
         self.target.submit_flow(self.draft).await
     }
+}
+
+/// Refuses a node that waits for the results of several upstreams, and would get only the last one.
+fn refuse_dropped_results(node: &NodeDraft) -> EngineResult<()> {
+    let waits_for_all = node.policy.is_none_or(|policy| policy == EdgeGroupPolicy::Always);
+    let mut taken = node.upstreams.iter().filter(|(_, takes)| *takes).map(|(name, _)| name);
+    let takes_several = taken.next().is_some_and(|first| taken.any(|other| other != first));
+    if takes_several && waits_for_all && !node.takes_results {
+        return Err(EngineError::invalid_input(format!(
+            "node {}: it takes several upstreams, but would get only one result; \
+             call with_results to get them all, or any_of to take the first",
+            node.name
+        )));
+    }
+    Ok(())
 }
 
 /// Returns the error for an option of a node that is set before any node exists.

@@ -11,6 +11,11 @@
 //!
 //! A store with another number of partitions could never find the entry. There the statement selects no partition, and
 //! fails on that column's `NOT NULL`.
+//!
+//! Before SQLite 3.51.3, a checkpoint can corrupt a database while another connection writes to it (the "WAL-reset
+//! bug"). A statement can neither turn off a connection's checkpoints nor read that setting. So on those versions it
+//! looks for the temporary table of [`Insert::SQLITE_SETUP`], and otherwise fails. SQLite has no function that raises
+//! an error, but it quotes an invalid JSON path.
 
 use super::Submission;
 use super::draft::Draft;
@@ -32,7 +37,11 @@ const SQLITE: &str = "INSERT INTO inbox (partition, execution, create_bytes) SEL
         WHERE flow_partitions = CAST(substr(given, 1, 5) AS INTEGER)), \
     substr(given, 11, 16), \
     substr(given, 27) \
-    FROM (SELECT ? AS given)";
+    FROM (SELECT ? AS given) \
+    WHERE CASE WHEN CAST(substr(sqlite_version(), 3) AS REAL) >= 51.3 \
+        OR EXISTS (SELECT 1 FROM sqlite_temp_master WHERE name = 'leasehold_no_checkpoints') THEN 1 \
+    ELSE json_extract('{}', 'SQLite ' || sqlite_version() || ' can corrupt the store in a checkpoint; \
+        link 3.51.3 or newer, or run Insert::SQLITE_SETUP on each connection') END";
 
 /// A submission as one SQL statement with one binary parameter. Run it in your transaction, with any database driver.
 ///
@@ -64,6 +73,12 @@ pub struct Insert {
 }
 
 impl Insert {
+    /// Two statements that make a connection of a SQLite older than 3.51.3 safe, by leaving the checkpoints to the
+    /// node. Run them as a batch on each connection that writes to the store's file, for example in your pool's
+    /// `after_connect`.
+    pub const SQLITE_SETUP: &str =
+        "PRAGMA wal_autocheckpoint = 0; CREATE TEMP TABLE IF NOT EXISTS leasehold_no_checkpoints (unused)";
+
     /// Returns the statement for a PostgreSQL store in the default schema, `leasehold`.
     pub const fn postgres(&self) -> &'static str {
         POSTGRES
@@ -75,6 +90,9 @@ impl Insert {
     }
 
     /// Returns the statement for a SQLite store.
+    ///
+    /// If your driver links a SQLite older than 3.51.3, as sqlx 0.8 and `SeaORM` 1.1 do, the statement fails unless the
+    /// connection has run [`Self::SQLITE_SETUP`].
     pub const fn sqlite(&self) -> &'static str {
         SQLITE
     }

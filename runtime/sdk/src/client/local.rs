@@ -6,7 +6,6 @@ use super::draft::{Draft, FlowDraft};
 use super::key_order::{KeyOrder, Position};
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::overload::{ClockTimer, retrying};
-use super::seen_limits::SeenLimits;
 use super::target::{Outboxes, Target, in_order, sendable};
 use super::{Flow, Submission, lost_response};
 use crate::codec::Codec;
@@ -56,8 +55,6 @@ pub struct Client {
 /// The [`Target`] of an embedded client.
 pub(super) struct Local {
     engine: EngineHandle,
-    /// The budgets and quotas that this client has already checked for existence.
-    seen_limits: SeenLimits,
     /// Keeps the sends to each mailbox in order.
     outboxes: Outboxes,
     codec: Codec,
@@ -143,13 +140,7 @@ impl Client {
     }
 
     fn of(engine: EngineHandle, codec: Codec) -> Self {
-        let local = Local {
-            engine,
-            seen_limits: SeenLimits::default(),
-            outboxes: Outboxes::default(),
-            codec,
-            order: KeyOrder::default(),
-        };
+        let local = Local { engine, outboxes: Outboxes::default(), codec, order: KeyOrder::default() };
         Self { target: Arc::new(local) }
     }
 
@@ -197,7 +188,6 @@ impl<T> Submission<T> {
         self.draft.encode_inline(&*self.target, None)?;
         let (args, _) = place(engine, self.draft)?;
         args.check()?;
-        engine.env().format.in_force().require(args.first_format(), "into_create")?;
         Ok(args)
     }
 }
@@ -254,10 +244,6 @@ impl Target for Local {
 
     fn local(&self) -> Option<&EngineHandle> {
         Some(&self.engine)
-    }
-
-    fn seen_limits(&self) -> &SeenLimits {
-        &self.seen_limits
     }
 
     fn outboxes(&self) -> &Outboxes {

@@ -45,10 +45,10 @@ mod overload;
 mod quotas;
 #[cfg(feature = "remote")]
 mod remote;
+mod replay;
 mod schedule;
 mod schedules;
 mod search;
-mod seen_limits;
 mod sending;
 mod signal;
 mod steps;
@@ -68,6 +68,7 @@ pub use leasehold_core::{flow::OnSatisfied, policy, state};
 pub use outcome::{Outcome, Submitted, SubmittedFlow};
 #[cfg(feature = "remote")]
 pub use remote::RemoteClient;
+pub use replay::Replay;
 pub use schedule::Schedule;
 pub use schedules::ScheduleHandle;
 pub use sending::Sending;
@@ -82,7 +83,7 @@ pub use {events::forward_events, local::Client};
 use bytes::Bytes;
 use leasehold_contract::{
     CancelExecution, Cancelled, CommandSource, EngineResult, ExecutionSnapshot, Executions, FenceTriple, Reads,
-    ReplayExecution, Replayed, check_result_not_erased,
+    check_result_not_erased,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
@@ -173,30 +174,8 @@ both_clients!(
                 execution_id: id,
                 reason: reason.into(),
                 source: CommandSource::OperatorOverride,
-                fence: FenceTriple::NONE,
-            };
+                fence: FenceTriple::NONE, if_replays: None };
             retrying(&*self.target, || self.engine().cancel_execution(args.clone())).await
-        }
-
-        /// Runs a finished execution again, and logs the engine's warnings.
-        ///
-        /// A replay does not release an execution that is on hold. A bulk replay, a flow replay and the replay of a
-        /// `skipped` execution also respect a start time that is still in the future.
-        ///
-        /// You can replay a child alone if it is detached, or once its parent has called `restart`, been deleted, or
-        /// finished and run its undos. A bulk replay rejects children that are still attached to their parent. You can
-        /// replay an undo if its parent is failed, cancelled, expired or deleted.
-        ///
-        /// # Errors
-        ///
-        /// `execution_not_found`, `execution_not_terminal`, `max_replays_exhausted`.
-        pub async fn replay(&self, id: ExecutionId, reason: impl Into<String>) -> EngineResult<Replayed> {
-            let args = ReplayExecution {
-                execution_id: id,
-                requested_by: Some(CREATOR.to_owned()),
-                reason: Some(reason.into()),
-            };
-            self.engine().replay_execution_with_warnings(args).await.map(warnings::replayed)
         }
     }
 );

@@ -36,6 +36,10 @@ both_clients!(
 
         /// Replays a flow's failed members and those skipped because of them, and returns them.
         /// With `from`, the replay starts at the member of that name.
+        ///
+        /// # Errors
+        ///
+        /// `unsafe_replay` if a member could build on reversed work. Replay that member by its id first.
         pub async fn replay_flow(
             &self,
             flow_id: FlowId,
@@ -44,7 +48,7 @@ both_clients!(
         ) -> EngineResult<Vec<ReplayedMember>> {
             let requested_by = Some(super::CREATOR.to_owned());
             let reason = Some(reason.into());
-            self.engine().replay_flow(ReplayFlow { flow_id, from: from.map(str::to_owned), requested_by, reason }).await
+            self.engine().replay_flow(ReplayFlow { from: from.map(str::to_owned), requested_by, reason, ..ReplayFlow::new(flow_id) }).await
         }
     }
 );

@@ -4,7 +4,7 @@
 //! A quota's limits apply to each quota key. Its *total* is an optional limit over all keys together.
 
 use leasehold_contract::{
-    CreateQuotaPolicyWithWarnings, Engine, EngineResult, QuotaStatus, UpdateQuotaPolicyWithTotal,
+    CreateQuotaPolicyWithWarnings, Engine, EngineError, EngineResult, QuotaStatus, UpdateQuotaPolicyWithTotal,
 };
 
 /// The window of a quota policy that names none.
@@ -13,7 +13,8 @@ const WINDOW_SECONDS: u64 = 60;
 both_clients!(
     impl Clients {
         /// Creates a quota policy, or gives an existing one these limits. A limit that is left out has its default, so
-        /// leaving out the total over all keys removes that total.
+        /// leaving out the total over all keys removes that total. A quota without any limit is refused, and so is a
+        /// total of 0. To block all work, call the engine's `stop_quota_policy`.
         ///
         /// To change only some limits, call the engine's `update_quota_policy_with_total` with an
         /// `UpdateQuotaPolicyWithTotal`.
@@ -37,8 +38,21 @@ both_clients!(
     }
 );
 
+/// Refuses a 0 that is meant to allow nothing, because the engine reads it as no limit.
+fn check(quota: &CreateQuotaPolicyWithWarnings) -> EngineResult<()> {
+    let totals = [quota.total_max_concurrent, quota.total_max_requests_per_window];
+    let limits_nothing = quota.max_concurrent == 0 && quota.max_requests_per_window == 0 && totals == [None, None];
+    if limits_nothing || totals.contains(&Some(0)) {
+        return Err(EngineError::invalid_input(
+            "a quota's limit must be at least 1; to block all work, run `leasehold quota stop`",
+        ));
+    }
+    Ok(())
+}
+
 /// Creates the quota unless it exists, sets its limits, and then removes any total that `quota` leaves out.
 async fn put(engine: &dyn Engine, quota: CreateQuotaPolicyWithWarnings) -> EngineResult<QuotaStatus> {
+    check(&quota)?;
     let mut limits = UpdateQuotaPolicyWithTotal::new(quota.quota_policy_id);
     limits.window_seconds = Some(quota.window_seconds.unwrap_or(WINDOW_SECONDS));
     limits.max_requests_per_window = Some(quota.max_requests_per_window);

@@ -10,7 +10,6 @@ use super::draft::{Draft, FlowDraft};
 use super::key_order::KeyOrder;
 use super::outbox::held_back;
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
-use super::seen_limits::SeenLimits;
 use super::target::{Outboxes, Target, in_order, sendable};
 use crate::codec::Codec;
 use crate::remote::{Addresses, RemoteError};
@@ -65,8 +64,7 @@ const WITHOUT_TOKENS_S: u64 = 60;
 /// If you have only an execution id, call `client.wait`, which returns an untyped `Outcome`. When that wait runs out,
 /// you get the error `timeout`, or the last connection error if the server is still unreachable.
 ///
-/// The client logs a warning if a submit names a quota or budget that does not exist. It also logs the server's
-/// warnings when you replay an execution.
+/// The client logs the server's warnings when you replay an execution.
 ///
 /// If several submits share an idempotency, singleton, replacing or debounce key, a client sends them in the order in
 /// which you first poll their futures.
@@ -100,8 +98,6 @@ pub(super) struct Remote {
     engine: HttpEngine,
     clock: SystemClock,
     entropy: SystemEntropy,
-    /// The budgets and quotas that this client has already checked for existence.
-    seen_limits: SeenLimits,
     /// Keeps the submissions of each key in order.
     order: KeyOrder,
     /// Keeps the sends to each mailbox in order.
@@ -178,7 +174,6 @@ impl RemoteClient {
                 engine,
                 clock: SystemClock::default(),
                 entropy: SystemEntropy::default(),
-                seen_limits: SeenLimits::default(),
                 order: KeyOrder::default(),
                 outboxes: Outboxes::default(),
                 tokens_from_s: AtomicU64::default(),
@@ -317,10 +312,6 @@ impl Target for Remote {
 
     fn entropy(&self) -> &dyn Entropy {
         &self.entropy
-    }
-
-    fn seen_limits(&self) -> &SeenLimits {
-        &self.seen_limits
     }
 
     fn outboxes(&self) -> &Outboxes {

@@ -89,7 +89,7 @@ impl<T: Send + 'static> Sending<T> {
         self
     }
 
-    /// Fails with `idempotency_conflict` in the error's message if a duplicate has another argument, lane or policy.
+    /// Fails with `idempotency_conflict` if a duplicate has another argument, lane or policy.
     /// It needs a server of 0.4.0.
     pub fn refuse_different(mut self) -> Self {
         self.unsent = self.unsent.map(|unsent| Unsent { refuses_different: true, ..unsent });

@@ -1,14 +1,13 @@
-//! Sends messages to executions, lists their journals, and replays them from a step.
+//! Sends messages to executions, and lists their journals.
 
-use super::CREATOR;
 use super::overload::retrying;
 use super::target::Target;
 use crate::codec::Role;
 use crate::steps::is_fallback_marker;
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{EngineError, EngineResult, Replayed, Streams, find_step};
+use leasehold_contract::{EngineError, EngineResult, Streams};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::steps::{ListSteps, MessageSent, ReplaySteps, SendMessage, StepEntry};
+use leasehold_core::steps::{ListSteps, MessageSent, SendMessage, StepEntry};
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -48,21 +47,6 @@ both_clients!(
                     return Ok(entries);
                 }
             }
-        }
-
-        /// Replays an execution that has ended, from a step or a scope on. Earlier steps keep their results.
-        ///
-        /// A failed step runs again with the same idempotency key, and a step that had a result gets a new key. A plain
-        /// replay does not repeat a finished sleep, so name the sleep here to sleep again. A plain replay can also
-        /// repeat an undone step while it keeps a later step that used the old result, and warns about that.
-        ///
-        /// # Errors
-        ///
-        /// `invalid_input` if the journal has no such step, and the refusals of [`Self::replay`].
-        pub async fn replay_from(&self, id: ExecutionId, name: &str) -> EngineResult<Replayed> {
-            let mut args = ReplaySteps::new(id, find_step(self.engine(), id, name).await?);
-            args.requested_by = Some(CREATOR.to_owned());
-            self.engine().replay_steps_with_warnings(args).await.map(super::warnings::replayed)
         }
     }
 );

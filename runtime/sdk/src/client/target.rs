@@ -3,7 +3,6 @@
 use super::draft::{Draft, FlowDraft};
 use super::outbox::Outbox;
 use super::outcome::{Created, Outcome, SubmittedFlow};
-use super::seen_limits::SeenLimits;
 use crate::codec::Codec;
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy};
@@ -43,9 +42,6 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
     fn clock(&self) -> &dyn Clock;
 
     fn entropy(&self) -> &dyn Entropy;
-
-    /// Returns the budgets and quotas that this client has already checked for existence.
-    fn seen_limits(&self) -> &SeenLimits;
 
     fn outboxes(&self) -> &Outboxes;
 

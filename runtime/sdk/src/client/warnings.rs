@@ -1,16 +1,14 @@
-//! Logs what an accepted call may have got wrong: a duplicate that differs, or a limit that does not exist.
+//! Logs what an accepted call may have got wrong, such as a duplicate whose payload differs.
 //!
-//! The server also answers some mistakes with a warning instead of an error: a limit of 0, an existing quota or budget
-//! that is created again with different values, a name that does not exist, and an unknown dimension. The clients log
-//! these. On `client.engine()`, the methods that end in `_with_warnings` return them.
+//! The server also answers some mistakes with a warning instead of an error: an existing quota or budget that is
+//! created again with different values, and an unknown dimension. The clients log these. On `client.engine()`, the
+//! methods that end in `_with_warnings` return them.
 
 use super::codec::recheck_payload;
-use super::draft::{Draft, FlowDraft, NodeDraft};
+use super::draft::Draft;
 use super::outcome::{Created, Submitted};
-use super::seen_limits::Limit;
 use super::target::Target;
-use leasehold_contract::{DIFFERS_UNKNOWN, EngineError, EngineResult, ExplainExecution, ReplayAnswer, Replayed};
-use leasehold_core::flow::EdgeGroupPolicy;
+use leasehold_contract::{DIFFERS_UNKNOWN, EngineError, EngineResult, ReplayAnswer, Replayed};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
 
@@ -33,27 +31,19 @@ pub(super) struct Review {
     /// A copy of the submission, to compare with a duplicate. It is absent if a duplicate is impossible, or is expected
     /// to differ.
     compared: Option<Box<Draft>>,
-    /// The budgets and the quota that the submission names.
-    limits: Vec<Limit>,
 }
 
 impl Review {
     pub fn of(draft: &Draft) -> Self {
         warn_of_own_group(draft);
         let compares = draft.args.idempotency_key.is_some() || draft.refuses_different;
-        let limits = draft.budgets.iter().copied().map(Limit::Budget).chain(draft.quota.map(Limit::Quota));
-        Self { compared: compares.then(|| Box::new(draft.clone())), limits: limits.collect() }
+        Self { compared: compares.then(|| Box::new(draft.clone())) }
     }
 
-    /// Warns of limits that do not exist, and of a duplicate with other content. With `refuse_different`, that
-    /// duplicate is an error.
+    /// Warns of a duplicate with other content. With `refuse_different`, that duplicate is an error.
     pub async fn judge(self, target: &dyn Target, created: EngineResult<Created>) -> EngineResult<Submitted> {
         let Created { submitted, differs } = created?;
         let execution = submitted.execution_id;
-        if !self.limits.is_empty() && !submitted.duplicate && target.seen_limits().add(self.limits) {
-            warn_of_missing_limits(target, execution).await;
-        }
-
         let Some(draft) = self.compared.filter(|_| submitted.duplicate) else { return Ok(submitted) };
         let refuses = draft.refuses_different;
         let differs = match differs {
@@ -90,10 +80,7 @@ fn warn_of_own_group(draft: &Draft) {
 /// Logs or refuses a duplicate that differs from its execution in these parts.
 pub(super) fn judge_duplicate(execution: ExecutionId, differs: &str, refuses: bool) -> EngineResult<()> {
     if refuses && !differs.is_empty() {
-        let detail = format!(
-            "the idempotency key or id is already used by {execution}, which differs ({differs}); use a new one"
-        );
-        return Err(EngineError::invalid_input(format!("idempotency_conflict: {detail}")));
+        return Err(EngineError::idempotency_conflict(execution, differs.split(", ").map(str::to_owned).collect()));
     }
     if !differs.is_empty() && differs != DIFFERS_UNKNOWN {
         let remedy = "give each task its own idempotency key, and call refuse_different to make this an error";
@@ -107,23 +94,6 @@ pub(super) fn judge_duplicate(execution: ExecutionId, differs: &str, refuses: bo
     Ok(())
 }
 
-/// Logs each node that takes the results of several upstreams, because it gets only one of them.
-pub(super) fn warn_of_dropped_results(flow: &FlowDraft) {
-    let waits_for_all = |node: &&NodeDraft| node.policy.is_none_or(|policy| policy == EdgeGroupPolicy::Always);
-    for node in flow.nodes.iter().filter(|node| !node.takes_results).filter(waits_for_all) {
-        let mut taken = node.upstreams.iter().filter(|(_, takes)| *takes).map(|(name, _)| name);
-        if taken.next().is_some_and(|first| taken.any(|other| other != first)) {
-            let remedy = "call with_results to get them all, or any_of to take the first";
-            tracing::warn!(
-                flow = flow.kind,
-                node = node.name,
-                remedy,
-                "a flow member takes the results of several members, but will receive only one"
-            );
-        }
-    }
-}
-
 /// Returns the parts in which a submission differs from an execution.
 pub(super) async fn compare(target: &dyn Target, id: ExecutionId, mut draft: Draft) -> EngineResult<Vec<&'static str>> {
     let payload = draft.args.input_payload.clone();
@@ -133,18 +103,5 @@ pub(super) async fn compare(target: &dyn Target, id: ExecutionId, mut draft: Dra
         // A key may outlive its execution.
         Err(EngineError::NotFound { .. }) => Ok(vec![DIFFERS_UNKNOWN]),
         differs => Ok(recheck_payload(target, id, &payload, differs?).await),
-    }
-}
-
-/// Warns of each budget or quota of an execution that does not exist.
-async fn warn_of_missing_limits(target: &dyn Target, execution: ExecutionId) {
-    match target.engine().explain_execution(ExplainExecution::new(execution)).await {
-        Ok(explained) => {
-            for limit in explained.limits.iter().filter(|limit| !limit.exists) {
-                tracing::warn!(%execution, "a submission refers to {limit}");
-            }
-        }
-        // The key of a submitter need not have the scope to read.
-        Err(error) => tracing::debug!(%execution, %error, "could not check the budgets and quota of a submission"),
     }
 }

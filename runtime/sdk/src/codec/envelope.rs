@@ -107,6 +107,8 @@ pub(super) struct Settings {
     pub store: Option<(Arc<dyn Store>, Digest)>,
     /// True if the reasons of failures are encoded too.
     pub reasons: bool,
+    /// True if the summaries of streams are stored although the layers cannot encode them.
+    pub plain_summaries: bool,
     /// The fields of a state that stay readable, by the name of the actor.
     pub public: BTreeMap<String, Vec<String>>,
 }
@@ -211,6 +213,14 @@ impl Codec {
     #[must_use]
     pub fn reasons(mut self) -> Self {
         Arc::make_mut(&mut self.0).reasons = true;
+        self
+    }
+
+    /// Stores the summaries of streams unencrypted, which is the only way in which the server can merge them. Without
+    /// this call, a worker whose codec has a layer leaves them empty.
+    #[must_use]
+    pub fn plain_summaries(mut self) -> Self {
+        Arc::make_mut(&mut self.0).plain_summaries = true;
         self
     }
 
@@ -347,6 +357,10 @@ impl Codec {
 
     pub(crate) fn has_layers(&self) -> bool {
         !self.0.layers.is_empty()
+    }
+
+    pub(crate) fn hides_summaries(&self) -> bool {
+        self.has_layers() && !self.0.plain_summaries
     }
 
     pub(crate) fn has_store(&self) -> bool {

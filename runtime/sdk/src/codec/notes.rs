@@ -4,13 +4,14 @@
 //! [sweep](super::unused) has *marked* the object. The note's modification time is then the time of the mark.
 //!
 //! An *object* holds one large value. A *sweep* deletes the objects that an engine no longer refers to, and must not
-//! delete those of another engine. `STORE_ID` identifies the engine's own store.
+//! delete those of another engine. `STORE_ID` identifies the engine's own store, and differs for a copy of it.
 
 use super::envelope::{BoxError, Store, is_name, outage};
 use bytes::Bytes;
 use leasehold_contract::{Engine, EngineResult};
+use leasehold_core::envelope::are_copies;
 use leasehold_core::time::TimestampMs;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const USED: Bytes = Bytes::from_static(b"used");
 const UNUSED: Bytes = Bytes::from_static(b"unused");
@@ -64,9 +65,7 @@ impl Notes<'_> {
     /// Lists the storage, and groups each object with its notes. Files with other names are ignored.
     pub async fn list(self) -> EngineResult<BTreeMap<String, Listed>> {
         let mut found = BTreeMap::<String, Listed>::new();
-        for (whole, time) in
-            self.store.list().await.map_err(|cause| outage("store failed to list its objects", &cause))?
-        {
+        for (whole, time) in self.entries().await? {
             let (name, owner) = whole.split_once('.').map_or((&*whole, None), |(name, owner)| (name, Some(owner)));
             if !is_name(name.as_bytes()) {
                 continue;
@@ -79,6 +78,24 @@ impl Notes<'_> {
             }
         }
         Ok(found)
+    }
+
+    /// Replaces the notes that copies of this store have written, and returns the names of their objects.
+    pub async fn take_over(self) -> EngineResult<BTreeSet<String>> {
+        let mut taken = BTreeSet::new();
+        for (whole, _) in self.entries().await? {
+            let Some((name, owner)) = whole.split_once('.') else { continue };
+            if is_name(name.as_bytes()) && owner != self.store_id && are_copies(owner, self.store_id) {
+                self.claim(name).await?;
+                Notes { store_id: owner, ..self }.remove(name).await?;
+                taken.insert(name.to_owned());
+            }
+        }
+        Ok(taken)
+    }
+
+    async fn entries(self) -> EngineResult<Vec<(String, TimestampMs)>> {
+        self.store.list().await.map_err(|cause| outage("store failed to list its objects", &cause))
     }
 
     /// Returns true if this engine's note says that the object is unused.

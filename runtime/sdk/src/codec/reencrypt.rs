@@ -18,7 +18,8 @@ pub struct Reencrypted {
     pub states: u64,
     /// The schedules that were written.
     pub schedules: u64,
-    /// The places that keep their key: a state in use, a declared schedule, or a value that cannot be decoded.
+    /// The places that keep their key: a state in use, a declared schedule, a value that cannot be decoded, or one
+    /// that was changed during the call.
     pub skipped: Vec<String>,
 }
 
@@ -72,9 +73,11 @@ impl Codec {
     }
 
     /// Stores a schedule again if one of its payloads was encoded with another key or layer, and returns true if it
-    /// did.
+    /// did. The write is conditional too, so it cannot undo a concurrent edit or delete.
     async fn rewrite_schedule(&self, engine: &dyn Engine, answer: ScheduleAnswer) -> EngineResult<bool> {
-        let ScheduleAnswer { schedule: Some(view), mut execution, mut flow, .. } = answer else { return Ok(false) };
+        let ScheduleAnswer { schedule: Some(view), mut execution, mut flow, version, .. } = answer else {
+            return Ok(false);
+        };
         if !self.open_targets(targets(execution.as_mut(), flow.as_mut())).await? {
             return Ok(false);
         }
@@ -97,6 +100,7 @@ impl Codec {
         put.ends_at = view.ends_at;
         put.execution = execution;
         put.flow = flow;
+        put.if_version = version;
         self.encode_schedules(engine, std::slice::from_mut(&mut put)).await?;
         engine.put_schedule(put).await.map(|_| true)
     }

@@ -46,11 +46,11 @@ impl Codec {
         })
     }
 
-    /// Makes an engine the owner of the objects that have none, and counts them.
+    /// Makes an engine the owner of the objects that have none or that belong to a copy of its store, and counts them.
     pub(crate) async fn adopt(&self, engine: &dyn Engine) -> EngineResult<u64> {
         let store_id = engine.store_id().await?.ok_or_else(|| EngineError::invalid_input(NO_IDENTITY))?;
         let notes = Notes { store: self.objects()?, store_id: &store_id };
-        let mut count = 0;
+        let mut count = notes.take_over().await?.len() as u64;
         for (name, listed) in notes.list().await? {
             if listed.is_unowned() {
                 notes.claim(&name).await?;
@@ -135,7 +135,11 @@ impl Sweeper<'_> {
             tracing::warn!(unowned, "kept codec objects without an owner; `adopt_objects` assigns them to this engine");
         }
         if foreign > 0 {
-            tracing::warn!(foreign, "kept codec objects of another engine; check the client's address and store");
+            tracing::warn!(
+                foreign,
+                "kept codec objects of another engine; if this store has replaced their owner, as after a restore, \
+                 call `adopt_objects`, and otherwise check the client's address and store"
+            );
         }
         Ok(marked)
     }

@@ -10,11 +10,7 @@ pub(super) type Members = BTreeMap<String, Box<RawValue>>;
 
 /// Decodes JSON. The error names the field.
 pub(super) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(json).map_err(|plain| {
-        // Tracking the path is slower, so it is done only in a second pass after a failure.
-        let traced = serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_slice(json));
-        traced.err().map_or_else(|| plain.to_string(), |traced| traced.to_string())
-    })
+    crate::decoding::decode(json).map_err(|error| error.to_string())
 }
 
 /// Serialises a value. `subject` names it in the error.

@@ -59,7 +59,7 @@ use leasehold_actors::live::HookError;
 /// | Use a database pool | [`Live::data`], [`Live::fence`] |
 /// | Call other actors, or submit tasks | [`Live::client`] |
 ///
-/// After a node crashes, its keys start elsewhere once its lease of 15 seconds has expired. During an outage of the
+/// After a node crashes, its keys start elsewhere once its lease of 6 seconds has expired. During an outage of the
 /// store, calls wait. The instance keeps its memory, unless another node takes its key first afterwards.
 ///
 /// A panic fails the running call, and drops the instance without its stop hook. The next message starts a new one.

@@ -13,7 +13,7 @@ use std::collections::HashSet;
 /// The part of a run's state that concerns actors.
 #[derive(Default)]
 pub(super) struct ActorRun {
-    /// The generated defaults of the actor's state, until the method calls its first step.
+    /// The generated defaults of the actor's state or a workflow's input, until the handler calls its first step.
     unstored_defaults: Option<NewEntry>,
     /// The name and the key of each actor that this run has told.
     told: HashSet<(String, String)>,

@@ -26,6 +26,8 @@ pub(super) struct Bodies {
     running: BTreeMap<u64, Waker>,
     /// The bodies that a probe has woken and that the handler has not polled since.
     stalled: HashSet<u64>,
+    /// The shielded bodies among `running` and `stalled`.
+    shielded: HashSet<u64>,
     /// The body that was woken to see whether it is polled.
     probed: Option<u64>,
     /// False once a probe has found a body that is polled, until the handler moves on.
@@ -34,8 +36,11 @@ pub(super) struct Bodies {
 
 impl Bodies {
     /// Returns the number of the new body.
-    pub fn begin(&mut self) -> u64 {
+    pub fn begin(&mut self, kind: BodyKind) -> u64 {
         self.last_number += 1;
+        if kind == BodyKind::Shielded {
+            self.shielded.insert(self.last_number);
+        }
         self.running.insert(self.last_number, Waker::noop().clone());
         self.last_number
     }
@@ -48,12 +53,18 @@ impl Bodies {
     pub fn end(&mut self, body: u64) {
         self.running.remove(&body);
         self.stalled.remove(&body);
+        self.shielded.remove(&body);
         self.may_have_stalled = true;
     }
 
     /// Returns true if no body can move.
     pub fn is_empty(&self) -> bool {
         self.running.is_empty()
+    }
+
+    /// Returns true if a shielded body can still move.
+    pub fn has_shielded(&self) -> bool {
+        self.shielded.iter().any(|body| self.running.contains_key(body))
     }
 
     pub fn has_stalled(&self) -> bool {

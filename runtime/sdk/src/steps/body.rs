@@ -1,11 +1,13 @@
 //! Polls the body of a step, and counts it as running so that the run does not park in the middle of it.
 //!
 //! A *shielded* body is one whose result must be stored, because the step has an undo or a transaction, or reverses
-//! another step. If such a body is dropped before it returns, its effect may never be undone, so the drop is logged.
+//! another step. If the handler drops such a body before it returns, nothing could undo its effect. So the run ends,
+//! and the next one repeats the step with the same idempotency key.
 
 use super::bodies::BodyKind;
 use super::poller::WakeFlag;
 use super::site::{BODY, Site};
+use super::state::Stop;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -17,34 +19,60 @@ struct Running<'a> {
     /// The body's own waker. If the body left a copy of the handler's waker behind, say in a pooled connection, the
     /// driver would think that the handler still awaits something.
     flag: Arc<WakeFlag>,
-    /// True while a shielded body has not returned.
-    warns: bool,
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
         self.flag.detach();
         self.site.run.state().bodies.end(self.number);
-        if self.warns {
-            self.site.warn(
-                "a step with an undo or a transaction was dropped while running, so its effect may never be undone; \
-                 await the step to completion, or raise its timeout or the worker's cancel_grace",
+    }
+}
+
+/// Ends the run if it is dropped before [`Self::disarm`], which means that a shielded body was cut short.
+pub(super) struct Shield<'a>(Option<&'a Site>);
+
+impl Shield<'_> {
+    /// Notes that the try has ended by itself.
+    pub fn disarm(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Shield<'_> {
+    fn drop(&mut self) {
+        let Some(site) = self.0 else { return };
+        let is_cancelled = site.run.context.token().is_cancelled();
+        let mut state = site.run.state();
+
+        if is_cancelled || state.is_stopping() {
+            state.stop(Stop::Leave);
+            site.warn(
+                "a step with an undo or a transaction was still running when its run ended, so its effect is undone \
+                 only if the step runs again; raise the worker's cancel_grace",
             );
+        } else {
+            let reason = "the handler dropped the step while it was running, so cancelling will not undo its effect; \
+                          limit its time with Run::timeout, and put the awaits of parallel branches into steps or \
+                          Steps::busy";
+            site.misuse(&mut state, reason);
         }
     }
 }
 
 impl Site {
-    /// Runs a future as a body. The drop of a shielded one is logged.
+    /// Returns the guard of one try. It does nothing for a plain body.
+    pub fn shield(&self, kind: BodyKind) -> Shield<'_> {
+        Shield((kind == BodyKind::Shielded).then_some(self))
+    }
+
+    /// Runs a future as a body.
     pub async fn as_body<T>(&self, kind: BodyKind, body: impl Future<Output = T>) -> T {
-        let number = self.run.state().bodies.begin();
-        let mut running = Running { site: self, number, flag: WakeFlag::set(), warns: kind == BodyKind::Shielded };
+        let number = self.run.state().bodies.begin(kind);
+        let running = Running { site: self, number, flag: WakeFlag::set() };
         let mut body = std::pin::pin!(BODY.scope(Some(number), body));
         std::future::poll_fn(|cx| {
             self.run.state().bodies.polled(number, cx.waker());
-            let polled = running.flag.poll(body.as_mut(), cx).unwrap_or(Poll::Pending);
-            running.warns &= polled.is_pending();
-            polled
+            running.flag.poll(body.as_mut(), cx).unwrap_or(Poll::Pending)
         })
         .await
     }

@@ -1,15 +1,30 @@
 //! Decides which failures of steps park their execution under `OnBug::Park`, and what that park forgets.
 //!
-//! A *bug* is a panic in a body, or a message that does not decode. A handler may catch any failure, so the failure is
-//! first stored and returned like any other. The journal marks it as a bug, which lets any worker park for it after a
-//! crash. The write that parks also *forgets* the failure, which means that the next run tries the step again.
+//! A *bug* is a panic in a body, or a message that does not decode. It is first stored like any other failure. The
+//! journal marks it as a bug, which lets any worker park for it after a crash. The write that parks also *forgets* the
+//! failure, which means that the next run tries the step again.
+//!
+//! A handler may catch a message that does not decode, to skip it. It never receives the bug of a body, because it
+//! would take that for an ordinary failure, and might refund the order.
 
 use super::entries::{forget_entries, lift_entry};
 use super::fallbacks::without_handled;
+use super::journal::Stored;
 use super::state::RunState;
 use leasehold_core::steps::NewEntry;
+use std::collections::BTreeSet;
 
 impl RunState {
+    /// Returns the bugs of bodies, except those that an earlier run has caught and followed with another step.
+    pub fn uncatchable_bugs(&self) -> BTreeSet<String> {
+        let journal = &self.journal;
+        let is_of_body =
+            |name: &str| journal.bugs.contains(name) && matches!(journal.stored(name), Some(Stored::Failed(_)));
+        let seq = |name: &str| journal.record(name).map_or(0, |record| record.seq);
+        let followed = journal.last_step_among(|name| !is_of_body(name) && self.fallbacks.is_inherited(seq(name)));
+        journal.bugs.names().filter(|name| is_of_body(name) && seq(name) > followed).map(str::to_owned).collect()
+    }
+
     /// Returns true if the failure of this step, which the handler has returned, is a bug that it has not handled.
     ///
     /// A handler that has called a step since the failure may have compensated for it, and must not succeed later.
@@ -27,11 +42,31 @@ impl RunState {
         self.writes.extend(given_up.map(|given_up| lift_entry(given_up.seq)));
     }
 
-    /// Returns the entries that forget the bugs among `failed` and among the steps that the handler has dropped. Other
-    /// failures stay, and so does the timeout of a `receive`.
+    /// Returns the entries that forget the bugs of bodies, and those among `failed` and among the steps that the
+    /// handler has dropped. Other failures stay, and so does the timeout of a `receive`.
     pub fn forget_bugs(&self, failed: Vec<String>) -> Vec<NewEntry> {
         let undelivered = self.abandoned.steps().map(|step| step.name.to_string());
         let bugs = failed.into_iter().chain(undelivered).filter(|name| self.journal.bugs.contains(name));
-        forget_entries(without_handled(&self.journal, &self.names, bugs.collect()))
+        let mut bugs = without_handled(&self.journal, &self.names, bugs.collect());
+        bugs.extend(self.uncatchable_bugs());
+        forget_entries(bugs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::steps::journal::tests::journal;
+
+    #[test]
+    fn a_bug_that_an_earlier_run_has_followed_with_a_step_stays_caught() {
+        let journal = journal(
+            r#""kind":"error","name":"card","reason":"[programming error] typo","category":"c"
+               "kind":"result","name":"invoice"
+               "kind":"error","name":"declined","reason":"no funds","category":"c"
+               "kind":"error","name":"pack","reason":"[programming error] typo","category":"c"
+               "kind":"error","name":"mail","reason":"[programming error] typo","category":"c""#,
+        );
+        assert_eq!(Vec::from_iter(RunState::new(journal, None).uncatchable_bugs()), ["mail", "pack"]);
     }
 }

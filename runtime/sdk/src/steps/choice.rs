@@ -53,7 +53,7 @@ pub(super) type Check = fn(Option<Bytes>) -> Option<String>;
 
 /// Returns the reason why a message does not decode as a `T`, or `None` if it does.
 pub(super) fn misfit<T: DeserializeOwned>(message: Option<Bytes>) -> Option<String> {
-    let error = serde_json::from_slice::<T>(message.as_deref().unwrap_or(b"null")).err()?;
+    let error = crate::decoding::decode::<T>(message.as_deref().unwrap_or(b"null")).err()?;
     Some(fitted(&format!("the message is not a {}: {error}", std::any::type_name::<T>()), REASON_BYTES_MAX))
 }
 

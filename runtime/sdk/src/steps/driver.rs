@@ -11,7 +11,7 @@
 
 use super::cache::{Cache, Handover, Key};
 use super::current::RUN;
-use super::ending::{Start, handle, warn_of_leftovers};
+use super::ending::{Start, handle, unless_effect_is_left, warn_of_unread_messages};
 use super::holds::Hold;
 use super::linger::linger;
 use super::options::{OnBug, StepDefaults};
@@ -72,7 +72,9 @@ pub(crate) async fn drive(
         Stop::Report(outcome) => outcome,
         Stop::Panic(panic) => std::panic::resume_unwind(panic),
         // The run has parked, restarted or lost its lease, so there is no outcome to report. `leave` never returns.
-        Stop::Leave | Stop::Misuse(_) | Stop::StepBug { .. } | Stop::Restart(_) => match context.leave().await {},
+        Stop::Leave | Stop::Misuse(_) | Stop::StepBug { .. } | Stop::Unstored(_) | Stop::Restart(_) => {
+            match context.leave().await {}
+        }
     }
 }
 
@@ -128,7 +130,9 @@ struct Driver<'a> {
 impl Driver<'_> {
     /// Drives the run to its end. The result is a report, a panic or `Leave`.
     async fn finish(mut self) -> Stop {
-        let write = match self.advance().await {
+        let stop = self.advance().await;
+        let stop = unless_effect_is_left(&self.run.state(), stop);
+        let write = match stop {
             Stop::Leave if self.run.context.is_lingering() => {
                 linger(&self.run, &mut self.poller).await;
                 return Stop::Leave;
@@ -151,9 +155,13 @@ impl Driver<'_> {
                 let Write { entries, park } = Write::misuse(&reason, state.journal.misuses as usize);
                 Write { entries: [state.forget_bugs(failed), entries].concat(), park }
             }
+            Stop::Unstored(reason) => {
+                tracing::error!(execution = %self.key.0, reason, "the execution is parked until you promote it");
+                Write::park_for_fix(&reason, None)
+            }
             Stop::Restart(carried) => self.run.state().restart_write(carried),
             stop @ Stop::Report(HandlerOutcome::Complete(_)) => {
-                warn_of_leftovers(&self.run);
+                warn_of_unread_messages(&self.run);
                 // No run follows, so the cache gets nothing.
                 std::mem::take(&mut self.run.state().journal);
                 return stop;

@@ -3,14 +3,18 @@
 //! Usually the run reports what the handler has returned. But if the failure is a programming error, the run can park
 //! instead, so that a deployment can fix the execution. `Stop::Misuse` and `Stop::StepBug` both park.
 
-use super::options::OnBug;
+use super::journal::{Record, Stored};
+use super::options::{FAIL_ON_PURPOSE, OnBug};
 use super::reaction::note_delay;
 use super::site::Shared;
 use super::state::{RunState, Stop};
 use super::suspend::may_have_waited;
-use crate::worker::{category, with_raised};
+use crate::codec::Codec;
+use crate::worker::{Coded, category, with_raised};
 use futures::future::{BoxFuture, FutureExt};
+use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
+use leasehold_core::command::PAYLOAD_BYTES_MAX;
 use leasehold_fleet::{HandlerOutcome, panic_message};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -35,7 +39,11 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
 
     let has_steps = has_waited || state.journal.is_begun || !state.writes.is_empty();
     let may_park = run.on_bug == OnBug::Park && has_steps;
-    let parks = |category: &str| may_park && !is_retried(&run, category);
+    let is_final = |category: &str| !is_retried(&run.context, &run.task, category);
+    // The failure of a child would start its parent's undos, so it need not have steps of its own.
+    let is_child = run.on_bug == OnBug::Park && run.context.terms().is_some_and(|terms| terms.is_child);
+    // A method whose changes cannot be stored has made none. Parking it would block its actor.
+    let is_method = run.context.actor().is_some_and(|actor| !actor.ordered);
     let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));
 
     let stop = match ended {
@@ -43,11 +51,22 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
             format!("the handler's arguments no longer match this execution: {reason}; deploy compatible code"),
         ),
         Ok(HandlerOutcome::Fail { reason, .. }) if may_park && is_step_bug => Stop::StepBug {
-            reason: format!("a step needs a code fix: {reason}"),
+            reason: format!("a step needs a code fix: {reason}; {FAIL_ON_PURPOSE}"),
             failed: state.failures.seen().to_vec(),
         },
-        Ok(HandlerOutcome::Fail { reason, category, .. }) if raised.is_converted() && parks(&category) => bug(&reason),
-        Err(panic) if parks(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
+        Ok(HandlerOutcome::Fail { reason, category, .. })
+            if (may_park || is_child && category == category::HANDLER_PANIC)
+                && raised.is_converted()
+                && is_final(&category) =>
+        {
+            bug(&reason)
+        }
+        Ok(HandlerOutcome::Fail { reason, category, .. })
+            if is_child && cannot_start(&category) && state.names.is_empty() && is_final(&category) =>
+        {
+            Stop::Misuse(format!("the handler cannot start: {reason}; deploy a fix or cancel the execution"))
+        }
+        Err(panic) if (may_park || is_child) && is_final(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
         Ok(HandlerOutcome::Suspend(_)) => {
             Stop::Misuse("a handler that takes Steps cannot return Suspend; use Steps::wait".to_owned())
         }
@@ -55,7 +74,12 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
             note_delay(&run, &mut state);
             Stop::Report(delay)
         }
-        Ok(outcome) => Stop::Report(outcome),
+        // The work is done, and a failure would undo it. Without steps, another run would also repeat it.
+        Ok(outcome) => match unstorable_result(&outcome, &run.context.codec).filter(|_| raised.steps.is_empty()) {
+            Some(reason) if is_child && state.names.is_empty() => Stop::Unstored(unstored_child(&reason)),
+            Some(reason) if may_park && (is_child || !is_method) => bug(&reason),
+            _ => Stop::Report(outcome),
+        },
         Err(panic) => Stop::Panic(panic),
     };
 
@@ -75,23 +99,68 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
 
 /// Returns the stop that parks the execution for a failure outside any step.
 fn bug(reason: &str) -> Stop {
-    Stop::Misuse(format!("the handler failed outside a step: {reason}; deploy a fix, or cancel the execution"))
+    Stop::Misuse(format!("the handler failed outside a step: {reason}; {FAIL_ON_PURPOSE}"))
 }
 
 /// Returns true if the engine is known to retry a failure.
-fn is_retried(run: &Shared, category: &str) -> bool {
-    run.context.terms().is_some_and(|terms| terms.allow_retry(run.task.retry_count, FailureClass::Transient, category))
+pub(super) fn is_retried(context: &Coded, task: &Task, category: &str) -> bool {
+    context.terms().is_some_and(|terms| terms.allow_retry(task.retry_count, FailureClass::Transient, category))
 }
 
 /// Returns true if the handler's arguments could not be built, although an earlier run has stored steps. That run
 /// accepted the same task, so the new code is at fault.
 fn is_bad_deployment(state: &RunState, failure: &str) -> bool {
-    let rejections = [category::EXTRACTOR_PAYLOAD_DECODE, category::EXTRACTOR_MISSING_STATE];
-    state.journal.is_begun && state.names.is_empty() && rejections.contains(&failure)
+    state.journal.is_begun && state.names.is_empty() && cannot_start(failure)
 }
 
-/// Logs the messages and the effects that a completing handler has never seen.
-pub(super) fn warn_of_leftovers(run: &Shared) {
+/// Returns true for the category of a failure to build the handler's arguments.
+pub(super) fn cannot_start(failure: &str) -> bool {
+    [category::EXTRACTOR_PAYLOAD_DECODE, category::EXTRACTOR_MISSING_STATE].contains(&failure)
+}
+
+/// Returns the reason why the result of a handler that has done its work cannot be stored.
+pub(super) fn unstorable_result(outcome: &HandlerOutcome, codec: &Codec) -> Option<String> {
+    match outcome {
+        HandlerOutcome::Fail { reason, category, .. } if category == category::HANDLER_RESULT => Some(reason.clone()),
+        HandlerOutcome::Complete(Some(result)) if codec.size(result.len()) > PAYLOAD_BYTES_MAX => {
+            Some(format!("the result exceeds {PAYLOAD_BYTES_MAX} bytes; store it elsewhere and return a reference"))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the reason for which a child without steps parks if its result cannot be stored.
+pub(super) fn unstored_child(reason: &str) -> String {
+    format!(
+        "the handler has run, but its result cannot be stored; deploy a fix, then run `leasehold promote ID --now` to \
+         repeat it: {reason}"
+    )
+}
+
+/// Turns a completion or a restart into a park if a step took effect after the handler had dropped it, and nothing has
+/// reversed it. Its undo would never run. Call it when all entries of the run are stored.
+pub(super) fn unless_effect_is_left(state: &RunState, stop: Stop) -> Stop {
+    if !matches!(stop, Stop::Report(HandlerOutcome::Complete(_)) | Stop::Restart(_)) {
+        return stop;
+    }
+
+    let journal = &state.journal;
+    let dropped = state.abandoned.steps().map(|step| &step.name).chain(journal.given_up.keys());
+    // An open ask counts too, because it is going to run.
+    let has_effect = |record: &Record| {
+        journal.undoable.contains(&record.seq) && !matches!(record.stored, Stored::Child { end: Some((_, Err(_))), .. })
+    };
+    let left = dropped.filter(|name| journal.record(name).is_some_and(has_effect));
+    left.min().map_or(stop, |name| {
+        Stop::Misuse(format!(
+            "step {name:?} took effect after the handler stopped waiting for it; reverse it in a step with undoes, \
+             or cancel the execution to run its undos"
+        ))
+    })
+}
+
+/// Logs the messages that a completing handler has never seen.
+pub(super) fn warn_of_unread_messages(run: &Shared) {
     let execution = run.context.execution_id();
     let state = run.state();
     let journal = &state.journal;
@@ -104,15 +173,5 @@ pub(super) fn warn_of_leftovers(run: &Shared) {
             count,
             "the handler returned with unread messages; call Steps::close to receive them"
         );
-    }
-
-    for step in state.abandoned.steps().map(|step| &*step.name) {
-        if journal.record(step).is_some_and(|record| journal.undoable.contains(&record.seq)) {
-            tracing::warn!(
-                %execution,
-                step,
-                "an abandoned step took effect; its undo will not run, because the workflow succeeded"
-            );
-        }
     }
 }

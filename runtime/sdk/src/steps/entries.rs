@@ -8,7 +8,7 @@ use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
 use leasehold_core::steps::{EntryKind, FORGET_NAMES_MAX, NewEntry};
 use std::collections::BTreeSet;
 
-/// The name of the `result` that keeps the generated defaults of an actor's state, such as a random id.
+/// The name of the `result` that keeps the generated defaults of an input or an actor's state, such as a random id.
 pub(super) const DEFAULTS: &str = "leasehold.defaults";
 
 /// Begins the name under which a wait's outcome is stored before the handler has reached that wait.

@@ -38,6 +38,8 @@ pub(super) struct Fallbacks {
     given_up_at: Option<u64>,
     /// The `seq` of the last step that an earlier run has stored.
     inherited_step: u64,
+    /// The steps with `undoes` that this run has started, each with a step that it reverses.
+    reversals: Vec<(Name, String)>,
 }
 
 impl Fallbacks {
@@ -77,6 +79,31 @@ impl Fallbacks {
         }
     }
 
+    /// Notes that a step starts which reverses these earlier steps.
+    pub fn note_reversal(&mut self, name: &Name, reversed: &[String]) {
+        self.reversals.extend(reversed.iter().map(|reversed| (name.clone(), reversed.clone())));
+    }
+
+    /// Takes the failed steps that the caller wants to forget, and leaves out each failure after which a step has
+    /// reversed earlier work. The failed step may rely on that work, so it must not run again.
+    ///
+    /// A reversal that has failed counts too, because it may only have lost its response.
+    pub fn without_compensated(&self, journal: &Journal, mut failed: BTreeSet<String>) -> BTreeSet<String> {
+        let seq_of = |name: &str| Some(journal.record(name)?.seq);
+        let tried = self.reversals.iter().filter_map(|(name, reversed)| Some((seq_of(name)?, seq_of(reversed)?)));
+        let stored = journal.reversals.iter().map(|(reversal, reversed)| (*reversal, *reversed));
+        let spans: Vec<_> = tried.chain(stored).map(|(reversal, reversed)| reversed + 1..reversal).collect();
+
+        let is_compensated = |seq| spans.iter().any(|span| span.contains(&seq));
+        failed.retain(|name| !failed_at(journal, name).is_some_and(is_compensated));
+        failed
+    }
+
+    /// Returns true if an earlier run has stored the step at `seq`.
+    pub const fn is_inherited(&self, seq: u64) -> bool {
+        seq <= self.inherited_step
+    }
+
     /// Returns true if an earlier run has stored a step after this failure.
     pub fn was_followed(&self, journal: &Journal, name: &str) -> bool {
         failed_at(journal, name).is_some_and(|seq| seq < self.inherited_step)
@@ -92,19 +119,10 @@ pub(super) fn without_handled(journal: &Journal, names: &Names, mut failed: BTre
     failed
 }
 
-/// Takes the failed steps that the caller wants to forget, and leaves out each failure after which a step has reversed
-/// earlier work. The failed step may rely on that work, so it must not run again.
-pub(super) fn without_compensated(journal: &Journal, mut failed: BTreeSet<String>) -> BTreeSet<String> {
-    // `reversals` maps the `seq` of a reversing step's result to the `seq` of the step that it reversed.
-    let is_compensated = |seq| journal.reversals.range(seq..).any(|(_, reversed)| *reversed < seq);
-    failed.retain(|name| !failed_at(journal, name).is_some_and(is_compensated));
-    failed
-}
-
 /// Returns the `seq` of the last stored or marked step that this run has not started, or 0.
 pub(super) fn last_unstarted_step(journal: &Journal, names: &Names) -> u64 {
-    // The SDK's own entries are not steps of the handler: an actor's generated defaults, and a wait's outcome that was
-    // stored before the handler reached the wait.
+    // The SDK's own entries are not steps of the handler: generated defaults, and a wait's outcome that was stored
+    // before the handler reached the wait.
     let is_unstarted = |name: &str| !names.has_started(name) && name != DEFAULTS && !name.starts_with(SAVED_WAIT);
     let marks_unstarted = |name: &str| marked_step(journal, name).is_some_and(|step| !names.has_started(&step));
     journal.last_step_among(|name| is_unstarted(name) || marks_unstarted(name))

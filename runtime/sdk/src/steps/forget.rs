@@ -8,7 +8,7 @@
 
 use super::abandoned::AbandonedStep;
 use super::entries::{forget_entries, lift_entry};
-use super::fallbacks::{without_compensated, without_handled};
+use super::fallbacks::without_handled;
 use super::journal::Stored;
 use super::state::RunState;
 use std::collections::BTreeSet;
@@ -17,7 +17,8 @@ impl RunState {
     /// Queues the entries that make a replay run these failed steps again, and the steps that they have cut off.
     pub fn forget_failures(&mut self, names: Vec<String>) {
         let journal = &self.journal;
-        let forgettable = |names| without_compensated(journal, without_handled(journal, &self.names, names));
+        let forgettable =
+            |names| self.fallbacks.without_compensated(journal, without_handled(journal, &self.names, names));
         let mut names = forgettable(BTreeSet::from_iter(names));
 
         // An abandoned step is one that the handler has dropped, which a `gave_up` entry records. The step goes on (its

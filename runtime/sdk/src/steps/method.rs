@@ -34,7 +34,7 @@ impl Shared {
         self.state().actor.set_holds_key(holds_key);
     }
 
-    /// Returns the defaults of the actor's state that an earlier run has generated, such as a random id.
+    /// Returns the defaults of the input or the actor's state that an earlier run has generated, such as a random id.
     pub fn defaults(&self) -> Option<Bytes> {
         if let Some(Stored::Result { value, .. }) = self.state().journal.stored(DEFAULTS) {
             value.clone()
@@ -43,7 +43,7 @@ impl Shared {
         }
     }
 
-    /// Stores generated defaults before the first step, if the method calls one.
+    /// Stores generated defaults before the first step, if the handler calls one.
     pub fn keep_defaults(&self, json: Vec<u8>) {
         self.state().actor.keep_defaults(json);
     }
@@ -62,13 +62,14 @@ impl Site {
         }
     }
 
-    /// Warns if an ask will overtake an earlier tell to the same actor. A tell is sent only when the method returns.
+    /// Parks if a new ask would overtake an earlier tell to the same actor. A tell is sent only when the method
+    /// returns.
     pub fn check_order(&self, to: &MailboxPolicy) {
-        let warning = "this ask will arrive before an earlier tell to the same actor, \
+        let mistake = "this ask would arrive before an earlier tell to the same actor, \
                        because tell only sends when the method returns; use ask for both to keep their order";
-        let is_told = self.run.state().actor.has_told(to);
-        if is_told && crate::once::is_new(&format!("{}: {warning}", self.line)) {
-            self.warn(warning);
+        let mut state = self.run.state();
+        if state.actor.has_told(to) && state.journal.stored(&self.name).is_none() {
+            self.misuse(&mut state, mistake);
         }
     }
 

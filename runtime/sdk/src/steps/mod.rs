@@ -1,10 +1,10 @@
 //! Durable steps: a handler as straight-line code that survives crashes and deployments.
 //!
 //! ```no_run
-//! use leasehold_sdk::{Steps, TaskDef, Wait};
+//! use leasehold_sdk::{HandlerError, Steps, TaskDef, Wait};
 //! use std::time::Duration;
 //! # #[derive(serde::Serialize, serde::Deserialize)] struct Item { id: u64 }
-//! # #[derive(serde::Deserialize)] struct Order { items: Vec<Item> }
+//! # #[derive(serde::Serialize, serde::Deserialize)] struct Order { items: Vec<Item> }
 //! # type Parcel = String;
 //! # type Label = String;
 //! # async fn pay(_: &Order, _key: String) -> std::io::Result<u64> { Ok(7) }
@@ -19,7 +19,9 @@
 //!     let packs = order.items.iter().map(|item| steps.spawn_task(("pack", item.id), PACK, item));
 //!     let parcels = steps.all_tasks(packs).await?;
 //!     steps.sleep("cool-off", Duration::from_hours(24)).await?;
-//!     steps.wait("release", Wait::approval()).await?;
+//!     if !steps.wait("release", Wait::approval()).await?.is_approved() {
+//!         anyhow::bail!(HandlerError::permanent("the order was rejected"));
+//!     }
 //!     Ok(steps.call_task("ship", SHIP, &parcels).await?)
 //! }
 //! # fn register(worker: leasehold_sdk::WorkerBuilder) -> leasehold_sdk::WorkerBuilder { worker.task(ORDER, order) }
@@ -35,7 +37,8 @@
 //! # Races
 //!
 //! Stored results are returned in the order in which they were stored, so a race has the same winner on every run.
-//! `run` and `wait` start at their first poll, and `spawn` when it is called.
+//! `run` and `wait` start at their first poll, and `spawn` when it is called. No step returns while a body with an undo
+//! or a transaction is running, so the winner never cuts such a body short.
 //!
 //! On later runs, a step that the handler has dropped does not run and never returns. If the handler fails before it
 //! has started another step, a retry or a replay runs the dropped step again. So in a race, put any code that can fail
@@ -52,6 +55,11 @@
 //! * A step [undoes](Run::undoes) one that has no result, or has an undo of its own too.
 //! * The handler waits only for a step that it has given up, or for a topic that it has closed.
 //! * [`Steps::wait`] stands beside another wait.
+//! * Something that is not a step, such as a Tokio timer, drops a running step that has an undo or a transaction.
+//! * The handler completes without a step that it has dropped, although that step has an undo and took effect.
+//!
+//! If a step's result or undo cannot be stored, the execution parks until an operator promotes it, because each new run
+//! would repeat the body.
 //!
 //! # How a run works
 //!
@@ -94,6 +102,7 @@ mod body;
 mod bugs;
 mod cache;
 mod child;
+mod child_bugs;
 mod child_tasks;
 mod children;
 mod choice;
@@ -151,10 +160,11 @@ pub use options::{OnBug, OnError, StepDefaults};
 pub use tries::Run;
 pub(crate) use {
     cache::Cache,
+    child_bugs::park_on_bug,
     driver::{decline, drive, give_back_if_begun},
     method::{is_in_body, misused},
     reads::engine_time,
-    retry_mark::append_marked,
+    retry_mark::{OriginTry, append_marked},
     site::Shared,
     unreadable::{HandlerKind, give_back, unreadable},
 };

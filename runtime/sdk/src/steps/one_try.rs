@@ -11,7 +11,6 @@
 use super::bodies::BodyKind;
 use super::entries::{error_entry, is_final_error};
 use super::failed::StepFailed;
-use super::journal::bugs::BUG_PREFIX;
 use super::keys::Step;
 use super::options::{OnBug, StepDefaults};
 use super::retry_mark::TryOutput;
@@ -21,7 +20,7 @@ use crate::worker::{HandlerError, IntoOutcome, category};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
 use leasehold_core::backoff::{FailureClass, delay_ms, should_retry};
 use leasehold_core::policy::RetryPolicy;
-use leasehold_core::steps::NewEntry;
+use leasehold_core::steps::{BUG_PREFIX, NewEntry};
 use leasehold_fleet::{HandlerOutcome, panic_message};
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
@@ -48,6 +47,8 @@ enum Verdict {
     Store(Box<NewEntry>),
     /// A spent budget or `on_error` delays the whole execution. The step uses no retry.
     Delay(HandlerOutcome),
+    /// The body has a bug, and its policy allows no retry. The execution waits for an operator.
+    Halt(String),
     /// The run is ending, so the try does not count.
     Discard,
 }
@@ -59,7 +60,8 @@ struct FailedTry {
     class: FailureClass,
     /// The shortest pause before the next try, if the error asks for one.
     least_ms: u64,
-    is_panic: bool,
+    /// True for a panic under `OnBug::Park`.
+    is_bug: bool,
 }
 
 /// Turns the panic of a body into a failed try.
@@ -95,15 +97,27 @@ impl Site {
         // appends a marker that tells readers to discard them.
         let (output, body) = TryOutput::observe(self, body);
         let body = super::current::STEP.scope(step.clone(), body);
+        let shield = self.shield(kind);
         let tried = tokio::select! {
             biased;
             tried = self.as_body(kind, AssertUnwindSafe(body).catch_unwind().instrument(span.clone())) => tried,
             error = self.time_out(options.timeout, kind) => Ok(Err(error)),
         };
+        shield.disarm();
 
         let mut entry = match self.classify(tried.unwrap_or_else(panicked), step, options, kind, &span) {
             Verdict::Store(entry) => *entry,
-            Verdict::Discard => return self.end(Stop::Leave).await,
+            Verdict::Discard => {
+                if self.run.state().needs_fix() {
+                    Box::pin(output.withdraw(self)).await;
+                }
+                return self.end(Stop::Leave).await;
+            }
+            Verdict::Halt(reason) => {
+                self.run.state().stop_for_operator(reason);
+                Box::pin(output.withdraw(self)).await;
+                return self.end(Stop::Leave).await;
+            }
             Verdict::Delay(delay) => {
                 Box::pin(output.withdraw(self)).await;
                 return self.end(Stop::Report(delay)).await;
@@ -140,9 +154,9 @@ impl Site {
     ) -> Verdict {
         let context = &self.run.context;
         // The error of a body that was cancelled or misused must not use up a retry.
-        let counts = !context.token().is_cancelled() && !matches!(self.run.state().stop_cause(), Some(Stop::Misuse(_)));
+        let counts = !context.token().is_cancelled() && !self.run.state().needs_fix();
         let least_ms = tried.as_ref().err().map_or(0, HandlerError::retry_after_ms);
-        let is_panic = tried.as_ref().is_err_and(HandlerError::is_panic);
+        let is_bug = self.run.on_bug == OnBug::Park && tried.as_ref().is_err_and(HandlerError::is_panic);
 
         match tried.map_err(IntoOutcome::into_outcome) {
             // A body that watches the cancellation token may have returned with half of its work done. The result of a
@@ -152,8 +166,16 @@ impl Site {
             Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
                 leasehold_fleet::mark_failed(span);
                 tracing::warn!(parent: span, step = step.name(), category, reason, "a try of a step failed");
-                let failure = FailedTry { reason, category, class, least_ms, is_panic };
-                Verdict::Store(Box::new(self.failure_entry(step, &options.into_policy(), &failure)))
+                let policy = options.into_policy();
+                if is_bug && !should_retry(Some(&policy), 0, Some(class), &category) {
+                    return Verdict::Halt(format!(
+                        "step {:?} has a bug and allows no retry: {reason}; deploy a fix, then run \
+                         `leasehold promote ID --now` to repeat the step with the same key, or cancel the execution",
+                        self.name
+                    ));
+                }
+                let failure = FailedTry { reason, category, class, least_ms, is_bug };
+                Verdict::Store(Box::new(self.failure_entry(step, &policy, &failure)))
             }
             Err(HandlerOutcome::Fail { reason, .. }) => {
                 if kind == BodyKind::Shielded && context.is_lease_lost() {
@@ -173,25 +195,26 @@ impl Site {
         let Some(timeout) = timeout.filter(|timeout| *timeout < ENDLESS) else { return std::future::pending().await };
         let grace = if kind == BodyKind::Shielded { self.run.context.cancel_grace() } else { Duration::ZERO };
         self.run.context.engine().clock().sleep(timeout + grace).await;
+        if kind == BodyKind::Shielded {
+            self.warn("a step did not finish within its timeout and cancel_grace, so this try will not be undone");
+        }
         HandlerError::transient(format!("the step timed out after {timeout:?}")).with_category(category::STEP_TIMEOUT)
     }
 
     /// Returns the `error` entry of a failed try. It has a backoff while retries are left, and is final otherwise.
     ///
-    /// Under `OnBug::Park`, a panic that the policy would retry is a *bug*. Its final error is marked with
-    /// `BUG_PREFIX`. If the handler does not catch that error, the execution parks, and tries the step again each time
-    /// it wakes up, until a deployment fixes the code.
+    /// The final error of a bug is marked with `BUG_PREFIX`. The execution then parks, and tries the step again each
+    /// time it wakes up, until a deployment fixes the code.
     fn failure_entry(&self, step: &Step, policy: &RetryPolicy, failure: &FailedTry) -> NewEntry {
-        let FailedTry { reason, category, class, least_ms, is_panic } = failure;
+        let FailedTry { reason, category, class, least_ms, is_bug } = failure;
         let allows_retry = |retries_used| should_retry(Some(policy), retries_used, Some(*class), category);
         // This is set only if a bug in this step has already parked the execution. It counts the tries before that.
         let earlier_tries = self.run.state().journal.bugs.tries_before_park(&self.name);
         // Those tries do not count, so if the fixed code fails with an ordinary error, it has all its retries again.
         let retries_used = step.retry_count.saturating_sub(earlier_tries.unwrap_or(0));
 
-        let is_bug = self.run.on_bug == OnBug::Park && *is_panic && allows_retry(0);
         // A step that panics again after such a park is not fixed yet, so it parks again without further retries.
-        if is_bug && (earlier_tries.is_some() || !allows_retry(retries_used)) {
+        if *is_bug && (earlier_tries.is_some() || !allows_retry(retries_used)) {
             return error_entry(Some(step.name()), &format!("{BUG_PREFIX}{reason}"), category);
         }
 

@@ -95,22 +95,31 @@ impl StepDefaults {
     }
 }
 
+/// The advice that comes with each park for a bug.
+pub(super) const FAIL_ON_PURPOSE: &str =
+    "deploy a fix or cancel the execution, and return HandlerError::permanent to fail on purpose";
+
 /// The reaction to a bug in a workflow, once a step is stored and the retries are spent.
 ///
-/// Between steps, a bug is a panic or an error that `?` has converted. An uncaught [`StepFailed`](super::StepFailed)
-/// is a bug if a message did not decode, or if the body panicked and its retry policy allows it to run again.
-/// The failure of a child is never a bug, and neither is a [`HandlerError`] whose class the handler has chosen.
+/// A bug is a panic in the handler, a step or a child, an error that `?` has converted between steps, a result that
+/// cannot be stored, or an uncaught [`StepFailed`](super::StepFailed) for a message that does not decode. A
+/// [`HandlerError`] whose class the handler has chosen is never a bug.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnBug {
     /// Fails the execution, which starts its undos.
-    #[default]
     Fail,
     /// Parks the execution as misuse does, until a deployment mends the bug.
     ///
-    /// A workflow that has neither stored a step nor started a `wait` still fails. A step's error in the journal starts
-    /// with `[programming error]`. Each wake-up tries that step once, with the same idempotency key. If it then gets an
-    /// ordinary error, it has all its retries again. A parked actor method, or a parked task with an ordered key,
-    /// blocks the later ones of that actor or key.
+    /// A workflow that has neither stored a step nor started a `wait` still fails. But a workflow's child or ask
+    /// parks even without steps, because its failure would start the parent's undos. That includes a payload that it
+    /// cannot decode.
+    ///
+    /// The handler cannot catch a step's panic. Its error in the journal starts with `[programming error]`. Each
+    /// wake-up tries that step once, with the same idempotency key. If it then gets an ordinary error, it has all its
+    /// retries again. A step that allows no retry waits for `leasehold promote` instead.
+    ///
+    /// A parked actor method, or a parked task with an ordered key, blocks the later ones of that actor or key.
+    #[default]
     Park,
 }

@@ -90,12 +90,12 @@ impl Order {
     /// Returns the turn that comes next.
     fn next(&self) -> Option<Turn> {
         let first = *self.queue.first_key_value()?.0;
-        if first.kind != TurnKind::Failure || first.place.0 > self.inherited {
+        if first.place.0 > self.inherited {
             return Some(first);
         }
 
-        // The failure comes from an earlier attempt, whose worker may have died in the middle of a shielded body. That
-        // body starts first, so that its undo gets stored. Its result will follow the failure, which still wins a race.
+        // The outcome comes from an earlier attempt, whose worker may have died in the middle of a shielded body. That
+        // body starts first, so that its undo gets stored. Its result will follow the outcome, which still wins a race.
         let starts = Turn { place: OutcomePosition::START, number: 0, kind: TurnKind::Normal }..;
         self.queue
             .range(starts)

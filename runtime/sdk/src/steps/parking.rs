@@ -7,8 +7,9 @@
 
 use super::api::Steps;
 use super::holds::Hold;
+use super::order::{OutcomePosition, TurnKind};
 use super::poller::OtherAwaits;
-use super::site::Shared;
+use super::site::{BODY, Shared};
 use std::time::Duration;
 
 /// The longest time for which a run keeps its lease and waits, although it could park.
@@ -29,11 +30,20 @@ impl Steps {
     /// Without `busy`, the workflow parks when another branch waits, which drops both branches. The worker logs once
     /// which source line made it park, unless that line runs inside `FuturesUnordered` or a large `join_all`.
     ///
+    /// Like a step, it does not return while a parallel step with an undo is running.
+    ///
     /// Calls on the handler's context, such as progress and frames, do not need it. Do not use `busy` or such calls in
     /// a race, because the order in which they finish is not stored.
     pub async fn busy<T>(&self, future: impl Future<Output = T>) -> T {
         let _holding = self.run.hold(Hold::Busy);
-        future.await
+        let output = future.await;
+
+        // As with the outcome of a step, the handler could react by dropping a body whose undo is not stored yet.
+        if BODY.try_with(Option::is_none).unwrap_or(false) && self.run.state().bodies.has_shielded() {
+            // The only error is a misuse, which has already ended the run.
+            drop(self.unnamed("busy").turn(OutcomePosition::of(u64::MAX - 1), TurnKind::Normal).await);
+        }
+        output
     }
 }
 

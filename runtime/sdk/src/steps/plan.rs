@@ -17,6 +17,11 @@ const MISUSE_PAUSE_MIN_MS: u64 = 1_000;
 
 const MISUSE_PAUSE_MAX_MS: u64 = 3_600_000;
 
+/// Returns the pause after a misuse or a bug. `earlier` counts those in a row before this one.
+pub(super) fn misuse_pause_ms(earlier: u64) -> u64 {
+    (MISUSE_PAUSE_MIN_MS << earlier.min(16)).min(MISUSE_PAUSE_MAX_MS)
+}
+
 /// The entries and the park of one write.
 #[derive(Debug, Default)]
 pub(super) struct Write {
@@ -49,9 +54,14 @@ impl Write {
 
     /// Returns the write that records a misuse and parks. `earlier` counts the misuses in a row before this one.
     pub fn misuse(reason: &str, earlier: usize) -> Self {
+        Self::park_for_fix(reason, Some(misuse_pause_ms(earlier as u64)))
+    }
+
+    /// Returns the write that records a reason and parks for this time, or else until the execution is promoted.
+    pub fn park_for_fix(reason: &str, sleep_ms: Option<u64>) -> Self {
         let mut entry = error_entry(None, reason, category::STEP_MISUSED);
-        entry.sleep_ms = Some((MISUSE_PAUSE_MIN_MS << earlier.min(16)).min(MISUSE_PAUSE_MAX_MS));
-        // The journal never reaches this length, so only the end of the pause wakes the execution.
+        entry.sleep_ms = sleep_ms;
+        // The journal never reaches this length, so no new entry wakes the execution.
         let mut park = StepPark::new(u64::MAX);
         park.waits_for.push(Awaited::new(EntryKind::Error, ""));
         Self { entries: vec![entry], park: Some(park) }
@@ -107,18 +117,22 @@ impl RunState {
     }
 
     /// Handles a write that the engine has refused. Several entries are sent again one by one, and a single entry fails
-    /// its step. Returns false if that entry belongs to no step that could fail.
+    /// its step, or parks the execution if it is a body's result. Returns false if that entry belongs to no step.
     pub fn refuse(&mut self, mut entries: Vec<NewEntry>, reason: &str) -> bool {
         if entries.len() > 1 {
             self.writes.retry_one_by_one(entries);
             return true;
         }
-        let Some(NewEntry { name: Some(name), category, .. }) = entries.pop().filter(|it| it.kind != EntryKind::GaveUp)
+        let Some(NewEntry { name: Some(name), kind, category, took_ms, .. }) =
+            entries.pop().filter(|it| it.kind != EntryKind::GaveUp)
         else {
             return false;
         };
-        // The refused entry is already the error that reports a refusal, so nothing can be stored for this step.
-        if category.as_deref() == Some(category::STEP_REFUSED) {
+
+        if kind == EntryKind::Result && took_ms.is_some() {
+            self.stop_unstored(&name, reason);
+        } else if category.as_deref() == Some(category::STEP_REFUSED) {
+            // The refused entry is already the error that reports a refusal, so nothing can be stored for this step.
             self.stop(Stop::Misuse(format!("step {name:?} cannot be stored in the journal: {reason}")));
         } else {
             self.writes.replace_refused(refusal_entry(&name, reason));
@@ -238,7 +252,7 @@ mod tests {
         refused.writes.push(refusal_entry("a", "no such lane"));
         assert_eq!(write(&mut refused).park, None);
         let mut running = state(CHILDREN, [all(&["a"])]);
-        running.bodies.begin();
+        running.bodies.begin(super::super::bodies::BodyKind::Plain);
         assert!(matches!(running.plan(Activity::Quiet), Move::Rest));
     }
 

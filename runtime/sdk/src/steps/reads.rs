@@ -107,6 +107,7 @@ pub(super) fn restore_values(items: &mut [StepEntry], written: Vec<NewEntry>) {
     for (item, entry) in own.zip(written.into_iter().filter(|entry| !entry.kind.is_news())) {
         item.value = entry.value;
         item.value_base64 = entry.value_base64;
+        item.undo = entry.undo;
     }
 }
 

@@ -14,14 +14,15 @@
 
 use super::bodies::BodyKind;
 use super::current::RUN;
-use super::site::Site;
+use super::site::{Shared, Site};
 use crate::worker::Coded;
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame, STEP_RETRY, StreamMode};
+use leasehold_contract::{AppendFrameOutcome, EngineError, EngineResult, Frame, STEP_RETRY, StreamMode};
 use leasehold_core::stream::FrameEncoding;
 use serde::de::IgnoredAny;
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The engine's limits on the frames and the bytes of one append.
 const APPEND_FRAMES_MAX: usize = 256;
@@ -35,8 +36,25 @@ tokio::task_local! {
     static TRY: Arc<TryOutput>;
 }
 
+/// The try in whose body a value was cloned. A task that the body spawns has no task-local variable to find it by.
+#[derive(Default)]
+pub(crate) struct OriginTry(Option<Arc<TryOutput>>);
+
+impl Clone for OriginTry {
+    fn clone(&self) -> Self {
+        Self(TRY.try_with(Arc::clone).ok().or_else(|| self.0.clone()))
+    }
+}
+
+impl fmt::Debug for OriginTry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("OriginTry").field(&self.0.as_ref().map(|output| &output.label)).finish()
+    }
+}
+
 /// The frames that one try of a body has written.
 pub(super) struct TryOutput {
+    run: Weak<Shared>,
     /// The step's label, which becomes the `correlation_id` of its frames.
     label: String,
     /// True if the try must write a mark before its first frame, because the step may have earlier frames that nothing
@@ -46,6 +64,8 @@ pub(super) struct TryOutput {
     owes_mark: bool,
     /// True once the try has appended a frame.
     has_emitted: AtomicBool,
+    /// True once another try is to follow.
+    is_withdrawn: AtomicBool,
     /// The payload of its mark outside a mailbox. It is `None` until the try writes a frame other than a summary, then
     /// the last payload while all were JSON, and empty for good once one was not.
     mark_payload: Mutex<Option<String>>,
@@ -57,8 +77,14 @@ impl TryOutput {
         let label = site.run.state().journal.label(&site.name);
         let has_parked = site.run.state().journal.bugs.tries_before_park(&site.name).is_some();
         let owes_mark = has_parked || (site.run.context.actor().is_some() && site.run.task.claimed.attempt_index.0 > 0);
-        let this =
-            Arc::new(Self { label, owes_mark, has_emitted: AtomicBool::new(false), mark_payload: Mutex::default() });
+        let this = Arc::new(Self {
+            run: Arc::downgrade(&site.run),
+            label,
+            owes_mark,
+            has_emitted: AtomicBool::new(false),
+            is_withdrawn: AtomicBool::new(false),
+            mark_payload: Mutex::default(),
+        });
         (this.clone(), TRY.scope(this, body).boxed())
     }
 
@@ -82,6 +108,7 @@ impl TryOutput {
     /// Tells readers to discard the frames of this try, because another try follows.
     pub async fn withdraw(&self, site: &Site) {
         let context = &site.run.context;
+        self.is_withdrawn.store(true, Ordering::Relaxed);
         // Outside a mailbox, a try that has written only summary frames gets no mark.
         let has_output = context.actor().is_some() || self.mark_payload().is_some();
         if self.has_emitted.load(Ordering::Relaxed)
@@ -111,12 +138,28 @@ fn mark(context: &Coded, label: &str, last_json: &str) -> Frame {
 }
 
 /// Appends a handler's frames, with the labels and the marks that their readers need.
-pub(crate) async fn append_marked(context: &Coded, mut frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
-    let Ok(this) = TRY.try_with(Arc::clone) else { return append(context, frames).await };
+pub(crate) async fn append_marked(
+    context: &Coded,
+    origin: &OriginTry,
+    mut frames: Vec<Frame>,
+) -> EngineResult<AppendFrameOutcome> {
+    let is_spawned = RUN.try_with(|_| ()).is_err();
+    let Some(this) = TRY.try_with(Arc::clone).ok().or_else(|| origin.0.clone().filter(|_| is_spawned)) else {
+        return append(context, frames).await;
+    };
+    if this.is_withdrawn.load(Ordering::Relaxed) {
+        let label = &this.label;
+        return Err(EngineError::invalid_input(format!(
+            "the try of step {label:?} has failed, so it cannot send frames"
+        )));
+    }
+
     this.note(&frames);
     if !this.has_emitted.swap(true, Ordering::Relaxed) {
         // This step writes again, so it must not be withdrawn as forgotten: that mark would cover the new frames too.
-        RUN.try_with(|run| run.state().stale_output.note_rewritten(&this.label)).unwrap_or_default();
+        if let Some(run) = this.run.upgrade() {
+            run.state().stale_output.note_rewritten(&this.label);
+        }
         if this.owes_mark {
             append(context, vec![this.mark(context)]).await?;
         }

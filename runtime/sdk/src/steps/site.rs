@@ -153,7 +153,7 @@ impl Drop for Queueing<'_> {
 
 impl Site {
     /// Reserves a name for this call. The handler has evidently moved on, so this also records the steps that it has
-    /// dropped, and stores an actor's generated defaults before the first step.
+    /// dropped, and stores generated defaults before the first step.
     pub fn claim(&self, name: &Name) {
         let mut state = self.run.state();
         self.check_caller(&mut state);

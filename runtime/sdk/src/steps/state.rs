@@ -30,8 +30,10 @@ pub(super) enum Stop {
     Panic(Box<dyn Any + Send>),
     /// Parks for a mistake in the handler's code.
     Misuse(String),
-    /// Parks for the uncaught bug of a step. `failed` has the failed steps that the handler has just seen.
+    /// Parks for the bug of a step. `failed` has the failed steps that the handler has just seen.
     StepBug { reason: String, failed: Vec<String> },
+    /// Parks without a timer, because a body has run and left no stored outcome. Another run would repeat it.
+    Unstored(String),
     /// Starts the handler again with an empty journal, and carries this value over.
     Restart(bytes::Bytes),
     /// Ends without a report. If the run still has its lease, the task returns to the queue.
@@ -95,6 +97,25 @@ impl RunState {
         self.bodies.suspect_stall();
     }
 
+    /// Parks without a timer. That replaces the handler's outcome, which ignores the effect of the body.
+    pub fn stop_for_operator(&mut self, reason: String) {
+        self.stop.take_if(|stop| !matches!(stop, Stop::Leave | Stop::Unstored(_)));
+        self.stop(Stop::Unstored(reason));
+    }
+
+    /// Parks for a body whose result cannot be stored.
+    pub fn stop_unstored(&mut self, step: &str, reason: &str) {
+        self.stop_for_operator(format!(
+            "step {step:?} has taken effect, but its result cannot be stored: {reason}; deploy a fix, then run \
+             `leasehold promote ID --now` to repeat the step with the same key; cancelling will not undo the step"
+        ));
+    }
+
+    /// Returns true if the run is about to park for a mistake that the handler cannot catch.
+    pub const fn needs_fix(&self) -> bool {
+        matches!(self.stop, Some(Stop::Misuse(_) | Stop::Unstored(_)))
+    }
+
     pub const fn is_stopping(&self) -> bool {
         self.stop.is_some()
     }
@@ -143,7 +164,9 @@ impl RunState {
             // A body starts only once the entries that must precede it are stored.
             OutcomePosition::START => !self.writes.blocks_bodies() && !self.failures.is_holding_back(),
             // Raising a failure beside a body could cut that body short.
-            _ => turn.kind != TurnKind::Failure || self.bodies.is_empty(),
+            _ if turn.kind == TurnKind::Failure => self.bodies.is_empty(),
+            // So could any other outcome, and a shielded body would then lose its undo.
+            _ => !self.bodies.has_shielded(),
         });
         if is_granted {
             if !(self.waiters.is_empty() && self.bodies.is_empty()) {

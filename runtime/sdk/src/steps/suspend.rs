@@ -110,7 +110,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             if let Err(Halt::Misused(reason)) = &outcome {
                 site.misuse(&mut site.run.state(), reason);
             }
-            result_entry(&step, &outcome?, &site.run.context.codec)
+            result_entry(&step, &outcome?, &site.run.context.codec).map_err(|reason| site.unstored(&reason))
         };
         queued = Some(site.try_once(&step, StepDefaults::new(), BodyKind::Plain, tried.boxed()).await?);
     }

@@ -14,18 +14,21 @@ use super::journal::{Journal, Record, Stored};
 use super::keys::Step;
 use super::names::StepName;
 use super::one_try::Queued;
-use super::options::{OnError, StepDefaults};
+use super::options::{FAIL_ON_PURPOSE, OnBug, OnError, StepDefaults};
 use super::order::{OutcomePosition, TurnKind};
 use super::site::{Blocked, Site};
+use super::state::{RunState, Stop};
 use super::waiters::Need;
 use crate::codec::Codec;
-use crate::worker::{HandlerError, category};
+use crate::worker::HandlerError;
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_core::policy::{Backoff, RetryPolicy};
 use leasehold_core::steps::{EntryKind, NewEntry};
+use leasehold_fleet::panic_message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -51,8 +54,8 @@ struct RunOptions {
 /// Once a step is stored, later runs ignore its arguments. Parallel steps are stored in batches. During a backoff of 5
 /// s or more, the workflow parks.
 ///
-/// A server outage, a full store, a revoked API key and a shutdown neither fail a step nor use a retry. A result, an
-/// undo or frames that the worker's API key may not store fail the step with `step_refused`.
+/// A server outage, a full store, a revoked API key and a shutdown neither fail a step nor use a retry. A result or
+/// an undo that cannot be stored [parks](super#misuse) the execution.
 #[must_use = "a step does nothing until it is awaited"]
 pub struct Run<'a, T> {
     /// Taken by the first poll, which creates `running`.
@@ -72,7 +75,7 @@ impl Steps {
     /// pass [`Step::idempotency_key`] to outside services.
     ///
     /// A failed try is repeated by the [`StepDefaults`], and uses none of the execution's retries.
-    /// A permanent error, the last error and a value that cannot be stored are a [`StepFailed`].
+    /// A permanent error and the last error are a [`StepFailed`].
     #[track_caller]
     pub fn run<'a, T, E, Fut>(&self, name: impl Into<StepName>, body: impl FnMut(Step) -> Fut + Send + 'a) -> Run<'a, T>
     where
@@ -151,7 +154,8 @@ impl<'a, T> Run<'a, T> {
     ///
     /// An `Ok` result is stored even after a cancellation, so that the step can be undone. A body that stops early must
     /// therefore return an error. After a timeout, the body gets `cancel_grace` to finish before the try fails, so the
-    /// task's timeout must leave room for both. Dropping the future loses the undo, and the worker logs that.
+    /// task's timeout must leave room for both. No other step returns while the body runs, and dropping the future
+    /// meanwhile is [misuse](super#misuse).
     ///
     /// An undo does not inherit budgets. It inherits the lane, unless its task sets one.
     pub fn undo(mut self, undo: impl FnOnce(&T) -> Child + Send + 'a) -> Self {
@@ -164,7 +168,7 @@ impl<'a, T> Run<'a, T> {
     ///
     /// It is [misuse](super#misuse) beside [`Self::undo`], or if this run has no result of that step.
     ///
-    /// Once this step has succeeded, a step that failed after the reversed step stays failed, also in a parallel
+    /// Once this step has been tried, a step that failed after the reversed step stays failed, also in a parallel
     /// branch. To retry only such a branch, replay `--from` its failed step.
     pub fn undoes(mut self, step: impl Into<StepName>) -> Self {
         self.options.undoes.push(format!("{}{}", self.scope, step.into().0));
@@ -204,6 +208,10 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     mut undo: Option<Undo<'a, T>>,
 ) -> Result<T, StepFailed> {
     let RunOptions { tries, kind, undoes } = options;
+    if !undoes.is_empty() {
+        site.run.state().fallbacks.note_reversal(&site.name, undoes);
+    }
+
     let mut queued = None;
     loop {
         let step = match site.next_try(queued, *kind).await? {
@@ -229,8 +237,13 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
         let tried = async {
             let value = body(step.clone()).await?;
             let codec = &site.run.context.codec;
-            let mut entry = result_entry(&step, &value, codec)?;
-            entry.undo = undo.take().map(|undo| undo(&value).into_request(codec)).transpose().map_err(unstorable)?;
+            let mut entry = result_entry(&step, &value, codec).map_err(|reason| site.unstored(&reason))?;
+            if let Some(undo) = undo.take() {
+                let child = std::panic::catch_unwind(AssertUnwindSafe(|| undo(&value)))
+                    .map_err(|panic| format!("its undo function panicked: {}", panic_message(&*panic)));
+                let request = child.and_then(|child| child.into_request(codec));
+                entry.undo = Some(request.map_err(|reason| site.unstored(&reason))?);
+            }
             entry.names = (!undoes.is_empty()).then(|| undoes.clone());
             Ok(entry)
         };
@@ -244,22 +257,17 @@ pub(super) fn result_entry<T: Serialize + DeserializeOwned>(
     step: &Step,
     value: &T,
     codec: &Codec,
-) -> Result<NewEntry, HandlerError> {
+) -> Result<NewEntry, String> {
     Ok(NewEntry::named(EntryKind::Result, step.name()).with_value(storable(value, codec)?))
 }
 
 /// Encodes a value. Every run must be able to read it.
-pub(super) fn storable<T: Serialize + DeserializeOwned>(value: &T, codec: &Codec) -> Result<Bytes, HandlerError> {
-    let json = encode(value, codec).map_err(unstorable)?;
-    match serde_json::from_slice::<T>(&json) {
+pub(super) fn storable<T: Serialize + DeserializeOwned>(value: &T, codec: &Codec) -> Result<Bytes, String> {
+    let json = encode(value, codec)?;
+    match crate::decoding::decode::<T>(&json) {
         Ok(_) => Ok(json),
-        Err(error) => Err(unstorable(format!("the value cannot be read back from its JSON: {error}"))),
+        Err(error) => Err(format!("the value cannot be read back from its JSON: {error}")),
     }
-}
-
-/// Returns the final error for a value or an undo that cannot be stored.
-fn unstorable(reason: String) -> HandlerError {
-    HandlerError::permanent(reason).with_category(category::STEP_REFUSED)
 }
 
 /// The next thing to do for a step with a body.
@@ -271,6 +279,12 @@ pub(super) enum Next {
 }
 
 impl Site {
+    /// Parks the execution, because the body's result cannot be stored. The error that it returns is not stored.
+    pub fn unstored(&self, reason: &str) -> HandlerError {
+        self.run.state().stop_unstored(&self.name, reason);
+        HandlerError::permanent(reason)
+    }
+
     /// Starts the step, and returns its stored result at once if that is a [sequential result](super::order).
     ///
     /// Every run passes all earlier steps again, so this shortcut matters for a long workflow.
@@ -346,6 +360,11 @@ impl Site {
                 Some(Record { stored: Stored::Backoff(timer), errors, .. }) => {
                     timer.ended_by.map(|_| *errors).ok_or_else(backoff)?
                 }
+                Some(Record { stored: Stored::Failed(failure), .. }) if self.must_park(state) => {
+                    let reason = format!("step {name:?} needs a code fix: {}; {FAIL_ON_PURPOSE}", failure.reason);
+                    state.stop(Stop::StepBug { reason, failed: Vec::new() });
+                    return Err(Blocked::Need(Need::Write(name.clone())));
+                }
                 Some(Record { stored: Stored::Failed(failure), seq, errors }) => {
                     place = OutcomePosition::of(*seq);
                     let failed = StepFailed::new(name, &failure.reason, &failure.category);
@@ -369,6 +388,13 @@ impl Site {
             return self.turn(OutcomePosition::START, TurnKind::ShieldedStart).await.and(next);
         }
         self.deliver(place, next).await
+    }
+
+    /// Returns true if the step's final error is a bug that parks the execution.
+    fn must_park(&self, state: &RunState) -> bool {
+        self.run.on_bug == OnBug::Park
+            && state.journal.bugs.contains(&self.name)
+            && state.uncatchable_bugs().contains(&*self.name)
     }
 
     /// Describes a try of this step to its body.

@@ -115,9 +115,9 @@ impl Answer {
     ///
     /// # Errors
     ///
-    /// Returns the error from serde.
+    /// Fails if the payload has another type.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        serde_json::from_slice(self.payload.as_deref().unwrap_or(b"null"))
+        crate::decoding::decode(self.payload.as_deref().unwrap_or(b"null"))
     }
 }
 

@@ -67,8 +67,8 @@ macro_rules! builder_methods {
             self
         }
 
-        /// Registers the [handler](crate::TaskHandler) of a [task](crate::TaskDef). It replaces an earlier handler of
-        /// the same kind, and logs a warning if that was also a task's.
+        /// Registers the [handler](crate::TaskHandler) of a [task](crate::TaskDef). The worker does not start if
+        /// two tasks have the same kind.
         ///
         /// The worker polls the task's lane, unless you set [`Self::lanes`]. It does not start if the handler takes a
         /// `Data<T>` that [`Self::data`] has not supplied.
@@ -145,7 +145,7 @@ macro_rules! builder_methods {
             self
         }
 
-        /// Sets the reaction to a bug in a workflow, for tasks that set none.
+        /// Sets the reaction to a bug in a workflow, for tasks that set none. By default the workflow parks.
         #[must_use]
         pub fn on_bug(mut self, on_bug: $crate::OnBug) -> Self {
             self.handlers.on_bug = on_bug;

@@ -171,10 +171,12 @@ impl Coded {
 
     pub async fn append_frames(&self, mut frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
         static WARNED: Once = Once::new();
-        if self.codec.has_layers() && frames.iter().any(|frame| frame.mode == StreamMode::Summary) {
+        for frame in frames.iter_mut().filter(|frame| frame.mode == StreamMode::Summary && self.codec.hides_summaries())
+        {
             WARNED.call_once(|| {
-                tracing::warn!("the codec does not encrypt summary frames, because the engine must merge them");
+                tracing::warn!("summaries cannot be encrypted, so they stay empty; Codec::plain_summaries stores them");
             });
+            *frame = Frame::summary(&serde_json::json!({}));
         }
 
         self.codec.encoder(self.engine().engine(), || self.engine().entropy().uuid()).frames(&mut frames)?;

@@ -112,7 +112,11 @@ impl HandlerError {
 
         for source in sources.clone() {
             let Some(Original(original)) = source.downcast_ref() else {
-                messages.push(source.to_string());
+                // With `#[error("cannot read: {0}")]`, the last message already ends with its source.
+                let message = source.to_string();
+                if !messages.last().is_some_and(|last| last.ends_with(&message)) {
+                    messages.push(message);
+                }
                 continue;
             };
             // The error before the original repeats its message, though a failed step omits its number of tries.
@@ -121,11 +125,22 @@ impl HandlerError {
             return original.clone().with_message(messages.join(": "));
         }
 
+        if messages.iter().any(|message| is_joined_panic(message)) {
+            return Self::panicked(messages.join(": "));
+        }
+
         let converted = Self::converted(messages.join(": "));
         #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
         let converted = converted.with_conflict(sources.clone().any(crate::transact::is_conflict));
         converted
     }
+}
+
+/// Returns true for the message of Tokio's `JoinError` after a panic, as from `spawn_blocking`. The outermost error of
+/// a chain cannot be downcast.
+fn is_joined_panic(message: &str) -> bool {
+    let id = message.strip_prefix("task ").and_then(|rest| rest.split_once(" panicked"));
+    id.is_some_and(|(id, _)| id.parse::<u64>().is_ok())
 }
 
 #[cfg(not(feature = "anyhow"))]

@@ -216,7 +216,7 @@ impl<P: DeserializeOwned + Send> FromCall for Payload<P> {
 
 /// Reads a payload as JSON.
 pub(super) fn decode_payload<P: DeserializeOwned>(payload: &[u8]) -> Result<P, Rejection> {
-    serde_json::from_slice(payload).map_err(|error| Rejection {
+    crate::decoding::decode(payload).map_err(|error| Rejection {
         reason: format!("the payload is not a {}: {error}", type_name::<P>()),
         category: category::EXTRACTOR_PAYLOAD_DECODE,
         // During a deploy, the retry may reach a worker with newer code.
@@ -228,11 +228,10 @@ pub(super) fn decode_payload<P: DeserializeOwned>(payload: &[u8]) -> Result<P, R
 pub(super) fn unknown_variant(outcome: &HandlerOutcome) -> Option<&str> {
     let HandlerOutcome::Fail { reason, category, .. } = outcome else { return None };
 
-    // Serde's errors differ only in their text. The same words could come from a string in the input, but serde puts
-    // such a string in double quotes.
-    let (before, _) = reason.split_once(": unknown variant `")?;
-    let is_input = ["the payload is not a ", "the argument is not a "].iter().any(|start| before.starts_with(start));
-    (category == category::EXTRACTOR_PAYLOAD_DECODE && is_input && !before.contains('"')).then_some(reason)
+    let (subject, fault) = reason.split_once(": ")?;
+    let is_input = ["the payload is not a ", "the argument is not a "].iter().any(|start| subject.starts_with(start));
+    let is_variant = fault.starts_with(crate::decoding::UNKNOWN_VARIANT);
+    (category == category::EXTRACTOR_PAYLOAD_DECODE && is_input && is_variant).then_some(reason)
 }
 
 /// The payload as bytes, without JSON decoding.

@@ -2,6 +2,7 @@
 
 use super::Coded;
 use super::extract::{Call, FromCall, Rejection};
+use crate::steps::OriginTry;
 use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame};
 
 /// The stream of the running attempt, in a local or a remote worker.
@@ -11,6 +12,9 @@ use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame};
 /// The stream stays open while the handler sleeps, waits or is delayed. It closes when the attempt ends or the worker
 /// loses its lease. After a retry of the whole task or a worker crash, the new attempt starts a new stream, which does
 /// not repeat the frames of finished steps.
+///
+/// To write from a task that a step spawns, clone this inside the step's body. The clone belongs to that try, so a
+/// retry withdraws its frames, and it can send no more once the try has failed.
 ///
 /// A frame from `Frame::summary` is a JSON merge patch: objects are merged, `null` deletes a field, and any other value
 /// replaces the old one. To store an actual null, also inside an array, write the string `__ff_null__`.
@@ -28,7 +32,7 @@ use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame};
 /// If a graceful shutdown or a budget interrupts a handler that has written output, the next run is a new attempt, with
 /// an empty stream and an empty summary.
 #[derive(Clone, Debug)]
-pub struct Frames(Coded);
+pub struct Frames(Coded, OriginTry);
 
 impl Frames {
     /// Appends text, bytes or a [`Frame`].
@@ -40,12 +44,12 @@ impl Frames {
     ///
     /// A step adds its name to each frame, and takes a second commit if only those names exceed the limit.
     pub async fn send_all(&self, frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
-        crate::steps::append_marked(&self.0, frames).await
+        crate::steps::append_marked(&self.0, &self.1, frames).await
     }
 }
 
 impl FromCall for Frames {
     fn from_call(call: &Call) -> Result<Self, Rejection> {
-        Ok(Self(call.erased()))
+        Ok(Self(call.erased(), OriginTry::default()))
     }
 }

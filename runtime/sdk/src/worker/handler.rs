@@ -91,6 +91,8 @@ pub(crate) struct Handlers {
     /// True if the worker names its lanes. Otherwise it polls the lanes of its tasks.
     pub has_explicit_lanes: bool,
     data: Arc<DataMap>,
+    /// A kind that two tasks have, whose later handler would run both.
+    repeated_kind: Option<Arc<str>>,
 }
 
 impl Handlers {
@@ -99,9 +101,15 @@ impl Handlers {
         Arc::make_mut(&mut self.data).insert(value);
     }
 
-    /// Fails if a typed task lacks a shared value. A handler of `on` only causes a warning, for compatibility.
+    /// Fails if two typed tasks have the same kind, or one lacks a shared value. A handler of `on` that lacks
+    /// a value only causes a warning.
     pub fn check_data(&self) -> EngineResult<()> {
         const REMEDY: &str = "call `.data(value)` on the worker with exactly that type";
+
+        if let Some(kind) = &self.repeated_kind {
+            let detail = format!("two tasks of this worker have the kind {kind:?}; give each TaskDef its own kind");
+            return Err(EngineError::invalid_input(detail));
+        }
 
         let mut problems = Vec::new();
         for (kind, (handler, options)) in &self.by_kind {
@@ -127,12 +135,7 @@ impl Handlers {
         let is_typed = options.definition.is_some();
         let replaced = self.by_kind.insert(kind.clone(), (handler, options));
         if is_typed && replaced.is_some_and(|(_, options)| options.definition.is_some()) {
-            let remedy = "give each TaskDef its own kind";
-            tracing::warn!(
-                kind = &*kind,
-                remedy,
-                "two tasks of this worker have the same kind, so the later handler runs both"
-            );
+            self.repeated_kind = Some(kind);
         }
     }
 
@@ -191,11 +194,12 @@ impl Handlers {
         }
     }
 
-    /// Merges the step options of a task with those of the worker. If a failure would pause the task's mailbox, steps
-    /// fall back to [`StepDefaults::patient`], which retries for about a day.
+    /// Merges the step options of a task with those of the worker. In an undo, or if a failure would pause the
+    /// task's mailbox, steps fall back to [`StepDefaults::patient`], which retries for about a day.
     fn step_options(&self, options: &TaskOptions, call: &Call) -> (StepDefaults, OnBug) {
         let mut defaults = options.step_defaults.or(&self.step_defaults);
-        if call.actor().is_some_and(|actor| actor.on_failure == OnFailure::Pause) {
+        let is_undo = call.erased().terms().is_some_and(|terms| terms.is_undo);
+        if is_undo || call.actor().is_some_and(|actor| actor.on_failure == OnFailure::Pause) {
             defaults = defaults.or(&StepDefaults::patient());
         }
         (defaults, options.on_bug.unwrap_or(self.on_bug))
@@ -221,9 +225,17 @@ impl Handlers {
 
         let step_options = self.step_options(&method.options, &call);
         let call = Arc::new(call);
-        Serving { context, actor: &actor, is_stale, call, method, methods, middleware, journals, step_options }
-            .run()
-            .await
+        let serving =
+            Serving { context, actor: &actor, is_stale, call, method, methods, middleware, journals, step_options };
+        if !method.takes_steps && self.parks_child(&method.options, context) {
+            return Box::pin(steps::park_on_bug(context, &serving.call.task, serving.run())).await;
+        }
+        serving.run().await
+    }
+
+    /// Returns true if the task is a workflow's child that waits for a fix after a bug.
+    fn parks_child(&self, options: &TaskOptions, context: &Coded) -> bool {
+        context.terms().is_some_and(|terms| terms.is_child) && options.on_bug.unwrap_or(self.on_bug) == OnBug::Park
     }
 
     /// Runs a task that is not the message of a durable actor.
@@ -244,7 +256,7 @@ impl Handlers {
             return steps::drive(context, task, self.journals.clone(), defaults, on_bug, Box::new(start)).boxed();
         }
 
-        let Some((handler, _)) = known else {
+        let Some((handler, options)) = known else {
             let patience = self.patience.unwrap_or(DEFAULT_PATIENCE);
             // Plain tasks in the lane of a method may be meant for other workers.
             let is_in_actor_lane =
@@ -253,19 +265,27 @@ impl Handlers {
                 .boxed();
         };
 
-        if !call.has_entries() {
+        let parks = self.parks_child(options, &call.erased());
+        if !call.has_entries() && !parks {
             return call_handler(&middleware, handler, call);
         }
 
-        // This handler takes no steps, but the task has a journal. If other code has already run steps, starting from
-        // the beginning would repeat their effects.
         let handler = handler.clone();
         let journals = self.journals.clone();
         async move {
-            match steps::give_back_if_begun(&call.erased(), &call.task, &journals).await {
-                Some(outcome) => outcome,
-                None => call_handler(&middleware, &handler, call).await,
+            // This handler takes no steps. If other code has already run steps, starting from the beginning would
+            // repeat their effects.
+            if call.has_entries()
+                && let Some(outcome) = steps::give_back_if_begun(&call.erased(), &call.task, &journals).await
+            {
+                return outcome;
             }
+
+            if !parks {
+                return call_handler(&middleware, &handler, call).await;
+            }
+            let (context, task) = (call.erased(), call.task.clone());
+            steps::park_on_bug(&context, &task, async { call_handler(&middleware, &handler, call).await }).await
         }
         .boxed()
     }

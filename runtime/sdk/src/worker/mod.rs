@@ -15,6 +15,7 @@ pub mod category;
 mod coded;
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub(crate) mod declarations;
+mod defaults;
 mod error_chain;
 mod extract;
 mod fleets;

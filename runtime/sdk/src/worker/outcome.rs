@@ -46,7 +46,7 @@ enum Cause {
     Chosen,
     /// `?` has converted another error.
     Converted,
-    /// The body of a step has panicked.
+    /// The body of a step has panicked, or a Tokio task that the handler has joined.
     Panic,
     /// It is permanent only because a step has used up its retries.
     FailedStep,
@@ -55,7 +55,7 @@ enum Cause {
 impl Raised {
     /// Returns true if `?` has converted the error, and the handler has chosen no class.
     pub fn is_converted(&self) -> bool {
-        self.cause == Cause::Converted
+        matches!(self.cause, Cause::Converted | Cause::Panic)
     }
 
     /// Returns the step whose failure the handler has passed on without choosing a class.
@@ -245,7 +245,7 @@ impl HandlerError {
         Self { message, ..self }
     }
 
-    /// Returns the failure of a step whose body has panicked.
+    /// Returns the failure for a panic of a step's body, or of a joined Tokio task.
     pub(crate) fn panicked(message: String) -> Self {
         let mut error = Self::transient(message).with_category(category::HANDLER_PANIC);
         error.raises.cause = Cause::Panic;
@@ -362,6 +362,16 @@ mod tests {
         assert_eq!(().into_outcome(), HandlerOutcome::Complete(None));
         assert_eq!(String::new().into_outcome(), HandlerOutcome::Complete(Some(Bytes::new())));
         assert_eq!(Json([1, 2]).into_outcome(), HandlerOutcome::Complete(Some(Bytes::from_static(b"[1,2]"))));
+    }
+
+    #[test]
+    fn a_source_that_the_message_already_shows_is_not_repeated() {
+        #[derive(Debug, thiserror::Error)]
+        #[error("cannot read: {0}")]
+        struct Unreadable(#[from] std::io::Error);
+
+        let error = HandlerError::from(Unreadable(std::io::Error::other("disk full")));
+        assert_eq!(error.message(), "cannot read: disk full");
     }
 
     #[test]

@@ -45,8 +45,8 @@ pub enum SpendError {
         /// The dimension.
         dimension: String,
     },
-    /// The reservation cannot be made yet, because other handlers have reserved the rest or the budget is stopped.
-    /// As a handler's error it delays the execution, and costs no attempt.
+    /// The reservation cannot be made yet, because other handlers have reserved the rest, or the budget is stopped or
+    /// does not exist. As a handler's error it delays the execution, and costs no attempt.
     #[non_exhaustive]
     Busy {
         /// The budget.
@@ -119,6 +119,9 @@ fn into_result(budget_id: BudgetId, answer: EngineResult<UsageAnswer>) -> Result
     for warning in &answer.warnings {
         warn_once(budget_id, warning);
     }
+    if let Some(at) = answer.retry_at {
+        return Err(SpendError::Busy { budget_id, retry_at: at.0 });
+    }
     match answer.outcome {
         UsageOutcome::HardBreach { dimension, .. } => Err(SpendError::Exceeded { budget_id, dimension }),
         outcome => Ok(outcome),
@@ -179,9 +182,6 @@ impl Spend {
         args.ttl_ms = Some(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
 
         let answer = self.0.repeat(|| self.engine().reserve_budget_with_warnings(args.clone().into())).await;
-        if let Some(at) = answer.as_ref().ok().and_then(|answer| answer.retry_at) {
-            return Err(SpendError::Busy { budget_id, retry_at: at.0 });
-        }
         into_result(budget_id, answer)?;
         Ok(Reserved { budget_id, key: args.key })
     }

@@ -3,6 +3,7 @@
 //! Each requirement has its own trait, and only the number of arguments selects an implementation. The compiler can
 //! then name the requirement that a function misses.
 
+use super::defaults::decode_input;
 use super::extract::{Call, DataType, FromCall, Rejection, decode_payload};
 use super::handler::KindHandler;
 use super::outcome::{HandlerError, IntoOutcome, Json};
@@ -14,7 +15,8 @@ use std::sync::Arc;
 
 /// An async function that can handle a [`TaskDef<I, O>`](crate::TaskDef).
 ///
-/// * Its first argument is the input `I`. For a task without input, write `_: ()`.
+/// * Its first argument is the input `I`. For a task without input, write `_: ()`. It implements `Deserialize`, and
+///   also `Serialize`, with which a workflow stores its generated defaults, such as a random id.
 /// * Up to six [extractors](FromCall) may follow, such as [`Data`](crate::Data) and [`Steps`](crate::Steps).
 /// * It returns `O`, or `Result<O, E>` where `E` converts into a [`HandlerError`].
 /// * Its future is `Send`.
@@ -47,7 +49,7 @@ impl<F, I, O, Args> TaskHandler<I, O, Args> for F
 where
     F: TaskFn<I, Args> + Send + Sync + 'static,
     F::Future: Future<Output: TaskOutput<O>> + Send + 'static,
-    I: DeserializeOwned + 'static,
+    I: Serialize + DeserializeOwned + 'static,
     O: Serialize + 'static,
     Args: Extractors + 'static,
 {
@@ -55,7 +57,9 @@ where
         let start = move |call: &Call| {
             // A submit without a payload, as from the command line, stores no bytes.
             let payload: &[u8] = if call.task.payload.is_empty() { b"null" } else { &call.task.payload };
-            let running = self.start(decode_payload(payload)?, Args::extract(call)?);
+            let input =
+                call.steps.as_ref().map_or_else(|| decode_payload(payload), |run| decode_input(payload, run))?;
+            let running = self.start(input, Args::extract(call)?);
             Ok(running.map(|output| output.into_result().map(Json).into_outcome()).boxed())
         };
         Arc::new(ErasedHandler {

@@ -48,7 +48,7 @@ fn undecodable(name: &str, cause: &serde_json::Error) -> HandlerError {
 impl Upstreams {
     /// Reads the member's own payload as JSON.
     pub fn payload<T: DeserializeOwned>(&self) -> Result<T, HandlerError> {
-        serde_json::from_slice(&self.payload_bytes()?).map_err(|error| undecodable("payload", &error))
+        crate::decoding::decode(&self.payload_bytes()?).map_err(|error| undecodable("payload", &error))
     }
 
     /// Returns the member's own payload; `null` if it has none.

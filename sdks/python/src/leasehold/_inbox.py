@@ -77,6 +77,9 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
         place = f"in the schema {schema}" if prefix else "in this database file"
         raise ValueError(f"cannot find Leasehold's tables {place}; connect to the server's database, or {ELSEWHERE}")
     await _check_format(sql, schema, bodies)
+    if not prefix:
+        # The server runs the checkpoints. Before SQLite 3.51.3, one of ours could corrupt the file while it writes.
+        await sql.rows("PRAGMA wal_autocheckpoint = 0")
 
     ((count,),) = await sql.rows(f"SELECT flow_partitions FROM {prefix}meta")
     ids = []

@@ -6,29 +6,26 @@ submitted. Encoding is on the hot path, so each search runs only if a cheap chec
 Fields that are left out on purpose are allowed, for example with Pydantic's `exclude`, or by passing a subclass of the
 declared type.
 
-* A value is rejected if a field is a masked secret, is infinite, or would be decoded as a different class of its union.
-* The SDK warns if a field is NaN where `None` is allowed, or would be decoded as a different plain type of its union.
+A value is rejected if a field is a masked secret, is NaN or infinite, or would be read back as another type of its
+union or as another field.
 """
 
 from __future__ import annotations
 
 import dataclasses
-import logging
 import math
 from collections import deque
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any
 
 import pydantic_core
 from pydantic import BaseModel, ValidationError
 
-from ._once import Once
 from ._schema import Schema
 
 MASK = "**********"
 """The text that Pydantic writes for a secret."""
-
-_warned = Once()
 
 
 def _is_model(value: object) -> bool:
@@ -60,13 +57,8 @@ def differences(one: Any, other: Any, path: str = "") -> Iterator[tuple[str, Any
             yield from differences(ones[key], others[key], f"{path}.{key}" if path else key)
 
 
-def _warn(schema: Schema, field: str, fault: str) -> None:
-    if _warned.is_new((title := schema.adapter.validator.title, fault)):
-        logging.getLogger("leasehold").warning("in a value of the type %s, %s %s", title, field, fault)
-
-
 def check(schema: Schema, value: Any, data: bytes) -> None:
-    """Compares a value with its JSON, `data`. Raises `ValueError` for a lost field, and warns of a changed one."""
+    """Compares a value with its JSON, `data`. Raises `ValueError` for a lost or changed field."""
     is_suspect = data.find(MASK.encode()) >= 0 or _has_no_number(data)
     if is_suspect or (schema.has_floats and data.find(b"null") >= 0):
         try:
@@ -80,11 +72,9 @@ def check(schema: Schema, value: Any, data: bytes) -> None:
     if schema.is_ambiguous:
         _check_classes(schema, value, data)
     for key in schema.swapped:
-        _warn(
-            schema,
-            "a field",
-            f"is serialized as {key!r} but read back as a different field; give each field a single alias",
-        )
+        raise ValueError(f"a field is written as {key!r} but read back as another field; give each a single alias")
+    if schema.has_aliases:
+        _check_aliases(schema, data)
 
 
 def _plain(value: Any, depth: int = 32) -> Any:
@@ -100,7 +90,7 @@ def _has_no_number(data: bytes) -> bool:
 
 def _check_leaves(schema: Schema, plain: Any, data: bytes) -> None:
     """Finds the secrets and non-finite numbers in `plain` that the JSON in `data` has lost."""
-    nulled = None
+    is_nulled = False
     written = pydantic_core.from_json(data)
     for field, sent, stored in differences(plain, written):
         if stored == MASK and hasattr(sent, "get_secret_value"):
@@ -108,15 +98,13 @@ def _check_leaves(schema: Schema, plain: Any, data: bytes) -> None:
                 f"{field}: a secret would be stored as asterisks; exclude the field, or add a serializer for it"
             )
         if isinstance(sent, float) and not math.isfinite(sent) and stored is None:
-            if math.isinf(sent) and not schema.asks_for_null:
+            if not schema.asks_for_null:
                 raise ValueError(f"{field}: JSON cannot represent {sent}; use None or a string")
-            nulled = field
+            is_nulled = True
     for field, number in _non_finite(written):
         raise ValueError(f"{field or 'the value'}: JSON cannot represent {number}; use None or a string")
-    if nulled:
+    if is_nulled:
         read(schema, data)  # Refuses it where None does not fit.
-        if not schema.asks_for_null:
-            _warn(schema, nulled, "is NaN, which is read back as None")
 
 
 def _non_finite(value: Any, path: str = "") -> Iterator[tuple[str, float]]:
@@ -140,20 +128,24 @@ def _check_classes(schema: Schema, value: Any, data: bytes) -> None:
         if _is_model(sent) and _is_model(arrived):
             raise ValueError(f"{field} {fault}; add a Literal field to each class of the union to tell them apart")
         if arrived is not None and not isinstance(sent, type(arrived)):
-            _warn(schema, field, fault)
+            raise ValueError(f"{field} {fault}; convert the value, or declare only one of these types")
+
+
+def _check_aliases(schema: Schema, data: bytes) -> None:
+    """Finds a field that is invalid under the key from which it is read, so that a reader would get its default."""
+    if not schema.rename(plain := pydantic_core.from_json(data)):
+        return
+    try:
+        schema.adapter.validate_json(pydantic_core.to_json(plain))
+    except ValidationError:
+        back = schema.adapter.dump_json(read(schema, data), by_alias=True, round_trip=True, warnings=False)
+        for field, _, _ in differences(pydantic_core.from_json(data), pydantic_core.from_json(back)):
+            raise ValueError(f"{field} cannot be read back from its serialized key; check its aliases") from None
 
 
 def read(schema: Schema, data: bytes) -> Any:
     """Validates JSON, and finds each field also under the key under which its type writes it."""
     if schema.has_aliases and schema.rename(plain := pydantic_core.from_json(data)):
-        try:
+        with suppress(ValidationError):  # A validator of the type may expect the written form.
             return schema.adapter.validate_json(pydantic_core.to_json(plain))
-        except ValidationError as error:  # A validator of the type may expect the written form.
-            value = schema.adapter.validate_json(data)
-            _warn(
-                schema,
-                ".".join(map(str, error.errors()[0]["loc"])),
-                "cannot be read back from its serialized key; check the field's aliases",
-            )
-            return value
     return schema.adapter.validate_json(data)

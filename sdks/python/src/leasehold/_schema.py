@@ -74,14 +74,22 @@ class Schema:
         """True if the type's configuration explicitly writes non-finite floats as null."""
         self.is_ambiguous = any(one["type"] not in _SCALARS for node in unions for one in _children(node, _INNER))
         """True if the type has a union whose JSON may be read back as another member."""
-        self.has_factories = any(map(_may_vary, nodes))
-        """True if a field's default may differ each time that the value is read."""
+        self.generated = [
+            (key, paths) for fields in self._fields.values() for key, paths, node in fields if _may_vary(node)
+        ]
+        """The fields whose default may differ each time that the value is read."""
         self.has_aliases = any([key] not in paths for fields in self._fields.values() for key, paths, _ in fields)
         """True if a field is not read under the key under which it is written."""
         self.swapped = [
             key for fields in self._fields.values() for key, paths, _ in fields if _clashes(key, paths, fields)
         ]
         """The keys under which one field is written and a different field is read."""
+
+    def is_generated(self, key: str, members: Node) -> bool:
+        """Returns true if a JSON object lacks the field with this written key, and a factory would fill it in."""
+        return key not in members and any(
+            key == written and not any(_has(members, path) for path in paths) for written, paths in self.generated
+        )
 
     def rename(self, data: Any) -> bool:
         """Moves the written keys of plain JSON to where they are read. Returns true if there were any."""

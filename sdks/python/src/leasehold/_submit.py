@@ -135,7 +135,6 @@ async def submit(
         if "idempotency_key" in request.options:
             warn_of_difference("submit", task.kind, execution)
 
-    await client._check_limits(task, bodies[0].get("policy", {}), requests[0].options)
     if _django.kit:
         _django.kit._run_eagerly()
     return executions

@@ -61,14 +61,15 @@ def operations() -> dict[str, list[str]]:
     return {"advance_clock": ["POST", "/v1/test/advance"]} | {name: row.split() for name, row in table.items()}
 
 
-def omits_namespace(operation: str, arguments: Json) -> bool:
-    """Returns true if the operation takes a namespace, and the arguments do not mention it."""
+def missing_namespace(operation: str, arguments: Json) -> str | None:
+    """Returns the argument that should name the operation's namespace and does not, such as `filter`."""
     for mark in operations().get(operation, []):
         if mark.startswith("@"):
             given = arguments if mark == "@" else arguments.get(mark[1:])
             holders = given if isinstance(given, list) else [given]
-            return any(isinstance(holder, dict) and "namespace" not in holder for holder in holders)
-    return False
+            if any(isinstance(holder, dict) and "namespace" not in holder for holder in holders):
+                return mark[1:] or "the arguments"
+    return None
 
 
 def is_outage(error: BaseException) -> bool:

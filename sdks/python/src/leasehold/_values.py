@@ -100,7 +100,7 @@ _cached_schema = lru_cache(maxsize=1024)(Schema)
 _ANY = Schema(Any)
 
 
-def _schema(declared: Any) -> Schema:
+def schema_of(declared: Any) -> Schema:
     try:
         return _cached_schema(declared)
     except TypeError:  # The metadata of Annotated may be unhashable.
@@ -123,21 +123,19 @@ def annotated_types(function: Callable[..., Any], payload: inspect.Parameter | N
 
 
 def json_schema(declared: Any) -> Verbatim:
-    return Verbatim(json.dumps(_schema(declared).adapter.json_schema(), allow_nan=False).encode())
+    return Verbatim(json.dumps(schema_of(declared).adapter.json_schema(), allow_nan=False).encode())
 
 
-def varying_field(data: bytes, value: Any, declared: Any) -> str | None:
-    """Returns a field that has another value each time that `data` is decoded, as by `default_factory=uuid4`."""
-    if not _schema(declared).has_factories:
-        return None
-    return next((field for field, _, _ in _losses.differences(value, decode(data, declared))), None)
+def _without_data(key: str | int) -> str:
+    """Hides a key that looks like data, such as a card number or an address in a dict."""
+    return "?" if isinstance(key, str) and ("@" in key or sum(map(str.isdigit, key)) > 3) else str(key)
 
 
 def _misfit(error: Exception) -> Misfit:
     """Names the fields, but not their values, which may be secret."""
     if not isinstance(error, ValidationError):
         return Misfit(str(error))
-    faults = [(".".join(map(str, fault["loc"])), fault["msg"]) for fault in error.errors()[:10]]
+    faults = [(".".join(map(_without_data, fault["loc"])), fault["msg"]) for fault in error.errors()[:10]]
     return Misfit("; ".join(f"{field}: {message}" if field else message for field, message in faults))
 
 
@@ -151,7 +149,7 @@ def encode(value: Any, declared: Any = Any) -> Encoded:
         if declared is Any:
             schema, data = _ANY, pydantic_core.to_json(value)
         else:
-            schema = _schema(declared)
+            schema = schema_of(declared)
             value = schema.adapter.validate_python(value)
             data = schema.adapter.dump_json(value, by_alias=True, round_trip=True)
         # Check that the value loses nothing on its way through JSON.
@@ -168,7 +166,7 @@ def decode(data: bytes | None, declared: Any = Any) -> Any:
     try:
         if declared is Any:
             return pydantic_core.from_json(data or b"null", allow_inf_nan=False)
-        return _losses.read(_schema(declared), data or b"null")
+        return _losses.read(schema_of(declared), data or b"null")
     except ValidationError as error:
         raise _misfit(error) from None
     except ValueError as error:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from typing import Any, Literal, Self, Unpack, overload
 from uuid import UUID, uuid4
@@ -12,11 +11,10 @@ from weakref import WeakKeyDictionary, WeakValueDictionary
 from . import _groups, _tracing
 from ._blocking import blocking
 from ._io import AsyncIo, BlockingIo, Io, drive
-from ._once import Once
-from ._options import group_name, listed
+from ._options import group_name
 from ._outbox import Outbox
 from ._submit import submit
-from ._transport import DEADLINE, omits_namespace, operations
+from ._transport import DEADLINE, missing_namespace, operations
 from ._values import Duration, Json, encode, ms, present
 from .actors.definition import A, Address, Key
 from .actors.handle import ActorHandle, AsyncActorHandle
@@ -27,15 +25,13 @@ from .errors import Refused
 from .events import Event, EventOptions, subscribe
 from .execution import AsyncExecution, AsyncFlowRun, BlockingCalls, Execution, FlowRun, log_warnings
 from .flow import Flow
-from .limits import create, limit_id, put, quota_of, total_of, warn_of_missing
+from .limits import create, limit_id, put, quota_of, total_of
 from .schedule import Schedule
 from .task import In, Out, SubmitOptions, Task, as_task
 from .wait import Waitpoint
 
 _NOT_JSON = ("get_execution_result", "backup", "metrics", "exchange")
 """The operations whose response `call` returns as bytes."""
-
-log = logging.getLogger("leasehold")
 
 
 class AsyncClient:
@@ -68,7 +64,6 @@ class AsyncClient:
         self._outboxes: WeakKeyDictionary[Io, Outbox] = WeakKeyDictionary()
         """The queue that merges concurrent submits, for each event loop or process."""
         self._sends: WeakValueDictionary[object, Sends] = WeakValueDictionary()
-        self._checked = Once()
         self._skip_time: Callable[[str, float], Awaitable[None]] | None = None
         """Set by the test kit. It advances the server's clock until an execution has ended."""
 
@@ -88,11 +83,6 @@ class AsyncClient:
     ) -> list[AsyncExecution[Out]]:
         """Creates an execution for each payload, in few requests. After an error, some of them may exist."""
         return await submit(self, task, payloads, options, idempotency_keys)
-
-    async def _check_limits(self, task: Task[Any, Any], policy: Json, options: Json | None = None) -> None:
-        """Warns once if a submit names a budget or a quota that does not exist."""
-        names = [name for option in ("budgets", "quota") for name in listed((options or {}).get(option, ()))]
-        await warn_of_missing(self._transport, self._checked, task.kind, policy, names)
 
     def execution(self, id: str, task: Task[Any, Out] | None = None) -> AsyncExecution[Out]:
         """Returns the handle of a known execution. `task` gives its result a type."""
@@ -228,6 +218,8 @@ class AsyncClient:
     ) -> Json:
         """Creates a budget with limits such as `tokens=100_000`. A second call changes nothing, and has `warnings`.
 
+        A limit of 0 allows nothing.
+
         With `finish_started`, a spent budget holds only executions that have not started, so workflows can end.
         """
         budget = present(
@@ -286,8 +278,8 @@ class AsyncClient:
     async def call(self, operation: str, arguments: Mapping[str, Any] | None = None, /, **more: Any) -> Any:
         """Calls any operation of the HTTP API by its `operationId`. The arguments fill its path, query and body.
 
-        It ignores the client's namespace, and warns about that. Pass `namespace` yourself, or the operation may affect
-        other namespaces.
+        It does not add the client's namespace. If the client has one, an operation that takes a `namespace` needs it
+        in the arguments: a name, or `None` for the server's default, which in a filter means all namespaces.
         """
         given = {**(arguments or {}), **more}
         if operation in ("follow_execution", "watch_actor") or operation.startswith("subscribe_"):
@@ -295,12 +287,10 @@ class AsyncClient:
                 f"call() does not support the streaming operation {operation}; "
                 "use events, Execution.follow or ActorHandle.watch"
             )
-        if self._namespace and omits_namespace(operation, given) and self._checked.is_new(("call", operation)):
-            log.warning(
-                "call(%r) does not add the client's namespace %r, so it may access other namespaces; "
-                "pass the namespace in the arguments",
-                operation,
-                self._namespace["namespace"],
+        if self._namespace and (place := missing_namespace(operation, given)):
+            raise ValueError(
+                f"call({operation!r}) does not add the client's namespace, so it could affect other namespaces; "
+                f"set namespace in {place} to {self._namespace['namespace']!r}, or to None to leave it out on purpose"
             )
         wait_ms = max(given.get(name) or 0 for name in ("timeout_ms", "wait_ms", "max_wait_ms", "block_ms"))
         return await self._transport.call(

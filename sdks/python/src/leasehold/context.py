@@ -117,8 +117,12 @@ class Context(_Facts):
         await self._lease.frames.append(frame | present(frame_type=type), len(raw), is_text=is_text)
 
     async def summarize(self, patch: Mapping[str, Any]) -> None:
-        """Merges a patch into the summary of the stream."""
+        """Merges a patch into the summary of the stream. With encryption, that needs `Codec(plain_summaries=True)`."""
         raw = encode(patch).data
+        if self._lease.codec._hides_summaries:
+            fault = "a summary cannot be encrypted, so that of %s stays empty"
+            self._lease.warn_once("", f"{fault}; pass plain_summaries=True to the Codec to store it unencrypted")
+            return
         await self._lease.frames.append({"payload": raw.decode(), "kind": "event", "mode": "summary"}, len(raw))
 
     async def progress(self, percent: float | None = None, message: str | None = None) -> None:
@@ -145,7 +149,7 @@ class Context(_Facts):
     async def reserve(self, budget: str | UUID, /, *, ttl: Duration = 600, **amounts: int) -> AsyncIterator[Reserved]:
         """Sets amounts aside for the block. Without `settle` they all return.
 
-        Raises `BudgetExceeded`, or `Delay` if only the reservations of others are in the way.
+        Raises `BudgetExceeded`, or `Delay` if others have reserved the rest, or the budget is stopped or missing.
 
         A reservation also ends with the handler's lease, or after `ttl`, which is 10 minutes by default.
         """

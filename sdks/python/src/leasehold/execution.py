@@ -252,20 +252,32 @@ class AsyncExecution(Generic[Out]):
         """Ends its delay, its backoff or its next sleep at once."""
         await self._call("promote_delayed", {"now": True})
 
-    async def replay(self, *, from_step: str | None = None, keep_steps: bool = False) -> None:
+    async def replay(
+        self,
+        *,
+        from_step: str | None = None,
+        keep_steps: bool = False,
+        force: bool = False,
+        if_replays: int | None = None,
+    ) -> None:
         """Runs an ended execution again. With `from_step`, that step and all later ones run again.
+
+        A replay that could build on reversed work, such as shipping a refunded order, is refused with the code
+        `unsafe_replay` unless you pass `force`. With `if_replays`, it is refused with `replayed_since` unless the
+        execution has been replayed exactly that many times.
 
         With `keep_steps`, a message keeps its finished steps although its actor's state has changed since.
         """
         if keep_steps and from_step is not None:
             raise ValueError("from_step and keep_steps cannot be combined; pass only one")
+        options = {"force": force or None, "if_replays": if_replays}
         if from_step is None:
-            answer = await self._call("replay_keeping_steps" if keep_steps else "replay_execution")
+            answer = await self._call("replay_keeping_steps" if keep_steps else "replay_execution", options)
             log_warnings(answer.get("Replayed") or answer)
             return
         if (seq := _first_seq(await self.steps(), from_step)) is None:
             raise ValueError(f"{self.id} has no step {from_step!r}; `leasehold steps {self.id}` lists its steps")
-        log_warnings(await self._call("replay_steps", {"from": seq}))
+        log_warnings(await self._call("replay_steps", {**options, "from": seq}))
 
 
 class AsyncFlowRun:
@@ -298,9 +310,9 @@ class AsyncFlowRun:
         """Cancels all members."""
         await self._client._transport.call("cancel_flow", present(flow_id=self.id, reason=reason), repeat=True)
 
-    async def replay(self) -> None:
-        """Runs the members again that have not succeeded."""
-        await self._client.call("replay_flow", flow_id=self.id)
+    async def replay(self, *, force: bool = False) -> None:
+        """Runs the members again that have not succeeded. `force` is as for one execution."""
+        await self._client.call("replay_flow", present(flow_id=self.id, force=force or None))
 
 
 class BlockingCalls:

@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar, Unpack
 
 from pydantic import BaseModel
 
-from ._once import Once
 from ._options import listed
 from ._values import Json
 from .task import In, Options, Out, Request, Task, as_task
 
 Submitted = TypeVar("Submitted")
-
-log = logging.getLogger("leasehold")
-_warned = Once()
 
 
 @dataclass(frozen=True)
@@ -72,7 +67,7 @@ class Flow(Generic[Submitted]):
         """Adds a member that starts when its upstreams have succeeded.
 
         `after` names upstreams, and `takes` those whose result becomes the payload. With `quorum`, that many suffice,
-        and the others are cancelled unless `cancel_rest` is false; leaving it out is warned of. `any_of` is `after`
+        and `cancel_rest` must say whether the others are cancelled. `any_of` is `after`
         with a quorum of 1. With `always` they only need to end. With `results` the handler gets `Upstreams`.
         """
         task, quorum = as_task(task), 1 if any_of else quorum
@@ -86,14 +81,9 @@ class Flow(Generic[Submitted]):
 
         after, takes, any_of = _names(after), _names(takes), _names(any_of)
         if cancel_rest is None and quorum is not None and quorum < len({*after, *takes, *any_of}):
-            self._warn(
-                task,
-                "cancels its other upstreams once its quorum is met; "
-                "set cancel_rest to True or False to choose explicitly",
-            )
-        if len(set(takes)) > 1 and quorum is None and not results:
-            self._warn(
-                task, "takes several upstreams, but gets the result of only one; set results=True to get them all"
+            raise ValueError(
+                f"{name}: pass cancel_rest=True to cancel the other upstreams once the quorum is met, "
+                "or cancel_rest=False to let them run"
             )
 
         # The server supplies the payload from the upstreams, so it is not checked against the task's input type here.
@@ -104,7 +94,7 @@ class Flow(Generic[Submitted]):
             join = {"kind": "any_of"} if quorum == 1 else {"kind": "quorum", "k": quorum}
             member["join"] = {
                 **join,
-                "on_satisfied": "cancel_remaining" if cancel_rest is None or cancel_rest else "let_run",
+                "on_satisfied": "let_run" if cancel_rest is False else "cancel_remaining",
             }
         if always:
             member["run"] = "always"
@@ -114,10 +104,6 @@ class Flow(Generic[Submitted]):
         self._members.append(member)
         self._edges += [{"upstream": up, "downstream": name, "data_passing_ref": "result"} for up in takes]
         return Member(name, task)
-
-    def _warn(self, task: Task[Any, Any], fault: str) -> None:
-        if _warned.is_new((self.kind, task.kind, fault)):
-            log.warning("a member %r of the flow %r %s", task.kind, self.kind, fault)
 
     def submit(self) -> Submitted:
         """Stores all members, or none."""

@@ -8,13 +8,12 @@ from __future__ import annotations
 import logging
 import re
 from contextlib import suppress
-from typing import Any, Literal
+from typing import Literal
 from uuid import UUID, uuid5
 
-from ._once import Once
 from ._transport import Transport
 from ._values import Duration, Json, ms, present
-from .errors import LeaseholdError, Refused
+from .errors import Refused
 
 Of = Literal["budget", "quota"]
 
@@ -49,6 +48,11 @@ async def create(transport: Transport, operation: str, limit: Json, given: str |
 
 def quota_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: Duration) -> Json:
     """Returns the request members for a quota's limits per key. The window is rounded up to whole seconds."""
+    if 0 in (max_concurrent, rate):  # The server reads 0 as no limit.
+        raise ValueError(
+            f"a limit of the quota {id} is 0, but must be at least 1; "
+            "pass None for no limit, or run `leasehold quota stop` to block all work"
+        )
     quota = present(quota_policy_id=limit_id(id, "quota"), max_concurrent=max_concurrent)
     if rate is not None:
         seconds = -(-ms(per, "per") // 1000)
@@ -67,8 +71,6 @@ def total_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: 
     """
     limits = quota_of(id, max_concurrent, rate, per)
     del limits["quota_policy_id"]
-    if rate == 0:
-        del limits["window_seconds"]
     return {f"total_{name}": value for name, value in limits.items()}
 
 
@@ -83,26 +85,4 @@ async def put(transport: Transport, quota: Json, given: str | UUID) -> Json:
     stored = [f"total_{limit}" for limit in _LIMITS if updated.get("total", {}).get(limit)]
     if omitted := {limit: 0 for limit in stored if limit not in quota}:
         await transport.call("update_quota_policy", quota | omitted, repeat=True)
-    # The server warns of each 0, in a sentence that begins with the limit. The caller has not written these.
-    warnings = [one for one in updated.get("warnings", ()) if not one.startswith(tuple(lifted))]
-    return present(outcome="updated", warnings=warnings or None)
-
-
-async def warn_of_missing(transport: Transport, checked: Once, kind: str, policy: Json, names: list[Any]) -> None:
-    """Warns once of each quota and budget in a policy that does not exist, and so limits nothing.
-
-    `names` are the names that the caller gave, which the warning shows in place of the ids.
-    """
-    limits: list[tuple[Of, str, str, Any]]
-    limits = [("budget", "get_budget_status", "budget_id", id) for id in policy.get("budget_ids") or ()]
-    limits.append(("quota", "read_quota_policy_limits", "quota_policy_id", policy.get("quota_policy_id")))
-    for word, operation, member, id in limits:
-        if id and checked.is_new((word, id)):
-            try:
-                is_missing = (await transport.call(operation, {member: id}, deadline=2)).get("policy", 1) is None
-            except LeaseholdError as error:  # The submit has succeeded, and its key need not read limits.
-                is_missing = isinstance(error, Refused) and error.code == "budget_not_found"
-            if is_missing:
-                name = next((name for name in names if limit_id(name, word) == id), id)
-                fault = f"which does not exist, so no limit is enforced; call create_{word} first"
-                log.warning("the submit of %r uses the %s %s, %s", kind, word, name, fault)
+    return {"outcome": "updated"}

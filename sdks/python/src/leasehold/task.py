@@ -191,10 +191,11 @@ class TaskOptions(Options, total=False):
     step_defaults: StepDefaults
     """Applies to each step that does not set its own. The task's `retries` do not."""
     on_bug: OnBug
-    """With `park`, a bug makes the workflow wait for new code once its retries are spent, and starts no undo.
+    """With `park`, the default, a bug makes the workflow wait for new code once its retries are spent.
 
-    A bug is an unexpected exception after a step, a `NameError`, `AttributeError`, `ImportError` or `TypeError` in a
-    step, or a message that does not fit its type.
+    With `fail`, it fails the workflow and starts its undos. A bug is an unexpected exception after a step, a message
+    that does not fit its type, or a `NameError`, `AttributeError`, `ImportError` or `TypeError` in a step or a child.
+    With `park`, the handler cannot catch those four, and a step that allows no retry waits for `leasehold promote`.
     """
 
 
@@ -220,7 +221,7 @@ class Task(Generic[In, Out]):
     travel with each submit, while the worker reads `step_defaults` and `on_bug`; see `TaskOptions`.
 
     If a worker receives an invalid payload from another program, the attempt fails and uses a retry. If a field of a
-    payload, result or message would not survive conversion to JSON, you get an error or a warning that names the field.
+    payload, result or message would not survive conversion to JSON, you get an error that names the field.
     For example, a secret would be stored as asterisks.
     """
 

@@ -54,8 +54,8 @@ def find_binary() -> str:
 class Engine:
     """A server with an empty store. `result` and `wait` of its clients skip time until the execution has finished.
 
-    They also wait for its undos, and raise `StillRunning` if the execution cannot finish. A test fails immediately if a
-    handler misuses steps, or a failed message pauses a mailbox.
+    They also wait for its undos, and raise `StillRunning` if the execution cannot finish. A test fails immediately if
+    an execution would park for a bug or a misuse of steps, or a failed message pauses a mailbox.
 
     `db` selects a SQLite file instead of memory. `timeout` limits the real seconds of each skip. `codec` is the codec
     of its clients.
@@ -213,7 +213,7 @@ class Engine:
     async def _note_poison(self, client: AsyncClient) -> None:
         """Records a fault for each failed message that has paused its mailbox, because the test may never await it."""
         if any(service.has_met_mailboxes for _, service, _ in self._running):
-            for mailbox in (await client.call("list_actors", stuck=True))["items"]:
+            for mailbox in (await client.call("list_actors", stuck=True, namespace=None))["items"]:
                 if (poison := (mailbox["paused"] or {}).get("poison")) and poison not in self._poisons:
                     self._poisons.add(poison)
                     reason = (await client.execution(poison).status()).get("failure_reason") or "the message expired"

@@ -11,6 +11,7 @@ import codecs
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from .errors import LeaseholdError
 from .execution import StreamItem
 
 
@@ -32,14 +33,21 @@ class Transcript:
     def __init__(self, items: Iterable[StreamItem] = ()) -> None:
         self._parts: list[_Part] = []
         self._attempt: int | None = None
+        self._next_place = 0
+        """The place of the attempt's next durable frame."""
         self._has_failed = False
         for item in items:
             self.add(item)
 
     def add(self, item: StreamItem) -> None:
-        """Applies the next item."""
+        """Applies the next item.
+
+        Raises `LeaseholdError` if durable frames are missing before it. The item is applied even then, so you can catch
+        the error and go on.
+        """
         if item.type == "frame":
             self._add_frame(item)
+            self._check_place(item)
         elif item.type == "closed":
             self._has_failed = item.fields["reason"] != "attempt_success"
         elif item.type == "ended" and self._has_failed and item.fields["public_state"] == "completed":
@@ -59,6 +67,7 @@ class Transcript:
         step = item.fields.get("correlation_id") or None
         if item.attempt != self._attempt:
             self._attempt = item.attempt
+            self._next_place = 0
             self._withdraw(None)
         is_mark, part = item.fields["frame_type"] == "step_retry", self._open_part(step)
         if is_mark or (part and part.attempt != item.attempt):
@@ -69,6 +78,18 @@ class Transcript:
         if not part:
             self._parts.append(part := _Part(step, item.attempt))
         part.data += item.data
+
+    def _check_place(self, item: StreamItem) -> None:
+        """Frames of the other modes are meant to be dropped, so only a gap between durable frames counts."""
+        if item.fields["mode"] != "durable" or (place := item.fields.get("place")) is None:
+            return
+        missing = place - self._next_place
+        self._next_place = place + 1
+        if missing > 0:
+            raise LeaseholdError(
+                f"the transcript is missing {missing} durable frames; "
+                "add every item from the start of the stream, or raise stream_policy.retention_maxlen to keep more"
+            )
 
     def _open_part(self, step: str | None) -> _Part | None:
         """Returns the part that a new frame extends: its step's part, or the last part if both are outside steps."""

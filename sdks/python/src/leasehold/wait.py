@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, Literal, TypedDict, Unpack
+from typing import Any, Literal, NoReturn, TypedDict, Unpack
 
 from ._options import listed
 from ._values import Json, When, decode, encode, fitted, instant, present
@@ -153,6 +153,10 @@ class Resumed:
     how: Literal["satisfied", "timed_out", "overridden", "rejected"]
     """`overridden` means that an operator has resumed the execution. `rejected` ends a quorum `until_rejected`."""
     signals: list[Signal]
+
+    def __bool__(self) -> NoReturn:
+        """Raises `TypeError`, because `if vote:` would also pass after a rejection or a timeout."""
+        raise TypeError("the outcome of a wait has no truth value; check is_approved, is_timed_out or how")
 
     @property
     def is_approved(self) -> bool:

@@ -264,6 +264,18 @@ def test_a_row_that_cannot_be_sent_is_reported_and_blocks_no_other(site, status,
     assert warnings() == ["leasehold.W003"]
 
 
+def test_a_row_whose_quota_is_missing_waits_until_it_exists(site, engine):
+    site.configure(quota=(quota := uuid4().hex))
+    result = enqueue_and_crash()
+    site.sweep()
+    result.refresh()
+    assert (waiting(), result.status, warnings()) == ({result.id}, "READY", ["leasehold.W003"])
+
+    engine.client.create_quota(quota, max_concurrent=1)
+    site.sweep()
+    assert site.created() == {result.id}
+
+
 def test_a_row_that_has_outlived_its_key_is_kept_and_not_sent(site):
     result = enqueue_and_crash()
     site.skip(days=7)

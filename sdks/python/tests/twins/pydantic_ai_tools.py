@@ -135,13 +135,14 @@ async def unlocking(twin):
 
 class Till(AbstractToolset):
     id = "till"
+    _definition = ToolDefinition(name="pay")
 
     def __init__(self, twin):
         self._twin = twin
 
     async def get_tools(self, ctx):
         validator = SchemaValidator(core_schema.any_schema())
-        tool = ToolsetTool(toolset=self, tool_def=ToolDefinition(name="pay"), max_retries=0, args_validator=validator)
+        tool = ToolsetTool(toolset=self, tool_def=self._definition, max_retries=0, args_validator=validator)
         return {"pay": tool}
 
     async def call_tool(self, name, tool_args, ctx, tool):
@@ -149,6 +150,7 @@ class Till(AbstractToolset):
 
 
 class CountingTill(Till):
+    _definition = ToolDefinition(name="pay", durable=False)
     _total = 0
 
     async def call_tool(self, name, tool_args, ctx, tool):

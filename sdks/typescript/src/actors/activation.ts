@@ -9,6 +9,7 @@ import { messageOf, Permanent } from "../core/errors.js";
 import { asyncScope } from "../core/scope.js";
 import type { Request } from "../core/task.js";
 import { currentBody } from "../steps/body.js";
+import { Unstorable } from "../steps/bugs.js";
 import type { Site } from "../steps/site.js";
 import type { Lease } from "../worker/lease.js";
 import { outcomeOf } from "../worker/outcome.js";
@@ -116,9 +117,7 @@ export class Activation {
       }
       return stored;
     } catch (error) {
-      throw new Permanent(`the ${subject} of ${this.kind} cannot be stored: ${messageOf(error)}`, {
-        category: "handler_result",
-      });
+      throw new Unstorable(`the ${subject} of ${this.kind} cannot be stored: ${messageOf(error)}`, "handler_result");
     }
   }
 
@@ -139,15 +138,9 @@ export class Activation {
     if (to) this.#told.add(`${to.actor.name}/${to.key}`);
   }
 
-  /**
-   * Warns of an ask that would overtake an earlier tell of this run, as tells are sent only when the method returns.
-   */
-  checkAsk({ actor, key }: AnyAddress): void {
-    if (!this.#told.has(`${actor.name}/${key}`)) return;
-    this.lease.host.warnOnce(
-      `${this.kind} asks ${actor.name} after a tell to the same key, but the ask arrives first; ` +
-        "tells are only sent when the method returns, so use two asks or two tells if the order matters.",
-    );
+  /** Returns true if this run has told an actor. Tells are sent only when the method returns. */
+  hasTold({ actor, key }: AnyAddress): boolean {
+    return this.#told.has(`${actor.name}/${key}`);
   }
 
   remind(change: Wire["ReminderChange"]): void {

@@ -3,7 +3,6 @@
 // and a *tell* does not.
 import type { Codec } from "../codec/envelope.js";
 import { checkSize, type Schema, sizeOf } from "../core/codec.js";
-import type { Logger } from "../core/log.js";
 import {
   checkMailbox,
   childPolicy,
@@ -197,11 +196,10 @@ export function message(
   method: string,
   argument: unknown,
   { idempotencyKey, ...options }: TellOptions,
-  log: Logger,
   codec: Codec,
 ): Request {
   const task = taskOf(actor, method);
-  const made = posted(request(task, argument, childPolicy(options), log, codec), codec);
+  const made = posted(request(task, argument, childPolicy(options), codec), codec);
   if (made.policy?.mailbox)
     throw new TypeError("An actor message does not accept orderedBy: it is always queued in the actor's mailbox");
   if (made.policy?.group)

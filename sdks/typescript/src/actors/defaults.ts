@@ -2,7 +2,7 @@
 //
 // A state that a method leaves unchanged is not written. But it must be written if a default is *unstable*, such as a
 // random id, or if the method has assigned such a field. The next message could otherwise see another value.
-import { isNow } from "../core/defaults.js";
+import { isInSeconds } from "../core/time.js";
 
 export type Members = Record<string, unknown>;
 
@@ -11,6 +11,16 @@ export const isObject = (value: unknown): value is Members => typeof value === "
 /** Also true for an object of another realm, as in Jest. */
 export function isPlain(value: unknown): value is Members {
   return isObject(value) && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+}
+
+/**
+ * Returns true for a value that looks like the current time. Comparing two reads would miss such a default, because
+ * both may fall into the same millisecond.
+ */
+export function isNow(value: unknown): boolean {
+  const time = typeof value === "string" ? Date.parse(value) : value instanceof Date ? value.getTime() : value;
+  if (typeof time !== "number") return false;
+  return isInSeconds(time) ? Math.abs(Date.now() / 1000 - time) < 2 : Math.abs(Date.now() - time) < 1000;
 }
 
 const hasNow = (json: unknown): boolean => (isObject(json) ? Object.values(json).some(hasNow) : isNow(json));

@@ -1,19 +1,21 @@
 // Builds the handle that `client.actor` returns, through which a client sends messages to one durable actor and reads
 // its state. An *ask* waits for the method's result, and a *tell* only waits until the message is stored.
+import { route, textOf } from "../api/connection.js";
 import { TicketHolder, TicketQueues } from "../api/tickets.js";
 import type { Wire } from "../api/types.js";
 import { ENDED, Execution, type Link, type WaitOptions } from "../client/execution.js";
 import { watch, watchPath } from "../client/follow.js";
-import type { LimitCheck } from "../client/limits.js";
 import { checkWithin, type Create, warnOfDifference } from "../client/submit.js";
 import { decodeAnswer } from "../codec/calls.js";
+import { toText } from "../codec/envelope.js";
 import { ANSWERS } from "../codec/places.js";
-import { decode } from "../core/codec.js";
+import { decode, mayBeRounded, utf8 } from "../core/codec.js";
 import { perRequest } from "../core/edge.js";
 import { ExecutionFailed, Refused, REJECTED } from "../core/errors.js";
 import type { Request } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
 import { type Duration, toMs, unlessAborted } from "../core/time.js";
+import { membersOf } from "../core/verbatim.js";
 import type { Transaction } from "../database/drivers.js";
 import { createWithin } from "../database/inbox.js";
 import { currentActivation } from "./activation.js";
@@ -30,7 +32,7 @@ import {
   type TellOptions,
 } from "./actor.js";
 import { Sends, type Sent } from "./sends.js";
-import { read, storedOf } from "./state.js";
+import { checkNumbers, read, storedOf } from "./state.js";
 
 /** The lifetime of the random idempotency key that makes a send without the user's own key safe to retry. */
 const REPEAT_WINDOW_MS = 3_600_000;
@@ -113,7 +115,6 @@ export class Actors {
 
   constructor(
     private readonly link: Link,
-    private readonly limits: LimitCheck,
     private readonly namespace?: string,
     private readonly telemetry?: Telemetry,
   ) {
@@ -125,8 +126,10 @@ export class Actors {
     const { connection } = this.link;
     const place = this.#place(to);
     const { actor } = to;
-    const stateOf = async (stored: Wire["ActorSnapshot"]) =>
-      actor.state ? await read(actor, storedOf(stored)) : stored.state;
+    const stateOf = async (stored: Wire["ActorSnapshot"]) => {
+      if (mayBeRounded(stored.state)) checkNumbers(actor, await this.#stateText(to));
+      return actor.state ? await read(actor, storedOf(stored)) : stored.state;
+    };
     const ask: ActorHandle["ask"] = calls(actor, (...call) => this.#ask(to, ...call));
     return {
       ...(ask as object),
@@ -147,6 +150,13 @@ export class Actors {
         return connection.call("issue_actor_token", { ...place, ...terms }, { repeatable: true });
       },
     };
+  }
+
+  /** Reads the JSON of a state without parsing it. */
+  async #stateText(to: AnyAddress): Promise<string> {
+    const { connection } = this.link;
+    const { state = "null" } = membersOf(await connection.send(route("read_actor", this.#place(to)), textOf));
+    return toText(await connection.codec.decode(utf8(state)));
   }
 
   #place({ actor: { name }, key }: AnyAddress) {
@@ -171,6 +181,7 @@ export class Actors {
       if (state !== "completed") {
         throw new ExecutionFailed(execution.id, state, category?.replace(REJECTED, "") ?? state, reason ?? "");
       }
+      if (mayBeRounded(result)) return await execution.result({ timeout, signal });
       return await decode(JSON.stringify(result), taskOf(to.actor, method).output, "the result");
     } catch (error) {
       if (!(error instanceof ExecutionFailed && execution.duplicate)) throw error;
@@ -191,7 +202,7 @@ export class Actors {
     const { idempotencyKey, refuseDifferent, within, ...own } = options;
     const { connection, logger } = this.link;
     const task = taskOf(to.actor, method);
-    const made = message(to, method, argument, own, logger, connection.codec);
+    const made = message(to, method, argument, own, connection.codec);
     made.policy = { trace_context: traceContext(this.telemetry), ...made.policy };
 
     if (within) {
@@ -201,7 +212,6 @@ export class Actors {
     }
 
     const sent = await this.#sends().post(to.actor.name, to.key, itemOf(made, verb, method, idempotencyKey), waitMs);
-    await this.limits.check(made.policy);
 
     // This spelling needs no quotes in a shell.
     const id = sent.execution_id.replace(/^\{fp:(\d+)\}:/, "fp$1-");

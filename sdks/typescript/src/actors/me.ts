@@ -84,9 +84,9 @@ export function meOf(activation: Activation, sentAt: number | null | undefined, 
   const { now } = lease.task.actor!;
   const tell = (to: AnyAddress | TaskLike = address, payload?: unknown, options: Policy = {}) => {
     if (typeof to === "string" || !("actor" in to)) {
-      return activation.tell(posted(request(to, payload, childPolicy(options), lease.log, lease.codec), lease.codec));
+      return activation.tell(posted(request(to, payload, childPolicy(options), lease.codec), lease.codec));
     }
-    return calls(to.actor, (...call) => activation.tell(message(to, ...call, lease.log, lease.codec), to));
+    return calls(to.actor, (...call) => activation.tell(message(to, ...call, lease.codec), to));
   };
 
   return {
@@ -111,7 +111,7 @@ export function meOf(activation: Activation, sentAt: number | null | undefined, 
       return calls(address.actor, (method, argument, options: TellOptions) => {
         if (options.idempotencyKey !== undefined)
           throw new TypeError("remind() does not accept idempotencyKey: reminders are unique by name");
-        activation.remind({ ...change, message: message(address, method, argument, options, lease.log, lease.codec) });
+        activation.remind({ ...change, message: message(address, method, argument, options, lease.codec) });
       });
     },
     forget: (name) => activation.remind({ name }),

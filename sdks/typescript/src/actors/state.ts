@@ -7,7 +7,7 @@
 // of the state's layout. A default is *unstable* if each read generates it anew, as with a random id or the time.
 import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
-import { decode, sizeOf } from "../core/codec.js";
+import { decode, isRounded, sizeOf } from "../core/codec.js";
 import { LeaseholdError, messageOf } from "../core/errors.js";
 import { builtin } from "../core/node.js";
 import type { Actor, AnyActor } from "./actor.js";
@@ -27,12 +27,8 @@ export function storedOf({ state, schema }: Wire["ActorSnapshot"]): Stored {
 
 /** Refuses JSON with an integer that another language has stored, and that JavaScript would write back rounded. */
 export function checkNumbers({ name }: AnyActor, json: string): void {
-  // Only a number with at least 16 digits can exceed 2^53. The loop also matches strings, to skip digits inside them.
-  if (!/[:,[]\s*-?\d{16}/.test(json)) return;
-  for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\d[\d.eE+-]*/g)) {
-    if (/^\d{16,}$/.test(token) && String(Number(token)) !== token) {
-      throw new Unreadable(`the state of ${name} has a number that JavaScript would round; store it as a string`);
-    }
+  if (isRounded(json)) {
+    throw new Unreadable(`the state of ${name} has a number that JavaScript would round; store it as a string`);
   }
 }
 

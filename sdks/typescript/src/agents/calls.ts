@@ -9,15 +9,16 @@ import { deferred } from "../core/time.js";
 import type { RunOptions } from "../steps/tries.js";
 import type { RunState } from "../steps/state.js";
 import type { Steps } from "../steps/api.js";
-import { Wait } from "../steps/wait.js";
+import { hasBegun, Wait } from "../steps/wait.js";
 import { type Context, reserve } from "../worker/context.js";
 import { type Current, current, currentStep, currentSteps } from "../worker/current.js";
 import { Words } from "../worker/words.js";
 import { currentBranch } from "./branch.js";
 import { judged, revive } from "./failures.js";
 import { Inner } from "./inner.js";
+import type { Input } from "./input.js";
 import { labelOf, Names } from "./names.js";
-import { type Input, Runs } from "./runs.js";
+import { Runs } from "./runs.js";
 import { Tries } from "./tries.js";
 
 const SUBJECT_BYTES_MAX = 4096;
@@ -28,6 +29,13 @@ const MODEL_RETRIES = 15;
 /** The least pauses before each retry of an inner agent. They are long, as its outer step has only three retries. */
 const INNER_PAUSES_MS = [1000, 30_000, 300_000];
 
+const UNCOUNTED =
+  "the model does not report token usage, so the agent's budget cannot be enforced; " +
+  "set the agent's option reserve to the tokens that such a call should count as, or remove its budget";
+
+/** Blocks the agent of a run that has ended. */
+const never = () => new Promise<never>(() => {});
+
 /** The options of `durable`. */
 export interface AgentOptions {
   /**
@@ -35,29 +43,18 @@ export interface AgentOptions {
    *
    * Unnamed runs of an agent called `support` are numbered `support`, `support#2` and so on. When the handler resumes,
    * the adapter matches each agent run to its stored steps by its input: the prompt, context, model, call options and
-   * any fixed instructions. Sequential agent runs are also matched by their order. Parallel agent runs with equal input
-   * are matched by the branch that started them. A branch is an index in `Promise.all`, `allSettled` or `any`, so add
-   * new branches at the end.
+   * any fixed instructions. Sequential agent runs are also matched by their order.
    *
-   * Without names, matching is uncertain in these cases:
+   * A parallel agent run needs its own name, such as an order's id, unless its input identifies it. The execution parks
+   * before the run calls its model in these cases:
    *
-   * - If the input of a parallel agent run has changed, for example through a deploy or a timestamp, the adapter
-   *   matches the other branches first. It then uses the most similar stored agent run that is left, and logs a
-   *   warning.
-   * - A stored agent run may belong either to a branch that a deploy has changed, or to a slower branch that has not
-   *   called the agent yet. The execution then parks.
-   * - Branches may not identify their agent runs, as in a pool of tasks that share a queue. If agent runs with equal
-   *   input then start in another order, the execution parks.
-   * - The adapter cannot detect the branch of `streamText` or of a queued callback, and matches equal inputs by
-   *   starting order. If such agent runs overlap and their order depends on I/O outside a step, the worker logs a
-   *   warning, and the execution parks when it resumes.
+   * - The agent has `prepareCall` or `prepareStep`, and runs in `Promise.all`, `allSettled` or `any`.
+   * - Another parallel run of the agent has equal input.
+   * - The input has changed, for example through a timestamp, and the rest of it does not single out a stored run.
    *
-   * Agent runs with equal input are interchangeable if they have fixed instructions and called no tool. Swapping their
-   * answers is harmless, so the execution does not park for them.
-   *
-   * A parked execution keeps trying to resume. It continues once the branches start in an order that the adapter can
-   * match, or you roll back the deploy. If you add names while it is parked, its agent runs start over with new
-   * idempotency keys, so tools may repeat their side effects.
+   * Add the names and deploy, and the execution continues. A run that has already stored steps keeps them, with their
+   * idempotency keys. The adapter finds them by the run's input and by its index in `Promise.all`, so do not change the
+   * prompt or reorder the branches in the same deploy.
    *
    * If several inner agents call the same tool with the same arguments, each call gets its own idempotency key. On a
    * retry, the adapter matches the keys to the agents by their input and their parallel branch. If the match is
@@ -69,11 +66,18 @@ export interface AgentOptions {
   name?: string;
   /** Counts the `tokens` of each model call. */
   budget?: string;
-  /** The tokens that the budget must have left before a model call. The default is 1. */
+  /**
+   * The tokens that the budget must have left before a model call. The default is 1.
+   *
+   * A call whose response reports no usage counts as this many tokens. Without this option, it parks the execution.
+   */
   reserve?: number;
   /** The wait for a tool that needs approval. The default is `Wait.approval()`. */
   approval?: Wait;
-  /** Shows a tool's arguments in the subject of its approval, which is never encrypted. The default is true. */
+  /**
+   * Shows a tool's arguments in the subject of its approval, which is never encrypted. The default is true. With
+   * encryption there is no default, and the execution parks until you choose.
+   */
   showArguments?: boolean;
   /**
    * By default the model's text goes to the execution's stream once it has passed the agent's transforms. With true it
@@ -135,9 +139,7 @@ export class Calls {
     this.#name = labelOf({ name: id, ...options }.name ?? "agent");
     this.#steps = currentSteps();
     if (!shared.has(handler.ctx)) shared.set(handler.ctx, { runs: new Map(), asking: Promise.resolve() });
-    const { runs } = shared.get(handler.ctx)!;
-    this.#runs = runs.get(this.#name) ?? new Runs(this.#state, this.#name, (message) => this.warnOnce(message));
-    runs.set(this.#name, this.#runs);
+    this.#runs = this.#runsOf(this.#name);
 
     if (!this.#steps) this.#inner = new Inner(this.#state, currentStep()!, this.#name, input, contexts);
 
@@ -148,10 +150,24 @@ export class Calls {
     });
     this.claimed = found.promise.then(async () => {
       if (this.#inner) this.#inner.locate(input.branch, options.name);
-      else this.#name = await this.#runs.claim(input, options.name !== undefined);
+      else this.#name = await this.#claim(labelOf(id ?? "agent"));
     });
     // This prevents an unhandled rejection. The first model call awaits the promise, but perhaps several turns later.
     void Promise.allSettled([this.claimed]);
+  }
+
+  #runsOf(label: string): Runs {
+    const { runs } = shared.get(this.handler.ctx)!;
+    if (!runs.has(label)) runs.set(label, new Runs(this.#state, label, (message) => this.warnOnce(message)));
+    return runs.get(label)!;
+  }
+
+  /** Returns the prefix of this run's step names. `unnamed` is the label that the run would have without its name. */
+  async #claim(unnamed: string): Promise<string> {
+    const isNamed = this.options.name !== undefined;
+    const mayAdopt = isNamed && unnamed !== this.#name;
+    const adopted = mayAdopt ? await this.#runsOf(unnamed).adopt(this.#runs, this.input) : undefined;
+    return adopted ?? this.#runs.claim(this.input, isNamed);
   }
 
   /** Begins an agent run. Returns `undefined` outside a handler, and throws in a handler that takes no steps. */
@@ -224,7 +240,7 @@ export class Calls {
     const body = async () => {
       const words = isShown && !isHeld ? new Words(this.handler.lease) : undefined;
       // The input is stored with the response, so that a later run can tell which agent run these steps belong to.
-      return { ...this.input, isHeld: isHeld || undefined, response: await this.#counted(ask, words) };
+      return { ...this.input, isHeld: isHeld || undefined, ...(await this.#counted(ask, words)) };
     };
     const options = { retries: this.#state.settings.stepDefaults?.retries ?? MODEL_RETRIES };
     const stored = await this.run("model", body, options).catch(async (error: unknown) => {
@@ -232,8 +248,13 @@ export class Calls {
       throw error;
     });
     if (stored.prompt !== this.input.prompt) {
-      const remedy = "build the prompt from step results, and give each parallel run its own name";
+      const remedy = "build the prompt from step results";
       this.warnOnce(`resumes the agent "${this.#name}" with stored responses to a different prompt; ${remedy}`);
+    }
+    if (stored.isUncounted && this.options.budget !== undefined && this.options.reserve === undefined) {
+      this.#state.end({ type: "misuse", reason: UNCOUNTED });
+      // An inner agent goes on, because the execution can park only once the outer step has ended.
+      if (this.#steps) await never();
     }
     this.isLegacy = stored.settings === undefined;
     this.#isHeld = !!stored.isHeld;
@@ -241,15 +262,14 @@ export class Calls {
   }
 
   /** Makes a model call within the budget, and classifies its error. Tokens are counted even if the call fails. */
-  async #counted<T>(ask: Ask<T>, words?: Words): Promise<T> {
+  async #counted<T>(ask: Ask<T>, words?: Words): Promise<{ response: T; isUncounted?: true }> {
     const { budget, reserve: least = 1 } = this.options;
     const reserved = budget === undefined ? undefined : await reserve(this.handler.lease, budget, { tokens: least });
     let tokens = 0;
     try {
       const response = await ask((more) => (tokens += more), words);
-      if (reserved && !tokens)
-        this.warnOnce("calls a model that does not report token usage, so the budget is not enforced");
-      return response;
+      tokens ||= this.options.reserve ?? 0;
+      return { response, isUncounted: reserved && !tokens ? true : undefined };
     } catch (error) {
       const retryCount = this.#inner && Math.min(this.#inner.outer.retryCount, INNER_PAUSES_MS.length - 1);
       throw judged(error, this.input, retryCount === undefined ? 0 : INNER_PAUSES_MS[retryCount]!);
@@ -273,16 +293,28 @@ export class Calls {
       const reason = `${tool} needs approval inside a step, which cannot wait; ${remedy}`;
       throw new Permanent(reason, { category: "wait_refused" });
     }
-    if (showArguments === undefined && this.handler.lease.codec.layers.length > 0 && !("subject" in approval.rules)) {
-      const remedy = "set showArguments: false on the agent to hide them, or true to silence this warning";
-      this.warnOnce(`stores the arguments of "${tool}" unencrypted, so that approvers can read them; ${remedy}`);
-    }
     const name = [this.#name, this.#names.take(`${tool}/${id}/approval`)] as const;
     const whole = showArguments === false ? tool : `${tool} ${JSON.stringify(input)}`;
     const subject = sizeOf(whole) > SUBJECT_BYTES_MAX ? `(cut from ${sizeOf(whole)} bytes) ${whole}` : whole;
     const turn = shared.get(this.handler.ctx)!;
-    const resumed = turn.asking.then(() => steps.wait(name, { ...approval, rules: { subject, ...approval.rules } }));
+    const isUndecided =
+      showArguments === undefined && this.handler.lease.codec.layers.length > 0 && !("subject" in approval.rules);
+    const resumed = turn.asking.then(async () => {
+      if (isUndecided) await this.#refuseToShow(tool, name.join("/"));
+      return steps.wait(name, { ...approval, rules: { subject, ...approval.rules } });
+    });
     turn.asking = Promise.allSettled([resumed]);
     return (await this.#runs.starts.during(this.input, () => resumed)).isApproved;
+  }
+
+  /** Parks the execution instead of storing a tool's arguments unencrypted, unless the wait has already stored them. */
+  async #refuseToShow(tool: string, wait: string): Promise<void> {
+    // If the server cannot say, parking is safe, and the next run asks again.
+    if (await this.#state.hold(hasBegun(this.#state, wait).catch(() => false))) return;
+
+    const fault = `the approval of "${tool}" would store the tool's arguments unencrypted`;
+    const remedy = "set showArguments: true on the agent to let approvers read them, or false to hide them";
+    this.#state.end({ type: "misuse", reason: `${fault}; ${remedy}` });
+    return never();
   }
 }

@@ -6,7 +6,7 @@
 import { fitted, sizeOf } from "../core/codec.js";
 import { Delay, isRejection, LeaseholdError, messageOf, Permanent, StepFailed, Transient } from "../core/errors.js";
 import { isLockout } from "../worker/lease.js";
-import type { Input } from "./runs.js";
+import type { Input } from "./input.js";
 
 const MESSAGE_BYTES_MAX = 1600;
 const RETRY_AFTER_MS_MAX = 86_400_000;

@@ -16,7 +16,7 @@ import type { RunState } from "../steps/state.js";
 import { asStep, currentStep } from "../worker/current.js";
 import { type Agent, InnerNames } from "./inner-names.js";
 import { digest, labelOf, numbered } from "./names.js";
-import type { Input } from "./runs.js";
+import type { Input } from "./input.js";
 import { hasChangesOf, initialDataOf } from "./tries.js";
 
 /** The digests that tell apart the runs with one name, prompt and settings. */

@@ -2,20 +2,23 @@
 //
 // Runs are numbered in the order in which they first started. A run takes the stored run with the same input. If there
 // is none, it is either new or its input has changed, so it first lets the other branches claim their runs.
-// Among runs with equal input, the branch decides. If that leaves a doubt, the execution parks, unless those runs have
-// fixed settings and have called no tool.
+//
+// Parallel branches may start in any order, so only a run's name or its input can prove a match. If neither does, the
+// execution parks before the run calls its model. Two kinds of stored runs keep the most likely match instead, because
+// their calls must not be repeated: those of an SDK without that rule, and unnamed ones whose code has since been given
+// a name. The named run then *adopts* the unnamed one. Among such runs with equal input, the branch decides.
 //
 // An *agent run* is one call of an AI agent's `generate` or `stream`, and below it is just called a run. Its *branch*
 // is its index in a surrounding `Promise.all`. A *claim* here is a run's request for its number, which begins its step
 // names.
 import { deferred, type Deferred, within } from "../core/time.js";
-import { INNER, type Step } from "../steps/journal.js";
+import { INNER } from "../steps/journal.js";
 import { PATIENCE_MS } from "../steps/order.js";
 import type { RunState } from "../steps/state.js";
-import { detailOf } from "./failures.js";
+import { DIGESTS, type Input, isElsewhere, isSingledOut, matches } from "./input.js";
 import { digest, numbered } from "./names.js";
-import type { Response } from "./responses.js";
 import { mark, Starts } from "./starts.js";
+import { StoredRuns } from "./stored-runs.js";
 
 /** How long a run with a known prompt waits for other branches, unless one of them is in `steps.busy`. */
 const SHORT_WAIT_MS = 1000;
@@ -26,48 +29,22 @@ const AMBIGUOUS = "may belong to a parallel run with equal input, because the ru
 const MOVED =
   "belong to a branch that has not reached the agent yet, or has moved; if a deploy moved it, restore its position";
 
-const DIGESTS = ["prompt", "settings", "context", "model", "options"] as const;
-
-/** The digests that tell runs apart. Each model call stores them. 0.3.0 stored the first, and 0.4.0 the first three. */
-export interface Input extends Partial<Record<(typeof DIGESTS)[number], string>> {
-  /** The earlier runs whose input has changed to this one. They would otherwise take this run's steps after a resume. */
-  sameAs?: number[];
-  /** The position of the branch that started the run, if it is known. */
-  branch?: string;
-  /** Set if a hook may add instructions that no digest covers. */
-  isDynamic?: true;
-}
-
 interface Claim {
   input: Input;
   isNamed: boolean;
-  resolve(name: string): void;
+  /** The name of a run that only looks for an unnamed run to adopt. It gets `undefined` if there is none. */
+  adopter?: string;
+  resolve(name: string | undefined): void;
 }
-
-/** Reads the input that was stored with a model call's response or error. */
-function inputOf(step: Step | undefined): Input | undefined {
-  if (step?.kind === "failed") return detailOf(step.failure.reason)?.input ?? {};
-  if (step?.kind !== "result" || typeof step.value !== "string") return undefined;
-  const stored = Object(JSON.parse(step.value)) as Input;
-  const keys = [...DIGESTS, "sameAs", "branch", "isDynamic"] as const;
-  return Object.fromEntries(keys.filter((key) => key in stored).map((key) => [key, stored[key]]));
-}
-
-/** Returns true if a stored input equals `input`. Digests that an older version did not store are ignored. */
-function matches(stored: Input, input: Input): boolean {
-  if (stored.prompt !== input.prompt) return false;
-  if (stored.settings && stored.context !== input.context) return false;
-  return DIGESTS.every((key) => stored[key] === undefined || stored[key] === input[key]);
-}
-
-/** Returns true if the branches of both are known and differ. */
-const isElsewhere = (stored: Input, input: Input) =>
-  !!stored.branch && !!input.branch && stored.branch !== input.branch;
 
 /** The runs of the agents with one name, in one run of a handler. */
 export class Runs {
   /** The stored runs that nobody has claimed, in the order of their numbers. */
-  readonly #stored = new Map<number, Input>();
+  readonly #stored: Map<number, Input>;
+  readonly #journal: StoredRuns;
+  readonly #isChecked: boolean;
+  /** The unclaimed runs that named runs have adopted in earlier runs of the handler. */
+  #adopted?: { number: number; input: Input; adopter: string }[];
   readonly #claimed = new Set<number>();
   /** The runs that were claimed with a different input than the stored one. */
   readonly #reassigned: { number: number; stored: Input; input: Input }[] = [];
@@ -93,67 +70,124 @@ export class Runs {
     private readonly label: string,
     private readonly warn: (message: string) => void,
   ) {
-    const numbers = new Set<number>();
-    for (const step of state.journal.steps.keys()) {
-      const name = step.startsWith(INNER) ? step.slice(INNER.length) : step;
-      const match = name.startsWith(label) && /^(?:#(\d+))?\/(model|start)$/.exec(name.slice(label.length));
-      if (match) numbers.add(Number(match[1] ?? 1));
-    }
-
-    for (const number of [...numbers].sort((a, b) => a - b)) {
-      const input = this.#storedInput(number);
-      if (!input) continue;
-      for (const same of input.sameAs ?? [])
-        this.#stored.set(same, { ...input, branch: this.#stored.get(same)?.branch });
-      this.#stored.set(number, input);
-    }
+    this.#journal = new StoredRuns(state.journal, label);
+    this.#stored = new Map(this.#journal.inputs);
+    this.#isChecked = this.#journal.areChecked();
 
     for (const [number, input] of this.#stored) {
-      const hasTools = this.#response(number)?.content.some(({ type }) => type === "tool-call");
+      const hasTools = this.#journal.response(number)?.content.some(({ type }) => type === "tool-call");
       if (hasTools || input.isDynamic) this.#distinct.push(input);
     }
   }
 
-  /** Returns the name that the steps of a run with this input begin with. It may set `input.sameAs`. */
-  claim(input: Input, isNamed: boolean): Promise<string> {
-    return new Promise((resolve) => {
-      const isTaken = this.#reassigned.some(({ stored }) => matches(stored, input));
-      if (isTaken && this.#matching(input).length === 0) return this.#park(TAKEN);
-      if (this.#isAmbiguous(input) && this.#mayDiffer(input)) return this.#park(AMBIGUOUS);
+  /** Returns the name that the steps of a run with this input begin with. It may add to `input`. */
+  async claim(input: Input, isNamed: boolean): Promise<string> {
+    const name = await new Promise<string | undefined>((resolve) => {
+      const startsUnordered = this.#startsUnordered(input);
+      if (this.#isChecked) {
+        input.isChecked = true;
+        if (this.#hasEqual(input, startsUnordered)) return this.#refuse("another run has equal input");
+      } else if (startsUnordered) {
+        mark(this.state, this.#markName("unordered", input));
+      }
+      this.#enqueue({ input, isNamed, resolve });
+    });
+    return name!;
+  }
 
-      this.#noteStart(input);
-      this.#waiting.add({ input, isNamed, resolve });
-      this.#assignCertain();
-      this.#isParallel ||= this.#waiting.size > 1;
-      if (this.#hasTimedOut) this.#assignRest();
-      if (this.#waiting.size > 0 && !this.#allAssigned) void this.state.hold(this.#waitForBranches());
+  /** Returns the unnamed run that the run `adopter` has stored before it had its name, if any. */
+  async adopt(adopter: Runs, input: Input): Promise<string | undefined> {
+    this.#adopted ??= this.#setAdoptedAside();
+    const own = this.#adopted.filter((run) => run.adopter === adopter.label);
+    const earlier = own.find((run) => matches(run.input, input)) ?? own[0];
+    if (earlier) {
+      this.#adopted = this.#adopted.filter((run) => run !== earlier);
+      return numbered(this.label, earlier.number);
+    }
+
+    if (this.#stored.size === 0 || adopter.#journal.hasStarted) return undefined;
+    return new Promise((resolve) => this.#enqueue({ input, isNamed: false, adopter: adopter.label, resolve }));
+  }
+
+  #setAdoptedAside(): { number: number; input: Input; adopter: string }[] {
+    return [...this.#stored].flatMap(([number, input]) => {
+      const adopter = this.#journal.adopter(number);
+      if (adopter === undefined) return [];
+
+      this.#stored.delete(number);
+      this.#claimed.add(number);
+      return [{ number, input, adopter }];
     });
   }
 
-  /**
-   * Warns if this run starts beside an equal one, and not in reaction to a step. Their order may then differ after a
-   * resume, so the journal records that it cannot be trusted.
-   */
-  #noteStart(input: Input): void {
-    const hasTwin = this.starts.add(input).some((other) => matches(other, input) && !isElsewhere(other, input));
-    if (!hasTwin || this.state.order.isReacting || this.state.stop) return;
+  #enqueue(claim: Claim): void {
+    const { input } = claim;
+    const isTaken = this.#reassigned.some(({ stored }) => matches(stored, input));
+    if (isTaken && this.#matching(input).length === 0) return this.#park(TAKEN);
+    if (this.#isAmbiguous(input) && this.#mayDiffer(input)) return this.#park(AMBIGUOUS);
 
-    const risk = "they may be unable to resume";
-    this.warn(`has parallel runs of the agent "${this.label}" with equal input, so ${risk}; give each its own name`);
-    mark(this.state, this.#unorderedName(input));
+    this.#waiting.add(claim);
+    this.#assignCertain();
+    this.#isParallel ||= this.#waiting.size > 1;
+    if (this.#hasTimedOut) this.#assignRest();
+    if (this.#waiting.size > 0 && !this.#allAssigned) void this.state.hold(this.#waitForBranches());
   }
 
-  /** Names the journal entry which says that the runs with this input have started in no fixed order. */
-  #unorderedName(input: Input): string {
-    return `${INNER}${this.label}/unordered/${digest(JSON.stringify(input, [...DIGESTS]))}`;
+  /**
+   * Returns true if this run starts beside an equal one, and not in reaction to a step. Their order may then differ
+   * after a resume.
+   */
+  #startsUnordered(input: Input): boolean {
+    const hasTwin = this.starts.add(input).some((other) => matches(other, input) && !isElsewhere(other, input));
+    return hasTwin && !this.state.order.isReacting && !this.state.stop;
+  }
+
+  /** Returns true if a parallel run has the same input, in this run of the handler or an earlier one. */
+  #hasEqual(input: Input, startsUnordered: boolean): boolean {
+    const name = this.#markName("equal", input);
+    const others = [...this.#assigned, ...this.#waiting].map((other) => other.input);
+    const hasEqual = startsUnordered || others.some((other) => matches(other, input) && isElsewhere(other, input));
+    // Without this entry, the branch that comes first in the next run would get the stored steps.
+    if (hasEqual && !this.state.stop) mark(this.state, name);
+    return hasEqual || this.state.journal.steps.has(name);
+  }
+
+  /** Names the journal entry which says that parallel runs with this input are equal, or have no fixed order. */
+  #markName(fact: "equal" | "unordered", input: Input): string {
+    return `${INNER}${this.label}/${fact}/${digest(JSON.stringify(input, [...DIGESTS]))}`;
+  }
+
+  /** Returns the reason why a run needs its own name to get the stored run `stored`, or to start without one. */
+  #whyUnidentified({ input, isNamed }: Claim, stored?: Input): string | undefined {
+    if (!stored) return input.isDynamic && input.branch && !isNamed ? "a hook may change its instructions" : undefined;
+    if (!stored.prompt || matches(stored, input) || !this.#isBeside(stored, input)) return undefined;
+
+    const all = [...this.#journal.inputs.values()];
+    const isIdentified = (isNamed && all.every((one) => !isElsewhere(one, stored))) || isSingledOut(stored, input, all);
+    return isIdentified ? undefined : "its input differs from the stored input";
+  }
+
+  /** Returns true if a run is parallel to others, or was when it was stored. */
+  #isBeside(stored: Input, input: Input): boolean {
+    return this.#isParallel || !!input.branch || !!stored.branch;
+  }
+
+  #refuse(cause: string): void {
+    const fault = `a parallel run of the agent "${this.label}" could get another run's stored answers`;
+    this.#end(`${fault}, because ${cause}; give each run its own name with the option name`);
+  }
+
+  #park(fault: string): void {
+    this.#end(
+      `the stored calls of the agent "${this.label}" ${fault}. To start these runs over, change the agent's id`,
+    );
   }
 
   /**
    * Parks the execution, and leaves all waiting claims unresolved. A later run of the handler may find a clear order.
    */
-  #park(fault: string): void {
-    const remedy = "To start these runs over, give each its own name";
-    this.state.end({ type: "misuse", reason: `the stored calls of the agent "${this.label}" ${fault}. ${remedy}` });
+  #end(reason: string): void {
+    this.state.end({ type: "misuse", reason });
     for (const claim of this.#waiting) this.#remove(claim);
   }
 
@@ -169,7 +203,7 @@ export class Runs {
 
   /** Returns true if neither its branch nor its order tells which of the runs with this input is its own. */
   #isAmbiguous(input: Input): boolean {
-    if (this.state.journal.steps.has(this.#unorderedName(input))) return true;
+    if (this.state.journal.steps.has(this.#markName("unordered", input))) return true;
     if (!input.branch) return false;
 
     const equal = this.#assigned.filter((one) => matches(one.input, input));
@@ -261,14 +295,22 @@ export class Runs {
     const arrived = [...this.#assigned, ...this.#waiting];
     // Its own branch may still be on its way, for example behind a lock.
     const isAwaited = isElsewhere(stored, claim.input) && !arrived.some(({ input }) => input.branch === stored.branch);
-    if (isAwaited && !this.#hasOwnName(claim)) {
-      const mayRepeat = [...this.#stored.keys()].some((other) => this.#response(other));
+    if (claim.adopter !== undefined) {
+      const isSamePrompt = stored.prompt === claim.input.prompt;
+      if (isAwaited || (!isSamePrompt && isElsewhere(stored, claim.input)))
+        return this.#assign(claim, this.#next(true));
+      if (!isSamePrompt && !this.#isBeside(stored, claim.input)) {
+        const fault = `the run "${claim.adopter}" is either new, or continues an unnamed run with a different prompt`;
+        return this.#end(`${fault}; if it is new, give its agent another id, and otherwise remove the run's name`);
+      }
+    } else if (isAwaited && !this.#hasOwnName(claim)) {
+      const mayRepeat = [...this.#stored.keys()].some((other) => this.#journal.response(other));
       return mayRepeat ? this.#park(MOVED) : this.#assign(claim, this.#next(true));
     }
 
     // A changed prompt has its own warning.
-    if (score > 0) {
-      const remedy = "unless a deploy changed them, compute them in steps and give each parallel run its own name";
+    if (score > 0 && !this.#isBeside(stored, claim.input)) {
+      const remedy = "unless a deploy changed them, compute them in steps";
       this.warn(`resumes the agent "${this.label}" with different settings or context; ${remedy}`);
     }
     this.#reassigned.push({ number, stored, input: claim.input });
@@ -296,18 +338,33 @@ export class Runs {
   }
 
   #assign(claim: Claim, number: number): void {
+    const stored = this.#stored.get(number);
+    if (claim.adopter === undefined) {
+      const cause = this.#isChecked && this.#whyUnidentified(claim, stored);
+      if (cause) return this.#refuse(cause);
+    } else if (stored) {
+      this.state.push({
+        kind: "result",
+        name: this.#journal.adoptionName(number),
+        value: JSON.stringify(claim.adopter),
+      });
+    } else {
+      claim.resolve(undefined);
+      return this.#remove(claim);
+    }
+
     const same = this.#reassigned.filter((run) => run.number < number && matches(run.input, claim.input));
     if (same.length > 0) claim.input.sameAs = same.map((run) => run.number);
 
     // This run may get a response before the previous one, whose input must be in the journal by then.
     const previous = this.#previous;
-    if (previous && !this.state.stop && !this.#storedInput(previous.number)?.prompt) {
-      const name = this.#startName(previous.number);
+    if (previous && !this.state.stop && !this.#journal.input(previous.number)?.prompt) {
+      const name = this.#journal.startName(previous.number);
       this.state.push({ kind: "result", name, value: JSON.stringify(previous.input) });
     }
     this.#previous = { number, input: claim.input };
 
-    this.#assigned.push({ input: claim.input, owner: this.#stored.get(number)?.branch });
+    this.#assigned.push({ input: claim.input, owner: stored?.branch });
     this.#stored.delete(number);
     this.#claimed.add(number);
     claim.resolve(numbered(this.label, number));
@@ -332,26 +389,5 @@ export class Runs {
     let number = 1;
     while (this.#claimed.has(number) || (skipsStored && this.#stored.get(number)?.prompt)) number++;
     return number;
-  }
-
-  /** Names the journal entry that records a run's input before the run has a response. */
-  #startName(number: number): string {
-    return `${INNER}${numbered(this.label, number)}/start`;
-  }
-
-  #response(number: number): Response | undefined {
-    const step = this.state.journal.steps.get(`${numbered(this.label, number)}/model`);
-    if (step?.kind !== "result" || typeof step.value !== "string") return undefined;
-    return (Object(JSON.parse(step.value)) as { response?: Response }).response;
-  }
-
-  /**
-   * Returns the input of a stored run. The one in its first response counts before the one in its start entry, because
-   * a run with a different input may have taken the number over since the start.
-   */
-  #storedInput(number: number): Input | undefined {
-    const { steps } = this.state.journal;
-    const answered = inputOf(steps.get(`${numbered(this.label, number)}/model`));
-    return answered?.prompt ? answered : (inputOf(steps.get(this.#startName(number))) ?? answered);
   }
 }

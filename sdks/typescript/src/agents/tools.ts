@@ -3,6 +3,7 @@
 // takes the same path. A tool's *context* is the object that the application passes to it, and that it may change.
 import { messageOf, Permanent, StepFailed } from "../core/errors.js";
 import { builtin } from "../core/node.js";
+import { Unstorable } from "../steps/bugs.js";
 import { currentStep } from "../worker/current.js";
 import type { Calls } from "./calls.js";
 import { type Change, holderOf } from "./context.js";
@@ -67,11 +68,12 @@ class ByCall<T> {
   }
 }
 
+/** A value that cannot be packed needs new code. In a step's body, the error parks the execution. */
 function packed(value: unknown, subject: string): Packed {
   try {
     return pack(value);
   } catch (cause) {
-    throw new Permanent(`${subject} cannot be stored: ${messageOf(cause)}`, { category: "step_refused", cause });
+    throw new Unstorable(`${subject} cannot be stored: ${messageOf(cause)}`);
   }
 }
 

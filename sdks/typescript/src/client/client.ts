@@ -10,7 +10,7 @@ import type { Codec } from "../codec/envelope.js";
 import { encode, toBase64 } from "../core/codec.js";
 import { perRequest } from "../core/edge.js";
 import { hasFault, isRefused, Refused, refuseUnknown } from "../core/errors.js";
-import { type Logger, stderr, warnOnce } from "../core/log.js";
+import { type Logger, stderr } from "../core/log.js";
 import { isUuid, limitId } from "../core/names.js";
 import { type TaskLike, toTask, withPayload } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
@@ -23,8 +23,7 @@ import { type EventOptions, type FeedEvent, subscribe } from "./events.js";
 import { Execution, type Link } from "./execution.js";
 import { Flow } from "./flow.js";
 import { cancelAll, type CancelAllOptions, warnOfOwnGroup } from "./groups.js";
-import { LimitCheck } from "./limits.js";
-import { isOfOmittedLimit, omittedTotal, type QuotaOptions, quotaTerms } from "./quotas.js";
+import { omittedTotal, type QuotaOptions, quotaTerms } from "./quotas.js";
 import { Results } from "./result.js";
 import type { Schedule } from "./schedule.js";
 import { checkWithin, type CreateOptions, toDraft, warnOfDifference } from "./submit.js";
@@ -87,7 +86,6 @@ export class Client {
   readonly #telemetry?: Telemetry;
   /** Returns the batcher of submits. In an edge runtime, each incoming request needs its own. */
   readonly #creator: () => Creator;
-  readonly #limits: LimitCheck;
   readonly #actors: Actors;
 
   constructor(options: ClientOptions = {}) {
@@ -95,13 +93,12 @@ export class Client {
     const { namespace, telemetry, url, token, caFile, proxy, fetch, codec, logger = stderr, ...rest } = options;
     refuseUnknown(rest, "A client");
     const connection = new CodedConnection({ url, token, caFile, proxy, fetch }, codec);
-    this[link] = { connection, results: new Results(connection), logger, warnOnce: warnOnce(logger) };
+    this[link] = { connection, results: new Results(connection), logger };
     this.#namespace = namespace;
     this.#telemetry = telemetry;
     const queues = new TicketQueues();
     this.#creator = perRequest(() => new Creator(connection, new TicketHolder(queues)));
-    this.#limits = new LimitCheck(this[link]);
-    this.#actors = new Actors(this[link], this.#limits, namespace, telemetry);
+    this.#actors = new Actors(this[link], namespace, telemetry);
   }
 
   /** Creates an execution, and returns once it is durable. Concurrent submits share one request. */
@@ -116,7 +113,7 @@ export class Client {
     const trace_context = traceContext(this.#telemetry);
     // A transaction must not wait for the server, which may be down.
     const now = within ? () => Promise.resolve(Date.now()) : this[link].connection.now;
-    const draft = toDraft(task, payload, rest, now, this[link].logger, this[link].connection.codec);
+    const draft = toDraft(task, payload, rest, now, this[link].connection.codec);
     const { create } = draft;
     create.namespace = this.#namespace;
     warnOfOwnGroup(create.policy?.group);
@@ -129,7 +126,6 @@ export class Client {
     }
 
     const { id, differs } = await this.#creator().create(draft);
-    if (create.policy) await this.#limits.check(create.policy, { ...toTask(task).policy, ...rest });
     // Only a plain idempotency key gets the warning. `singleton`, `replacing` and `debounce` expect submits that
     // differ.
     const isPlain = rest.idempotencyKey !== undefined && (create.policy?.on_duplicate ?? "keep") === "keep";
@@ -187,7 +183,7 @@ export class Client {
 
   /** Answers a wait, with a waitpoint that its `notify` was given. */
   async signal(to: Waitpoint, name: string, value?: unknown, { by }: { by?: string } = {}): Promise<void> {
-    const encoded = encode(value, "the signal's value", this[link].logger);
+    const encoded = encode(value, "the signal's value");
     const content = typeof encoded === "object" ? { payload: toBase64(encoded) } : { payload_json: value };
     const target = { execution_id: to.executionId, waitpoint_id: to.id, waitpoint_token: to.token };
     const signal = { signal_name: name, source_identity: by, idempotency_key: crypto.randomUUID(), ...content };
@@ -270,8 +266,6 @@ export class Client {
       // The first update leaves the stored totals alone unless they are given, so those are lifted separately.
       const omitted = omittedTotal(status, options);
       if (omitted) await this.call("update_quota_policy", omitted);
-      for (const warning of status.warnings ?? [])
-        if (!isOfOmittedLimit(warning, options)) this[link].logger.warn(warning);
     } catch (error) {
       if (!isRefused(error, "quota_policy_not_found")) throw error;
       await this.createQuota(id, options);
@@ -294,18 +288,18 @@ export class Client {
   /**
    * Calls any operation of the HTTP API by its `operationId`. Path, query and body share one object.
    *
-   * It ignores the client's namespace, and warns about that. Pass `namespace` yourself, or the operation may affect
-   * other namespaces.
+   * It does not add the client's namespace. If the client has one, an operation that takes a `namespace` needs it in
+   * the arguments: a name, or `undefined` for the server's default, which in a filter means all namespaces.
    */
-  call<Name extends Operation>(
+  async call<Name extends Operation>(
     operation: Name,
     args: Arguments<Name>,
     options: { signal?: AbortSignal } = {},
   ): Promise<Answer<Name>> {
     if (this.#namespace && omitsNamespace(operation, args)) {
-      this[link].warnOnce(
-        `call("${operation}") does not add the client's namespace ${JSON.stringify(this.#namespace)}, ` +
-          "so it may access other namespaces; pass the namespace in the arguments.",
+      throw new TypeError(
+        `call("${operation}") does not add the client's namespace, so it could affect other namespaces; ` +
+          `pass namespace: ${JSON.stringify(this.#namespace)}, or namespace: undefined to leave it out on purpose`,
       );
     }
     const { timeout_ms, wait_ms, block_ms, max_wait_ms } = (args ?? {}) as Record<string, number | undefined>;

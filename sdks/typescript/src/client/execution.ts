@@ -17,7 +17,6 @@ export interface Link {
   connection: CodedConnection;
   results: Results;
   logger: Logger;
-  warnOnce: (message: string) => void;
   /** Set in tests. It skips time until an execution has ended, or throws with the reason why it does not. */
   skip?: (id: string, timeoutMs: number | undefined) => Promise<void>;
 }
@@ -57,7 +56,7 @@ export class Execution<Out = unknown> {
     output?: Schema<Out>,
     /** True if the submit has created nothing, because its key names this execution. */
     readonly duplicate = false,
-    /** Where a duplicate departs from this execution: `kind`, `payload`, `lane`, `policy`, or after its removal `unknown`. */
+    /** Where a duplicate departs from this execution: `payload`, `lane`, `policy`, or after its removal `unknown`. */
     readonly differs: readonly string[] = [],
     earlier: readonly string[] = [],
   ) {
@@ -184,7 +183,7 @@ export class Execution<Out = unknown> {
 
   /** Sends a message for `steps.receive`. It may arrive before the handler asks for it. */
   async send(topic: string, value: unknown = null, options: { idempotencyKey?: string } = {}): Promise<void> {
-    const encoded = encode(value, "the message", this.#link.logger);
+    const encoded = encode(value, "the message");
     const content = typeof encoded === "object" ? { value_base64: toBase64(encoded) } : { value };
     const idempotency_key = options.idempotencyKey ?? crypto.randomUUID();
     await this.#api.call("send_message", { ...this.#args, topic, ...content, idempotency_key }, { repeatable: true });
@@ -254,14 +253,22 @@ export class Execution<Out = unknown> {
   /**
    * Runs an ended execution again: its failed steps, or all from the step or scope `from` on.
    * With `keepSteps`, a message keeps its finished steps although its actor's state has changed since.
+   *
+   * A replay that could build on reversed work, such as shipping a refunded order, is refused with the code
+   * `unsafe_replay` unless you pass `force`. With `ifReplays`, it is refused with `replayed_since` unless the execution
+   * has been replayed exactly that many times.
    */
-  async replay({ from, keepSteps }: { from?: string; keepSteps?: boolean } = {}): Promise<void> {
+  async replay(
+    options: { from?: string; keepSteps?: boolean; force?: boolean; ifReplays?: number } = {},
+  ): Promise<void> {
+    const { from, keepSteps, force, ifReplays } = options;
     if (keepSteps && from !== undefined) throw new TypeError("from and keepSteps cannot be combined; pass only one");
+    const args = { ...this.#args, force, if_replays: ifReplays };
     const { warnings } = keepSteps
-      ? await this.#api.call("replay_keeping_steps", this.#args)
+      ? await this.#api.call("replay_keeping_steps", args)
       : from === undefined
-        ? (await this.#api.call("replay_execution", this.#args)).Replayed
-        : await this.#api.call("replay_steps", { ...this.#args, from: firstSeq(await this.steps(), from) });
+        ? (await this.#api.call("replay_execution", args)).Replayed
+        : await this.#api.call("replay_steps", { ...args, from: firstSeq(await this.steps(), from) });
     for (const warning of warnings ?? []) this.#link.logger.warn(`[${this.id}] ${warning}`);
   }
 }

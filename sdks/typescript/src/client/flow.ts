@@ -21,13 +21,11 @@ type Members<Out = unknown> = Member<Out> | readonly Member<Out>[];
 export interface MemberOptions<Sent = unknown> extends Policy {
   /** The members that must succeed first. */
   after?: Members;
-  /** As `after`, and the result of the one that succeeds last becomes the payload. */
+  /** As `after`, and the result becomes the payload. Several need `results` or a `quorum`. */
   takes?: Members<Sent>;
   /** Runs once this many of them have succeeded. */
   quorum?: number;
-  /**
-   * With `quorum`, cancels the upstreams that are still open. If you leave it out, they keep running, with a warning.
-   */
+  /** Says whether to cancel the upstreams that are still open once the `quorum` is met. A quorum needs it. */
   cancelRest?: boolean;
   /** Runs once they have ended in any way. */
   always?: boolean;
@@ -60,11 +58,11 @@ export class Flow {
     options: MemberOptions<NoInfer<Sent>> = {},
   ): Member<Out> {
     const { after = [], takes = [], quorum, cancelRest, always, results, ...policy } = options;
-    this.#warnOfJoin(toTask(task).kind, options);
+    checkQuorum(name, options);
     const on_satisfied = cancelRest ? "cancel_remaining" : "let_run";
     this.request.members.push({
       name,
-      ...request(task, payload, policy, this.#link.logger, this.#link.connection.codec),
+      ...request(task, payload, policy, this.#link.connection.codec),
       after: [after].flat().map((member) => member.name),
       join: quorum === undefined ? undefined : { kind: "quorum", k: quorum, on_satisfied },
       run: always ? "always" : undefined,
@@ -74,26 +72,6 @@ export class Flow {
       this.request.edges.push({ upstream, downstream: name, data_passing_ref: "result" });
     }
     return { name, output: toTask(task).output };
-  }
-
-  /**
-   * Warns of options that probably do not do what the user expects. The warning names the kind and not the member,
-   * because members' names often contain ids, and each would be logged again.
-   */
-  #warnOfJoin(kind: string, { after = [], takes = [], quorum, cancelRest, results }: MemberOptions): void {
-    const subject = `A member ${JSON.stringify(kind)} of the flow ${this.request.kind}`;
-    const upstreams = new Set([after, takes].flat().map((member) => member.name));
-    if (quorum !== undefined && quorum < upstreams.size && cancelRest === undefined) {
-      this.#link.warnOnce(
-        `${subject} leaves its other upstreams running once its quorum is met; ` +
-          "set cancelRest to true or false to choose explicitly.",
-      );
-    }
-    if ([takes].flat().length > 1 && !results && quorum === undefined) {
-      this.#link.warnOnce(
-        `${subject} takes several upstreams, but gets the result of only one; set results: true to get them all.`,
-      );
-    }
   }
 
   /** Stores all members. A second submit with the same `id`, a UUID, creates nothing. */
@@ -150,8 +128,17 @@ export class FlowRun {
     await this.#link.connection.call("cancel_flow", { flow_id: this.id, reason });
   }
 
-  /** Runs the failed members again, or all from the member `from` on. */
-  async replay({ from }: { from?: string } = {}): Promise<void> {
-    await this.#link.connection.call("replay_flow", { flow_id: this.id, from });
+  /** Runs the failed members again, or all from the member `from` on. `force` is as for one execution. */
+  async replay({ from, force }: { from?: string; force?: boolean } = {}): Promise<void> {
+    await this.#link.connection.call("replay_flow", { flow_id: this.id, from, force });
   }
+}
+
+/** Refuses a quorum that leaves open what happens to the other upstreams. */
+function checkQuorum(name: string, { after = [], takes = [], quorum, cancelRest }: MemberOptions): void {
+  const upstreams = new Set([after, takes].flat().map((member) => member.name));
+  if (quorum === undefined || quorum >= upstreams.size || cancelRest !== undefined) return;
+  throw new TypeError(
+    `${name}: pass cancelRest: true to cancel the other upstreams once the quorum is met, or false to let them run`,
+  );
 }

@@ -25,6 +25,12 @@ export function quotaTerms(id: string, { concurrency, rate, total = {}, ...rest 
     throw new TypeError("The total of a quota must be an object, such as { concurrency: 20 }.");
   const { concurrency: totalConcurrency, rate: totalRate, ...restOfTotal } = total;
   refuseUnknown(restOfTotal, "The total of a quota");
+  if ([concurrency, rate?.limit, totalConcurrency, totalRate?.limit].includes(0)) {
+    throw new RangeError(
+      `A limit of the quota ${id} is 0, but must be at least 1; ` +
+        "leave it out for no limit, or run `leasehold quota stop` to block all work.",
+    );
+  }
   return {
     quota_policy_id: limitId(id, "quota"),
     max_concurrent: concurrency ?? 0,
@@ -43,13 +49,4 @@ export function omittedTotal({ quota_policy_id, total: stored }: Wire["QuotaStat
     ...(stored?.max_requests_per_window && !total?.rate ? { total_max_requests_per_window: 0 } : {}),
   };
   return Object.keys(lifted).length > 0 ? { quota_policy_id, ...lifted } : undefined;
-}
-
-/**
- * Returns true if a server's warning is about a limit of 0 that the SDK has sent for an omitted option. Such a warning
- * would confuse the user. The server begins each warning with the name of the limit.
- */
-export function isOfOmittedLimit(warning: string, { concurrency, rate }: QuotaOptions): boolean {
-  if (warning.startsWith("max_concurrent")) return concurrency === undefined;
-  return warning.startsWith("max_requests_per_window") && rate === undefined;
 }

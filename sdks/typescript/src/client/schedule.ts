@@ -62,8 +62,6 @@ export function schedule<Sent>(
     ends_at: text(endsAt, "endsAt"),
   });
   const target =
-    task instanceof Flow
-      ? { flow: task.request }
-      : { execution: request(task, payload, policy, undefined, CHECKED_LATER) };
+    task instanceof Flow ? { flow: task.request } : { execution: request(task, payload, policy, CHECKED_LATER) };
   return { name, request: { ...timing, ...target } };
 }

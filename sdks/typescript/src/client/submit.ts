@@ -11,7 +11,7 @@ import { type Duration, optional, timeOf, toMs } from "../core/time.js";
 export interface CreateOptions extends Policy {
   /** Starts it after this time, or at this time. */
   delay?: Duration | Date;
-  /** A second submit with this key creates nothing, and returns the first execution. All kinds share the keys. */
+  /** A second submit with this key creates nothing, and returns the first execution, or throws if its kind differs. */
   idempotencyKey?: string;
   /** Keeps the `idempotencyKey` for as long as its execution is stored. Otherwise it lasts a day, or until the end. */
   keepKey?: boolean;
@@ -114,13 +114,12 @@ export function toDraft(
   value: unknown,
   options: CreateOptions,
   now: () => Promise<number>,
-  log: Logger,
   codec: Codec,
 ): Draft {
   const { delay, idempotencyKey, keepKey, refuseDifferent, singleton, replacing, debounce, fairBy, ...policy } =
     options;
   const create: Create = headOf(task, policy);
-  const payload = encodePayload(value, log, codec);
+  const payload = encodePayload(value, codec);
 
   // At most one of the four kinds of key may be given.
   const keys = Object.entries({ idempotencyKey, singleton, replacing, debounce: debounce && (debounce.key ?? "") });

@@ -4,6 +4,7 @@
 // A *frame* is one piece of output. Its `correlation_id` names the step that wrote it.
 import type { Wire } from "../api/types.js";
 import { fromBase64, utf8 } from "../core/codec.js";
+import { LeaseholdError } from "../core/errors.js";
 
 type Item = Wire["Followed"];
 
@@ -23,13 +24,20 @@ interface Part {
 export class Transcript {
   #parts: Part[] = [];
   #attempt?: number;
+  /** The place of the attempt's next durable frame. */
+  #nextPlace = 0;
   /** True if the last attempt that wrote to the stream has ended without success. */
   #hasFailed = false;
 
-  /** Applies the next item. */
+  /**
+   * Applies the next item. Throws a `LeaseholdError` if durable frames are missing before it. The item is applied even
+   * then, so you can catch the error and go on.
+   */
   add(item: Item): void {
-    if (item.type === "frame") this.#addFrame(item);
-    else if (item.type === "closed") this.#hasFailed = item.reason !== "attempt_success";
+    if (item.type === "frame") {
+      this.#addFrame(item);
+      this.#checkPlace(item);
+    } else if (item.type === "closed") this.#hasFailed = item.reason !== "attempt_success";
     // The last attempt has written nothing.
     else if (item.type === "ended" && this.#hasFailed && item.public_state === "completed") this.#withdraw("");
   }
@@ -43,7 +51,10 @@ export class Transcript {
     const step = frame.correlation_id ?? "";
     const attempt = frame.attempt_index;
     // A new attempt writes the text outside steps again, but it skips the steps that are stored.
-    if (attempt !== this.#attempt) this.#withdraw("");
+    if (attempt !== this.#attempt) {
+      this.#withdraw("");
+      this.#nextPlace = 0;
+    }
     this.#attempt = attempt;
     const isMark = frame.frame_type === "step_retry";
     const earlier = this.#openPart(step);
@@ -56,6 +67,19 @@ export class Transcript {
     }
     const { payload, encoding } = frame;
     part.text += part.decoder.decode(encoding === "base64" ? fromBase64(payload) : utf8(payload), { stream: true });
+  }
+
+  /** Frames of the other modes are meant to be dropped, so only a gap between durable frames counts. */
+  #checkPlace({ mode, place }: Extract<Item, { type: "frame" }>): void {
+    if (mode !== "durable" || typeof place !== "number") return;
+    const missing = place - this.#nextPlace;
+    this.#nextPlace = place + 1;
+    if (missing > 0) {
+      throw new LeaseholdError(
+        `The transcript is missing ${missing} durable frames; ` +
+          "add every item from the start of the stream, or raise stream_policy.retention_maxlen to keep more.",
+      );
+    }
   }
 
   /** Returns the part that a step's next frame extends. Text outside steps only extends the very last part. */

@@ -51,6 +51,11 @@ export interface CodecOptions {
   store?: Store;
   /** Includes the reasons of errors. */
   reasons?: boolean;
+  /**
+   * Stores the summaries of streams unencrypted, which is the only way in which the server can merge them. Without
+   * this option, a worker whose codec has a layer leaves them empty.
+   */
+  plainSummaries?: boolean;
   /** The fields of a state that stay readable, by the actor's name. */
   public?: Record<string, readonly string[]>;
 }
@@ -119,14 +124,18 @@ export class Codec {
   readonly store?: Store;
   /** True if it also encodes the reasons of errors. */
   readonly reasons: boolean;
+  /** True if the summaries of streams are stored although the layers cannot encode them. */
+  readonly plainSummaries: boolean;
   /** The readable fields of each actor's state. */
   readonly public: ReadonlyMap<string, readonly string[]>;
 
-  constructor({ layers = [], store, reasons = false, public: fields = {}, ...rest }: CodecOptions = {}) {
+  constructor(options: CodecOptions = {}) {
+    const { layers = [], store, reasons = false, plainSummaries = false, public: fields = {}, ...rest } = options;
     refuseUnknown(rest, "A codec");
     this.layers = [...layers];
     this.store = store;
     this.reasons = reasons;
+    this.plainSummaries = plainSummaries;
     this.public = new Map(Object.entries(fields).map(([actor, names]) => [actor, [names].flat()]));
   }
 

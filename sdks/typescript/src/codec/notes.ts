@@ -4,6 +4,7 @@
 // A *note* is a small object in the same storage, which contains `USED` or `UNUSED`. Its name is that of the object, a
 // dot, and the id of the engine's store. An engine with a note is an *owner* of the object.
 import type { CallOptions, Connection } from "../api/connection.js";
+import { utf8 } from "../core/codec.js";
 import { isName, type Store } from "./stores.js";
 
 export const USED = "used";
@@ -56,4 +57,18 @@ export async function listing(store: Store): Promise<Map<string, Listed>> {
     else listed.notes.set(entry.name.slice(name.length + 1), entry.time.getTime());
   }
   return found;
+}
+
+/** The number of characters that the id of a store shares with the ids of its copies. */
+const SHARED_LENGTH = 18;
+
+/** Replaces the notes that copies of the engine's store have written. */
+export async function takeOver(store: Store, owner: string): Promise<void> {
+  for (const [name, { notes }] of await listing(store)) {
+    for (const other of notes.keys()) {
+      if (other === owner || !other.startsWith(owner.slice(0, SHARED_LENGTH))) continue;
+      await store.put(noteOf(name, owner), utf8(USED));
+      await store.delete(noteOf(name, other));
+    }
+  }
 }

@@ -28,7 +28,7 @@ export interface Reencrypted {
   states: number;
   /** The number of schedules that it has written. */
   schedules: number;
-  /** The places that it has left: unreadable ones, declared schedules, and states that are busy or too large. */
+  /** The places that it has left: declared schedules, and values that are unreadable, busy, too large or changing. */
   skipped: string[];
 }
 
@@ -67,9 +67,17 @@ function storedBytes(text: string): Uint8Array {
   return utf8(/^\{\s*"\$leasehold"/.test(text) ? JSON.stringify(JSON.parse(text)) : text);
 }
 
-/** Sends values that are already encoded. Leaving out `operation` keeps the codec from encoding them again. */
-function sendEncoded(connection: CodedConnection, operation: Operation, args: object): Promise<unknown> {
-  return connection.send({ ...route(operation, args), operation: undefined }, jsonOf);
+/** Writes values that are already encoded, on the condition that their version has not changed. */
+async function put(connection: CodedConnection, operation: Operation, args: object): Promise<Outcome> {
+  try {
+    // Leaving out `operation` keeps the codec from encoding the values again.
+    await connection.send({ ...route(operation, args), operation: undefined }, jsonOf);
+    return "written";
+  } catch (error) {
+    // The value has changed, or a method has begun on it, or it is too large once it is encrypted.
+    if (isRefused(error, "invalid_input", "payload_too_large")) return "skipped";
+    throw error;
+  }
 }
 
 async function rewriteState(connection: CodedConnection, address: Address, answer: string): Promise<Outcome> {
@@ -81,19 +89,7 @@ async function rewriteState(connection: CodedConnection, address: Address, answe
   const encoded = await codec.encode(data, stored.version, { owner: ownerOf(connection) });
   const state = JSON.parse(toText(encoded)) as Holder;
   addPublic(codec, address.name, JSON.parse(toText(data)) as Holder, state);
-  try {
-    await sendEncoded(connection, "put_actor", {
-      ...address,
-      state,
-      schema: stored.schema,
-      if_version: stored.version,
-    });
-    return "written";
-  } catch (error) {
-    // It has changed, or a method has begun on it, or it is too large once it is encrypted.
-    if (isRefused(error, "invalid_input", "payload_too_large")) return "skipped";
-    throw error;
-  }
+  return put(connection, "put_actor", { ...address, state, schema: stored.schema, if_version: stored.version });
 }
 
 async function rewriteSchedule(connection: CodedConnection, text: string): Promise<Outcome> {
@@ -111,7 +107,6 @@ async function rewriteSchedule(connection: CodedConnection, text: string): Promi
     write(found, await codec.encode(values[at]!.data, "", { owner: ownerOf(connection) }));
   }
   const definition = Object.entries(answer.schedule!).filter(([name]) => DEFINITION.includes(name));
-  const { execution, flow } = answer;
-  await sendEncoded(connection, "put_schedule", { ...Object.fromEntries(definition), execution, flow });
-  return "written";
+  const { execution, flow, version } = answer;
+  return put(connection, "put_schedule", { ...Object.fromEntries(definition), execution, flow, if_version: version });
 }

@@ -6,7 +6,7 @@ import { type Client, link } from "../client/client.js";
 import { utf8 } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
 import { type Duration, toMs } from "../core/time.js";
-import { type Listed, listing, noteOf, storeId, UNUSED, USED } from "./notes.js";
+import { type Listed, listing, noteOf, storeId, takeOver, UNUSED, USED } from "./notes.js";
 import { Reader } from "./reader.js";
 import { NAME, type Store } from "./stores.js";
 
@@ -19,7 +19,11 @@ type Verdict = "keep" | "unowned" | "foreign" | "noteUsed" | "mark" | "dropNote"
 
 /**
  * Deletes the objects that an earlier call has marked `olderThan` ago, and returns their names.
- * It marks this engine's objects that are so old and have no use. `adopt` takes over those without an owner.
+ * It marks this engine's objects that are so old and have no use.
+ *
+ * `adopt` takes over the objects without an owner, and those that the engine's store wrote before it was restored or
+ * moved. Pass it once, and never on a copy that runs beside its original.
+ *
  * It reads all executions, actors and schedules, so it needs an unconfined key with `read` and `payloads`.
  */
 export async function removeUnused(
@@ -45,6 +49,8 @@ export async function removeUnused(
     return [];
   }
 
+  if (adopt && !dryRun) await takeOver(store, owner);
+
   const sweep = new Sweep(store, owner, before, await usedNames(reader), adopt);
   const verdicts = new Map<string, Verdict>();
   for (const [name, listed] of await listing(store)) verdicts.set(name, await sweep.judge(name, listed));
@@ -58,7 +64,8 @@ export async function removeUnused(
     );
   if (foreign)
     logger.warn(
-      `${foreign} objects belong to another engine and were kept; check the server URL and the codec's store location.`,
+      `${foreign} objects belong to another engine and were kept; if this store has replaced their owner, as after a ` +
+        "restore, pass adopt: true once, and otherwise check the server URL and the codec's store location.",
     );
 
   if (dryRun) return namesOf("delete").sort();

@@ -1,7 +1,6 @@
 // Converts payloads, results and other values of users to JSON or bytes and back, and validates them against schemas.
-// It reports values that JSON would silently change. Encryption is a later stage, in the folder `codec`.
+// It refuses values that JSON would silently change. Encryption is a later stage, in the folder `codec`.
 import { messageOf } from "./errors.js";
-import { type Logger, stderr } from "./log.js";
 
 /** A [Standard Schema](https://standardschema.dev), as Zod, Valibot and ArkType make. */
 export interface Schema<Output = unknown, Input = unknown> {
@@ -98,8 +97,11 @@ function findLoss(value: unknown): { path: (string | number)[]; type: string } |
   return undefined;
 }
 
-/** Returns the stored form of a value. `subject` names the value in errors and warnings. */
-export function encode(value: unknown, subject: string, log: Logger = stderr): Encoded {
+/** JSON cannot carry a value. */
+export class Unserializable extends TypeError {}
+
+/** Returns the stored form of a value. `subject` names the value in errors. */
+export function encode(value: unknown, subject: string): Encoded {
   if (value === undefined) return undefined;
   if (value instanceof Uint8Array) return new Uint8Array(value);
   try {
@@ -109,27 +111,48 @@ export function encode(value: unknown, subject: string, log: Logger = stderr): E
     if (/null|\{\}/.test(text)) JSON.stringify(value, refuseLoss);
     const loss = findLoss(value);
     if (loss) {
-      const place = loss.path.length > 0 ? `"${loss.path.join(".")}" of ${subject}` : subject;
-      log.warn(`JSON drops the content of the ${loss.type} in ${place}; pass the fields that you need instead.`);
+      const place = loss.path.length > 0 ? ` in "${loss.path.join(".")}"` : "";
+      throw new TypeError(`JSON drops the content of the ${loss.type}${place}; pass the fields that you need instead`);
     }
     return text;
   } catch (cause) {
-    throw new TypeError(`${subject} is not JSON serializable: ${messageOf(cause)}`, { cause });
+    throw new Unserializable(`${subject} is not JSON serializable: ${messageOf(cause)}`, { cause });
   }
 }
 
+/** A value from another language has an integer that JavaScript cannot hold. */
+export class Rounded extends TypeError {}
+
+/** Returns true if `JSON.parse` would change an integer. A number that JavaScript has written is never changed. */
+export function isRounded(json: string): boolean {
+  // Only a number with at least 16 digits can exceed 2^53. The loop also matches strings, to skip digits inside them.
+  if (!/(^|[:,[])\s*-?\d{16}/.test(json)) return false;
+  for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\d[\d.eE+-]*/g)) {
+    if (/^\d{16,}$/.test(token) && String(Number(token)) !== token) return true;
+  }
+  return false;
+}
+
+/** Returns true if a parsed value has a number so large that parsing may have rounded it. Only its source can tell. */
+export const mayBeRounded = (value: unknown): boolean => /(^|[:,[])-?(\d{16}|[\d.]+e\+)/.test(JSON.stringify(value));
+
 /** Reads a stored value that has no schema. */
 export function parse(encoded: Encoded, subject: string): unknown {
+  if (!encoded?.length) return undefined;
+  let text, value: unknown;
   try {
-    return encoded?.length ? JSON.parse(typeof encoded === "string" ? encoded : strict.decode(encoded)) : undefined;
-  } catch (cause) {
-    throw new TypeError(
-      `${subject} is not valid UTF-8 JSON (for other data, use the schema \`bytes\`): ${messageOf(cause)}`,
-      {
-        cause,
-      },
-    );
+    text = typeof encoded === "string" ? encoded : strict.decode(encoded);
+    value = JSON.parse(text);
+  } catch {
+    // The parser's error quotes the text, which must not reach a failure's reason or a log.
+    throw new TypeError(`${subject} is not valid UTF-8 JSON; for other data, use the schema \`bytes\``);
   }
+
+  if (isRounded(text)) {
+    const remedy = "send it as a string, or read the JSON text with the schema `bytes`";
+    throw new Rounded(`${subject} has an integer beyond 2^53, which JavaScript would round; ${remedy}`);
+  }
+  return value;
 }
 
 /** Reads a stored value. Its error names each field that does not fit the schema. */
@@ -147,12 +170,30 @@ export async function decode<T>(encoded: Encoded, schema: Schema<T> | undefined,
     const other = await schema["~standard"].validate(value === null ? undefined : null);
     if (!other.issues) return other.value;
   }
-  throw new TypeError(`${subject} does not match its schema: ${checked.issues.slice(0, 10).map(describe).join("; ")}`);
+  const issues = checked.issues.slice(0, 10).map((issue) => describe(issue, value));
+  throw new TypeError(`${subject} does not match its schema: ${issues.join("; ")}`);
 }
 
-function describe({ path = [], message }: Issue): string {
-  const field = Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join(".");
-  return field ? `${field}: ${message}` : message;
+/**
+ * Throws if a message does not fit, which is its sender's mistake. A number that JavaScript would round is not, so such
+ * a message is taken, and reading it then parks the workflow.
+ */
+export async function checkMessage(message: Encoded, schema: Schema | undefined): Promise<void> {
+  await decode(message, schema, "the message").catch((error: unknown) => {
+    if (!(error instanceof Rounded)) throw error;
+  });
+}
+
+/** Names a field and its fault. Valibot and ArkType quote the value, which must not reach a failure's reason or a log. */
+function describe({ path = [], message }: Issue, whole: unknown): string {
+  const keys = Array.from(path, (part) => String(typeof part === "object" ? part.key : part));
+  const value = keys.reduce((holder, key) => (Object(holder) as Record<string, unknown>)[key], whole);
+  const quoted = typeof value === "string" ? `"${value}"` : typeof value === "number" ? String(value) : "";
+  // A shorter number may be part of a bound in the message.
+  const fault = quoted.length > 3 ? message.replaceAll(quoted, "another value") : message;
+  // A key may be data too, such as a card number or an address in a record.
+  const field = keys.map((key) => (/@|(\d\D*){4}/.test(key) ? "?" : key)).join(".");
+  return field ? `${field}: ${fault}` : fault;
 }
 
 /**

@@ -6,7 +6,6 @@ import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import { checkSize, encode, type Encoded, type Schema, sizeOf, toBase64 } from "./codec.js";
 import { type Delay, type Permanent, refuseUnknown, type Transient } from "./errors.js";
-import type { Logger } from "./log.js";
 import { limitId } from "./names.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "./time.js";
 
@@ -55,9 +54,10 @@ export interface StepSettings {
   /** Applies to each step that does not set its own. A task's `retries` do not. */
   stepDefaults?: StepDefaults;
   /**
-   * With `park`, a bug makes the workflow wait for new code once its retries are spent, and starts no undo.
-   * A bug is an unexpected error after a step, a `ReferenceError` or a `TypeError` without a cause in a step,
-   * or a message that does not fit its schema. The default is `fail`.
+   * With `park`, the default, a bug makes the workflow wait for new code once its retries are spent. With `fail`, it
+   * fails the workflow and starts its undos. A bug is an unexpected error after a step, a message that does not fit its
+   * schema, or a `ReferenceError` or a `TypeError` without a cause in a step or a child. With `park`, a handler cannot
+   * catch those two.
    */
   onBug?: "fail" | "park";
 }
@@ -163,9 +163,7 @@ export interface Task<In = unknown, Out = unknown, Sent = In> extends Readonly<S
  * Declares a task. Its submitter imports this value, and never the handler.
  *
  * A `Uint8Array` is stored unchanged. To read it, use the SDK's `bytes` schema as the task's `input` or `output`.
- * Values such as an `Error`, an `ArrayBuffer`, a `Response` or an invalid `Date` lose their content in JSON. They are
- * stored anyway, with a warning that names the field. In a workflow, avoid schema defaults that vary, such as a random
- * id, because each run would see a different value.
+ * Values that would lose their content in JSON are refused, such as an `Error`, an `ArrayBuffer` or a `Response`.
  *
  * `leasehold tasks` shows a task's `input` schema if your schema library can produce a JSON Schema.
  */
@@ -217,7 +215,7 @@ export function child<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, policy
     throw new TypeError(
       "An undo does not accept group as an option, because it must still run after cancelAll; remove it",
     );
-  return { request: request(task, payload, { ...childPolicy(policy), group: null }, undefined, CHECKED_LATER) };
+  return { request: request(task, payload, { ...childPolicy(policy), group: null }, CHECKED_LATER) };
 }
 
 /**
@@ -329,12 +327,12 @@ type Sizes = Pick<Codec, "size">;
 export const CHECKED_LATER: Sizes = { size: () => 0 };
 
 /** Builds the request for one execution. The options win over the task's policy, and the payload is copied. */
-export function request(given: TaskLike, payload: unknown, options: Policy, log?: Logger, codec?: Sizes): Request {
-  return withPayload(head(toTask(given), options), encodePayload(payload, log, codec));
+export function request(given: TaskLike, payload: unknown, options: Policy, codec?: Sizes): Request {
+  return withPayload(head(toTask(given), options), encodePayload(payload, codec));
 }
 
-export function encodePayload(payload: unknown, log?: Logger, codec?: Sizes): Encoded {
-  const encoded = encode(payload, "the payload", log);
+export function encodePayload(payload: unknown, codec?: Sizes): Encoded {
+  const encoded = encode(payload, "the payload");
   checkSize("the payload", codec?.size(sizeOf(encoded)) ?? sizeOf(encoded), 1 << 20);
   return encoded;
 }

@@ -21,6 +21,25 @@ export function keepingTexts(...names: string[]): (json: string) => unknown {
   };
 }
 
+/** Returns the JSON text of each member of an object. */
+export function membersOf(json: string): Record<string, string> {
+  const members: [string, string][] = [];
+  for (let at = json.indexOf('"'); at >= 0;) {
+    const quote = closingQuote(json, at);
+    const start = json.indexOf(":", quote) + 1;
+    const end = endOfValue(json, start);
+    members.push([JSON.parse(json.slice(at, quote + 1)) as string, json.slice(start, end).trim()]);
+    at = json.indexOf('"', end);
+  }
+  return Object.fromEntries(members);
+}
+
+/** Does the reverse of `membersOf`. */
+export function objectOf(members: Record<string, string>): string {
+  const texts = Object.entries(members).map(([name, json]) => `${JSON.stringify(name)}:${json}`);
+  return `{${texts.join()}}`;
+}
+
 /** Returns the position of the quote that closes the text which begins at `at`. */
 export function closingQuote(json: string, at: number): number {
   for (at++; at < json.length && json[at] !== '"'; at++) if (json[at] === "\\") at++;

@@ -98,7 +98,7 @@ const turns = new WeakMap<SqliteConnection, Promise<unknown>>();
 export function sqlite<Db extends SqliteConnection>(db: Db): Database<Db> & Transaction {
   const query: Query = (sql, parameters) => {
     const statement = db.prepare(sql);
-    if (/^SELECT| RETURNING /.test(sql)) return statement.all(...(parameters as never[])) as Row[];
+    if (/^SELECT|^PRAGMA| RETURNING /.test(sql)) return statement.all(...(parameters as never[])) as Row[];
     statement.run(...(parameters as never[]));
     return [];
   };

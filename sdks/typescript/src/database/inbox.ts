@@ -70,6 +70,9 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
     throw new LeaseholdError(`Cannot read Leasehold's tables (${messageOf(cause)}); ${remedy}.`, { cause });
   });
 
+  // The server runs the checkpoints. Before SQLite 3.51.3, one of ours could corrupt the file while it writes.
+  if (dialect === "sqlite") await run("PRAGMA wal_autocheckpoint = 0");
+
   const given = { ...create.policy, ...(create.policy?.after_failure as Create | undefined)?.policy };
   for (const { format, sqliteVersion, members, refusal } of FORMATS) {
     if (!members.some((member) => member in given)) continue;

@@ -2,11 +2,10 @@
 // the step's name, and passes the work to the module for that kind of step. `driver.ts` explains how a run proceeds.
 import type { Address, Calls, TellOptions } from "../actors/actor.js";
 import type { Plain, Schema } from "../core/codec.js";
-import { refuseUnknown } from "../core/errors.js";
+import { messageOf, refuseUnknown } from "../core/errors.js";
 import type { TaskLike } from "../core/task.js";
 import type { Duration } from "../core/time.js";
 import type { Database } from "../database/drivers.js";
-import { outcomeOf } from "../worker/outcome.js";
 import { asks, type StepAsks, tells } from "./asks.js";
 import { all, spawn, type Spawned, type Spawning, type SpawnOptions } from "./children.js";
 import { type Branch, cause, Choice, sleep, type Won } from "./choice.js";
@@ -43,11 +42,12 @@ export class Steps {
    * Returns the stored value of this name. Without one, calls `body` and returns once its value is durable.
    * A body runs at least once, and is retried three times. Its final error is a `StepFailed`.
    *
-   * The step starts when you call `run`, even if you do not await it. A timeout aborts `step.signal`, so pass that to
-   * calls such as `fetch`.
+   * The step starts when you call `run`, even if you do not await it. If it then fails, the workflow parks instead of
+   * completing. A timeout aborts `step.signal`, so pass that to calls such as `fetch`.
    *
-   * The loser of a `Promise.race` keeps running, and a losing `receive` can still consume a message. A race against
-   * `setTimeout` can have another winner on the next run. Use `first` to store the winner.
+   * The loser of a `Promise.race` keeps running. If it has an undo, the workflow parks instead of completing, unless you
+   * await the loser again or reverse it with `undoes`. A race against `setTimeout` can have another winner on the next
+   * run, so use the option `timeout`.
    *
    * `onError` gets the errors of the body, but not a timeout. Return a `Delay` to run the body later without using a
    * retry, a `Permanent` to fail the step, a `Transient` to set the category or `retryAfter`, or nothing to retry as
@@ -166,7 +166,7 @@ export class Steps {
 
   /**
    * Returns the untaken messages of a topic, oldest first. Later sends to it are refused.
-   * A message that does not fit `returns` is skipped, or parks the execution under `onBug: "park"`.
+   * A message that does not fit `returns` parks the execution, or is skipped under `onBug: "fail"`.
    */
   close<T = unknown>(name: StepName, topic: string, options: { returns?: Schema<T> } = {}): Promise<T[]> {
     const site = this.#site(name).claim();
@@ -232,7 +232,8 @@ export class Steps {
     try {
       return site.end({ type: "restart", value: encodeValue(site, value) });
     } catch (error) {
-      return site.end(outcomeOf(this.#state.lease, error));
+      site.misuse(messageOf(error));
+      return site.end();
     }
   }
 

@@ -33,13 +33,16 @@ export function asks<Typed>(site: Site, to: AnyAddress): Typed {
       );
     }
     site.claim().state.actor.noteMessage(site.name);
-    site.state.actor.activation?.checkAsk(to);
+    if (undo !== null) site.state.abandoned.noteRisk(site.name);
+    if (site.state.actor.activation?.hasTold(to) && !site.state.journal.steps.has(site.name)) {
+      site.misuse(
+        "this ask would arrive before an earlier tell to the same actor, because tell only sends when the method " +
+          "returns; use ask for both to keep their order",
+      );
+    }
     return spawnChild(site, taskOf(to.actor, method).output, () => ({
-      child: message(to, method, argument, options, site.log, site.state.lease.codec),
-      undo:
-        undo === null
-          ? undefined
-          : message(to, undo, argument, { lane: options.lane }, site.log, site.state.lease.codec),
+      child: message(to, method, argument, options, site.state.lease.codec),
+      undo: undo === null ? undefined : message(to, undo, argument, { lane: options.lane }, site.state.lease.codec),
     })).result();
   });
 }
@@ -55,7 +58,7 @@ export function tells<Typed>(site: Site, to: AnyAddress): Typed {
     // Nobody may await the child, so a wrong argument is thrown here.
     const child = state.journal.steps.has(name)
       ? undefined
-      : { ...message(to, ...call, site.log, site.state.lease.codec), detached: true };
+      : { ...message(to, ...call, site.state.lease.codec), detached: true };
     return spawnChild(site, undefined, () => ({ child }));
   });
 }

@@ -1,6 +1,6 @@
 // Implements `steps.spawn`, `steps.call` and `steps.all`. A `spawn` entry in the journal makes the server create the
 // child exactly once, and the server appends an `ended` entry with the child's outcome.
-import type { Encoded, Schema } from "../core/codec.js";
+import { type Encoded, type Schema, Unserializable } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { childPolicy, type Policy, request, type Task, type TaskLike, toTask } from "../core/task.js";
 import { traceContext } from "../core/telemetry.js";
@@ -47,7 +47,7 @@ type ChildEntry = Pick<NewEntry, "child" | "undo" | "delayMs">;
 function childEntry(site: Site, task: Task, payload: unknown, options: SpawnOptions): ChildEntry {
   const { detached, delay, ...policy } = options;
   const { lease } = site.state;
-  const child = { ...request(task, payload, childPolicy(policy), site.log, lease.codec), detached };
+  const child = { ...request(task, payload, childPolicy(policy), lease.codec), detached };
   const { group = task.policy.group } = policy;
   // Without the member, the child would inherit its parent's group.
   if (group === null) child.policy = { ...child.policy, group };
@@ -87,7 +87,8 @@ export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, bui
         ...traced(site, build()),
       });
     } catch (error) {
-      state.push(refusalEntry(state.lease, name, messageOf(error)));
+      if (error instanceof Unserializable && state.settings.onBug === "park") site.misuse(error.message);
+      else state.push(refusalEntry(state.lease, name, messageOf(error)));
     }
   } else if (stored && stored.kind !== "child" && stored.kind !== "failed") {
     site.misuse(unfit(name, stored).message);
@@ -151,6 +152,8 @@ export async function all(site: Site, children: readonly Spawned[]): Promise<unk
   });
 
   const results = [];
-  for (const [at, value] of values.entries()) results.push(await site.decode(value, causes[at]!.schema, CHILD_REMEDY));
+  for (const [at, { name }] of sources.entries()) {
+    results.push(await new Site(site.state, name, site.caller).decode(values[at], causes[at]!.schema, CHILD_REMEDY));
+  }
   return results;
 }

@@ -2,8 +2,7 @@
 // of several branches. The winner is stored as a *choice*, so that every later run takes the same branch.
 //
 // A `seq` is an entry's position in the journal. A choice's `of` is the `seq` of the message that it has taken.
-import { decode, type Encoded, fitted, type Schema } from "../core/codec.js";
-import { checkDefaults } from "../core/defaults.js";
+import { checkMessage, type Encoded, fitted, type Schema } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import { CHILD_REMEDY, resultOf } from "./children.js";
@@ -58,6 +57,19 @@ function slept(journal: Journal, name: string): Checked<undefined> {
   return step?.endedBy ? { value: undefined } : { need: "any", sources: [{ kind: "sleep", name }] };
 }
 
+/** Parks if the handler has abandoned its last receive on this topic, which would take this step's message. */
+function beginReceive(site: Site, topic: string): void {
+  const { abandoned, choices, journal, order } = site.state;
+  const older = choices.beginReceive(topic, site.name, order.delivered);
+  abandoned.noteRisk(site.name);
+  if (older === undefined || !abandoned.has(older)) return;
+  if (journal.steps.has(site.name) || journal.closedTopics.has(topic)) return;
+  site.misuse(
+    `the handler went on without the result of ${JSON.stringify(older)}, which takes the next message of the same ` +
+      "topic; instead of racing a receive, use its option timeout or steps.first",
+  );
+}
+
 /** One branch of a choice. */
 interface Rival {
   label: string;
@@ -85,6 +97,7 @@ export class Choice {
       return [{ label, source: { kind: "sleep", name: `${site.name}/${label}` }, when: given.when }];
     });
 
+    for (const topic of new Set(this.#topics)) beginReceive(site, topic);
     if (this.#topics.length > 0) site.checkHoldsKey();
     if (causes.length === 0 || this.#rivals.length < causes.length) {
       site.misuse(
@@ -118,9 +131,7 @@ export class Choice {
 
     const winner = this.#earliest();
     site.reach(winner?.place);
-    if (!this.#hasBegunWaiting) this.#noteTopics();
     if (winner) {
-      for (const topic of this.#topics) state.choices.endReceive(topic, name);
       if (winner.of) state.choices.add(winner.of);
       return { value: winner };
     }
@@ -136,20 +147,6 @@ export class Choice {
 
   get #topics(): string[] {
     return this.#rivals.flatMap(({ source }) => (source.kind === "message" ? [source.name] : []));
-  }
-
-  /** Warns of an older receive that still waits. It may have lost a race, which JavaScript does not show. */
-  #noteTopics(): void {
-    const { state, name } = this.site;
-    for (const topic of this.#topics) {
-      const older = state.choices.beginReceive(topic, name);
-      if (older === name) continue;
-      state.warnOnce(
-        `topic ${topic}`,
-        `The ${this.site.label} begins while ${JSON.stringify(older)} still waits on the same topic. The older one ` +
-          "takes the next message, even if it has lost a race; use the timeout of receive, or steps.first.",
-      );
-    }
   }
 
   /** Returns the branch whose deciding entry has the lowest `seq`. In a tie the earliest timer wins. */
@@ -169,9 +166,7 @@ export class Choice {
     const { state, name } = this.site;
     let choice: unknown = label;
     try {
-      const stored = state.journal.messages.get(of ?? 0)?.value;
-      const read = of && (await decode(stored, schema, "the message"));
-      if (of && schema) await checkDefaults(stored, schema, read, "the message", this.site.log);
+      if (of) await checkMessage(state.journal.messages.get(of)?.value, schema);
     } catch (error) {
       choice = { unreadable: fitted(messageOf(error), 4096) };
     }

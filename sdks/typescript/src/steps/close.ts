@@ -4,7 +4,7 @@
 //
 // `site` is this call of the step. Its `claim` takes a step name, and is unrelated to a worker's claim of a task.
 // `choices` holds the messages that steps have reserved, and a result's `of` is the `seq` of the message that it took.
-import { decode, type Schema } from "../core/codec.js";
+import { checkMessage, type Schema } from "../core/codec.js";
 import { messageOf } from "../core/errors.js";
 import { postpone, TOO_OLD } from "../worker/outcome.js";
 import { isName, Misuse, RENAME, type Site, unfit } from "./site.js";
@@ -36,7 +36,12 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
     const stored = journal.steps.get(taker);
     if (stored?.kind !== "result" || stored.of !== seq) continue;
     values.push(
-      await site.decode(journal.messages.get(seq)!.value, schema, "keep the schema compatible with stored messages"),
+      await site.decode(
+        journal.messages.get(seq)!.value,
+        schema,
+        "keep the schema compatible with stored messages",
+        seq,
+      ),
     );
   }
   return values;
@@ -74,7 +79,7 @@ async function take<T>(site: Site, seqs: number[], schema: Schema<T> | undefined
   for (const seq of seqs) {
     const name = `${site.name}/${seq}`;
     if (state.journal.steps.has(name)) continue;
-    const of = await decode(state.journal.messages.get(seq)!.value, schema, "the message").then(
+    const of = await checkMessage(state.journal.messages.get(seq)!.value, schema).then(
       () => seq,
       (error: unknown) => void reportUndecodable(site, seq, error),
     );

@@ -18,14 +18,14 @@
 //   the kinds of steps   api, tries, one-try, body, keys, children, asks, choice, close, wait, suspend, transact
 //   one call of a step   site
 //   the state of a run   state, with one type in each of names, writes, waiters, order, bodies, holds, pending-choices,
-//                        failures, fallbacks and actor-run
+//                        failures, fallbacks, abandoned, defaults and actor-run
 //   the driver           driver, plan, entries, adoption
 //   the end of a run     ending, forget, bugs
 //   stored entries       journal, cache
 //
-// JavaScript cannot cancel a promise, or see that a handler has stopped waiting for one. So this SDK has no
-// `abandoned`: it obeys stored `gave_up` entries, but writes none. Nor can it see what else a branch awaits, so it has
-// no `parking` rules beyond `holds`. `wait` has the API that the other SDKs define outside their steps.
+// JavaScript cannot cancel a promise, so this SDK writes `gave_up` entries only when it parks for an abandoned step.
+// Nor can it see what else a branch awaits, so it has no `parking` rules beyond `holds`. `wait` has the API that the
+// other SDKs define outside their steps.
 //
 // A *restart* is the handler's request to begin again with a new value and without its earlier steps. A *rerun* only
 // starts the handler again on the same journal. `LEAVE` is the outcome that gives the task back. *Holds* are reasons
@@ -42,7 +42,7 @@ import { checkAdoption, findAdoption } from "./adoption.js";
 import { Steps } from "./api.js";
 import { forgetBugs } from "./bugs.js";
 import { type Cache, nextPage, readEntries } from "./cache.js";
-import { logLeftovers, observe } from "./ending.js";
+import { logUnreadMessages, observe, unlessOutcomeIsLeft } from "./ending.js";
 import type { NewEntry } from "./entries.js";
 import { forgetFailures } from "./forget.js";
 import type { Entry, Journal } from "./journal.js";
@@ -74,20 +74,21 @@ export async function drive(
     state = new RunState(lease, journal, settings);
     lease.beginRun(state);
     void observe(state, () => start(new Steps(state), state));
-    stop = await driver.advance(state);
+    stop = unlessOutcomeIsLeft(state, await driver.advance(state));
     if (stop.type === "rerun") await lease.endRun();
   } while (stop.type === "rerun");
 
   if (["complete", "fail", "restart"].includes(stop.type)) state.rejections.close();
-  if (stop.type === "complete") logLeftovers(state);
+  if (stop.type === "complete") logUnreadMessages(state);
 
   let outcome: Outcome;
   if (stop.type === "misuse") {
     const cause = stop.failed ? "A step has failed" : "The handler misuses steps";
     lease.log.error(`${cause}, so the execution is parked until you deploy a fix: ${stop.reason}`);
     settings.testing?.onMisuse(stop.reason);
-    const write = misuseWrite(state, stop.reason);
+    const write = misuseWrite(state, stop.reason, !stop.isUnstored);
     if (stop.failed) write.entries.unshift(...forgetBugs(state, stop.failed));
+    write.entries.unshift(...(stop.givesUp ?? []).map((name): NewEntry => ({ kind: "gave_up", name })));
     outcome = (await driver.write(state, write)) ?? LEAVE;
   } else if (stop.type === "restart") {
     // The entries below the floor are deleted. It is as high as it can be without losing an untaken message.
@@ -295,5 +296,6 @@ function restoreValues(items: Entry[], written: NewEntry[]): void {
     const value = own[at]?.value;
     if (typeof value === "object") item.value_base64 = toBase64(value);
     else item.value = value;
+    item.undo = own[at]?.undo;
   }
 }

@@ -16,9 +16,15 @@ export class Fallbacks {
   readonly #unmarked: { seq: number; name: string }[] = [];
   /** The `seq` of the last step that an earlier run has stored. */
   readonly #inheritedStep: number;
+  /** The steps with `undoes` that this run has called, each with the step that it reverses. */
+  readonly #reversals = new Map<string, string>();
 
   constructor(private readonly state: RunState) {
     this.#inheritedStep = state.journal.lastStep;
+  }
+
+  noteReversal(name: string, undone: string): void {
+    this.#reversals.set(name, undone);
   }
 
   /** Notes that the handler calls this step, and so has handled the failures that it has just received. */
@@ -57,12 +63,25 @@ export class Fallbacks {
     return new Set([...failed].filter((name) => (failedAt(journal, name) ?? Infinity) >= fallback));
   }
 
-  /** Removes the failures after which a step has reversed earlier work. The failed step may rely on that work. */
+  /**
+   * Removes the failures after which a step has reversed earlier work. The failed step may rely on that work. A
+   * reversal that has failed counts too, because it may only have lost its response.
+   */
   withoutCompensated(failed: Set<string>): Set<string> {
     const { journal } = this.state;
-    const reversals = journal.reversals();
+    const seqOf = (name: string) => journal.steps.get(name)?.seq;
+    const tried = [...this.#reversals].map(([name, undone]) => ({
+      from: seqOf(undone) ?? Infinity,
+      to: seqOf(name) ?? 0,
+    }));
+    const reversals = [...tried, ...journal.reversals()];
     const isCompensated = (seq = 0) => reversals.some(({ from, to }) => from < seq && seq < to);
     return new Set([...failed].filter((name) => !isCompensated(failedAt(journal, name))));
+  }
+
+  /** Returns true if an earlier run has stored the step at `seq`. */
+  isInherited(seq: number): boolean {
+    return seq <= this.#inheritedStep;
   }
 
   /** Returns true if an earlier run has stored a step after this failure. */

@@ -21,7 +21,7 @@ export type Stored =
   | { kind: "failed"; failure: Failure }
   /** `endedBy` is the first later entry whose time reaches `wakeAt`. */
   | { kind: "sleep" | "backoff"; wakeAt: number; endedBy?: number }
-  | { kind: "child"; id: string; endedBy?: number; value?: Encoded; failure?: Failure };
+  | { kind: "child"; id: string; hasUndo: boolean; endedBy?: number; value?: Encoded; failure?: Failure };
 
 /** The state of a name, with its last entry and the number of its failed tries. */
 export type Step = Stored & { seq: number; errors: number; isBug: boolean };
@@ -42,12 +42,12 @@ export const SAVED_WAIT = "leasehold.wait/";
 /** Begins the names of the calls that an agent has made inside a tool. Only a later try of that tool reads them. */
 export const INNER = "leasehold.inner/";
 
-/** Names the entry that keeps the unstable defaults of an actor's state for the later runs of a message. */
+/** Names the entry that keeps the generated defaults of an actor's state, and begins the names of those of values. */
 export const DEFAULTS = "leasehold.defaults";
 
 /** Returns true for the name of an entry that the SDK writes for itself, and that no handler calls as a step. */
 export const isInternal = (name: string): boolean =>
-  name === DEFAULTS || name.startsWith(SAVED_WAIT) || name.startsWith(INNER);
+  name.startsWith(DEFAULTS) || name.startsWith(SAVED_WAIT) || name.startsWith(INNER);
 
 /** Begins the stored reason of a step's final error if that may park the execution. Handlers do not see it. */
 export const BUG_PREFIX = "[programming error] ";
@@ -294,7 +294,7 @@ export class Journal {
       if (recordsBug(entry)) failure.reason = failure.reason.slice(BUG_PREFIX.length);
       return this.#store(name, entry, { kind: "failed", failure });
     } else if (kind === "spawn" && !entry.undoes) {
-      return this.#store(name, entry, { kind: "child", id: entry.child_id! });
+      return this.#store(name, entry, { kind: "child", id: entry.child_id!, hasUndo: !!entry.undo });
     } else if (kind === "spawn" && this.steps.get(name)?.seq === entry.undoes) {
       // A step whose undo has started runs again, unless `kept` follows.
       this.#undoing.set(name, { step: this.steps.get(name)!, generation: this.generation(name) });

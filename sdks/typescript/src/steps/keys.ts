@@ -14,7 +14,7 @@ export function sha1Uuid(text: string): Uint8Array {
 }
 
 /** Returns a UUID of version 5 in the nil namespace. */
-function uuidOf(...parts: (string | number)[]): string {
+export function uuidOf(...parts: (string | number)[]): string {
   return Buffer.from(sha1Uuid("\0".repeat(16) + parts.join("\n")))
     .toString("hex")
     .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");

@@ -16,7 +16,7 @@ import { UndecodedSignal } from "../worker/coding.js";
 import { isLockout } from "../worker/lease.js";
 import { checkRetryOn, type Failure, LEAVE, type Outcome, outcomeOf, postpone } from "../worker/outcome.js";
 import { inBody, signalOf } from "./body.js";
-import { isProgrammingError } from "./bugs.js";
+import { isProgrammingError, REPEAT_AFTER_FIX, Unstorable, unstoredReason } from "./bugs.js";
 import type { NewEntry } from "./entries.js";
 import { BUG_PREFIX } from "./journal.js";
 import { PATIENCE_MS } from "./order.js";
@@ -36,16 +36,18 @@ type Verdict =
   | { type: "retry"; failure: Failure; sleepMs: number }
   /** The error allows no retry. */
   | { type: "final"; failure: Failure }
-  /** A programming error is final. It parks the execution, unless the handler catches it. */
+  /** A programming error has used up its retries, and parks the execution. */
   | { type: "bug"; failure: Failure }
+  /** A programming error allows no retry, so only an operator may repeat the step. */
+  | { type: "halt"; failure: Failure }
   /** The step has no try left. */
   | { type: "exhausted"; failure: Failure };
 
 /** Returns true for an error of the worker's own calls. The step is not at fault, so it uses no retry. */
 const isNoFault = (error: unknown): boolean => isLockout(error) || error instanceof UndecodedSignal;
 
-/** Makes an error final: another try would repeat the effect, and then fail to store its value again. */
-export const unstorable = (error: unknown) =>
+/** Makes the refusal of a step's frames final: another try would repeat the effect, and be refused again. */
+export const refusedFrames = (error: unknown) =>
   isLockout(error) ? error : new Permanent(messageOf(error), { category: "step_refused" });
 
 /** One try of a body. */
@@ -72,7 +74,8 @@ export class OneTry {
     try {
       queued = await this.#run(work);
     } catch (thrown) {
-      const error = state.lease.frames.takeFailure(thrown) ? unstorable(thrown) : thrown;
+      if (thrown instanceof Unstorable) state.endForOperator(unstoredReason(this.site.name, thrown.message));
+      const error = state.lease.frames.takeFailure(thrown) ? refusedFrames(thrown) : thrown;
       queued = this.#fail(this.policy.onError ? await this.#mapped(error) : error);
     }
 
@@ -179,6 +182,11 @@ export class OneTry {
         return this.#failStep(verdict.failure);
       case "bug":
         return this.#failStep({ ...verdict.failure, reason: fitted(BUG_PREFIX + verdict.failure.reason, 4096) });
+      case "halt":
+        return void state.endForOperator(
+          `step ${JSON.stringify(this.site.name)} has a bug and allows no retry: ${fitted(verdict.failure.reason, 3000)}; ` +
+            `${REPEAT_AFTER_FIX}, or cancel the execution`,
+        );
       case "exhausted":
         return this.#failStep(this.#withRetriesHint(verdict.failure));
     }
@@ -194,10 +202,12 @@ export class OneTry {
 
     lease.log.warn(`A try of step ${JSON.stringify(name)} failed: ${outcome.reason}`);
     const categories = retriedCategories(this.policy, error, outcome);
-    if (!checkRetryOn(log, outcome, categories)) return { type: "final", failure: outcome };
+    const isBug = state.settings.onBug === "park" && isProgrammingError(error);
+    const mayRetry = checkRetryOn(log, outcome, categories);
+    if (isBug && (!mayRetry || this.policy.retries === 0)) return { type: "halt", failure: outcome };
+    if (!mayRetry) return { type: "final", failure: outcome };
 
     const sleepMs = pauseAfter(this.policy, this.#retriesUsed);
-    const isBug = state.settings.onBug === "park" && this.policy.retries !== 0 && isProgrammingError(error);
     // A bug parks once the retries are used up. A step that has parked before parks again at once.
     if (isBug && (sleepMs === undefined || state.journal.parkedSteps.has(name)))
       return { type: "bug", failure: outcome };

@@ -3,9 +3,9 @@
 // Of the outcomes that the handler awaits, the earliest goes first. The handler then runs until no promise can go on.
 // A later run knows more entries, but they all follow those that this run knew, so it makes the same choices.
 //
-// A failure waits for running bodies. A failure is *inherited* if an earlier attempt stored it, and that attempt's
+// A failure waits for running bodies. An outcome is *inherited* if an earlier attempt stored it, and that attempt's
 // worker may have died in the middle of a shielded body. So shielded bodies start first, and their undos get stored.
-// Their results will follow the failure in the journal, so the failure still wins a race.
+// Their results will follow the outcome in the journal, so the outcome still wins a race.
 //
 // A `seq` is an entry's position in the journal. A body is *shielded* if its result must be stored, for example because
 // it has an undo. A branch is *busy* while it awaits something that is not a step, as in `steps.busy`.
@@ -33,6 +33,8 @@ export class Order {
   readonly #pending: Delivery[] = [];
   /** True while the handler reacts to an outcome. What it does then has the same order in every run. */
   isReacting = false;
+  /** The number of outcomes that the handler has received. */
+  delivered = 0;
   /** The highest `seq` that was delivered. */
   #reached = 0;
   #isScheduled = false;
@@ -44,7 +46,7 @@ export class Order {
   #name?: string;
   /** The last `seq` that an earlier attempt may have left. */
   readonly #inherited: number;
-  /** Set while a shielded body waits to start, and "admitted" while it may pass an inherited failure. */
+  /** Set while a shielded body waits to start, and "admitted" while it may pass an inherited outcome. */
   #shielded?: "waiting" | "admitted";
   /** Ends the time in which inherited failures wait for a busy branch to reach a shielded body. */
   #catchUp?: NodeJS.Timeout | "over";
@@ -114,9 +116,9 @@ export class Order {
     if (!next) return state.startBodies();
     if (!next.isReady) return;
 
-    if (next.forgets && next.place.seq <= this.#inherited) {
+    if (next.place.seq <= this.#inherited) {
       this.#startShielded();
-      if (this.#isCatchingUp()) return;
+      if (next.forgets && this.#isCatchingUp()) return;
     }
     if (this.#mustWait(next)) return;
 
@@ -125,11 +127,12 @@ export class Order {
     this.#reached = Math.max(this.#reached, next.place.seq);
     this.#pending.pop();
     this.isReacting = true;
+    this.delivered++;
     next.deliver();
     this.#schedule();
   };
 
-  /** Lets the waiting shielded bodies start, although an inherited failure is pending. */
+  /** Lets the waiting shielded bodies start, although an inherited outcome is pending. */
   #startShielded(): void {
     if (!this.#shielded) return;
     this.#shielded = "admitted";

@@ -5,8 +5,10 @@
 export class PendingChoices {
   /** The `seq` of each chosen message. The journal may still show it as untaken, but no other step may take it. */
   readonly #messages = new Set<number>();
-  /** For each topic, the first step that still waits for a message. */
-  readonly #receivers = new Map<string, string>();
+  /** For each topic, the last step that has begun to receive, and the outcomes that the handler had got by then. */
+  readonly #receivers = new Map<string, { step: string; delivered: number }>();
+  /** The topics on which several steps have begun to receive at once, as in `Promise.all`. */
+  readonly #shared = new Set<string>();
 
   has(seq: number): boolean {
     return this.#messages.has(seq);
@@ -20,14 +22,11 @@ export class PendingChoices {
     this.#messages.delete(seq);
   }
 
-  /** Notes that a step waits on a topic. Returns the step that gets the next message, which may be an older one. */
-  beginReceive(topic: string, step: string): string {
-    const first = this.#receivers.get(topic) ?? step;
-    this.#receivers.set(topic, first);
-    return first;
-  }
-
-  endReceive(topic: string, step: string): void {
-    if (this.#receivers.get(topic) === step) this.#receivers.delete(topic);
+  /** Notes that a step receives from a topic. Returns the step before it, unless branches share the topic. */
+  beginReceive(topic: string, step: string, delivered: number): string | undefined {
+    const last = this.#receivers.get(topic);
+    this.#receivers.set(topic, { step, delivered });
+    if (last?.delivered === delivered) this.#shared.add(topic);
+    return this.#shared.has(topic) ? undefined : last?.step;
   }
 }

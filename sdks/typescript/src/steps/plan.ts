@@ -5,6 +5,8 @@
 // topics that can end that wait.
 import type { Wire } from "../api/types.js";
 import { fitted } from "../core/codec.js";
+import { unstoredReason } from "./bugs.js";
+import { effectLeft } from "./ending.js";
 import { isFinalError, type NewEntry, refusalEntry } from "./entries.js";
 import type { RunState } from "./state.js";
 import type { Need, Source } from "./waiters.js";
@@ -74,7 +76,8 @@ function parkOrSuspend(state: RunState, written: number): Wire["StepPark"] | und
         "receive before steps.close, or set a timeout"
       : `the handler awaits a step that it already gave up on (${[...journal.givenUp.keys()].join(", ")}); ` +
         "give the step a new name";
-    return void state.end({ type: "misuse", reason });
+    // A new name would repeat an effect that is left.
+    return void state.end((!open[0] && effectLeft(state)) || { type: "misuse", reason });
   }
 
   // The server ends the park when the journal reaches a length. Any new entry may end a wait, except that a lone
@@ -87,13 +90,15 @@ function parkOrSuspend(state: RunState, written: number): Wire["StepPark"] | und
   };
 }
 
-/** Narrows a refused write down to one entry, and fails the step of that entry. Returns false if it has no step. */
+/** Narrows a refused write down to one entry, and fails or parks its step. Returns false if it has no step. */
 export function refuse(state: RunState, entries: NewEntry[], reason: string): boolean {
-  const [{ name, category } = {}] = entries;
+  const [{ kind, name, category, took_ms } = {}] = entries;
   if (entries.length > 1) {
     state.writes.retryOneByOne(entries);
   } else if (!name) {
     return false;
+  } else if (kind === "result" && took_ms !== undefined) {
+    state.endForOperator(unstoredReason(name, reason));
   } else if (category === "step_refused") {
     state.end({
       type: "misuse",
@@ -105,12 +110,15 @@ export function refuse(state: RunState, entries: NewEntry[], reason: string): bo
   return true;
 }
 
+/** Returns the pause after a misuse or a bug, which doubles with each `earlier` one in a row up to an hour. */
+export const misusePauseMs = (earlier: number): number => Math.min(1000 * 2 ** earlier, 3_600_000);
+
 /**
  * Returns the write that parks an execution for a mistake in its handler's code. No new entry ends that park, only its
- * timer, which doubles with each park in a row up to an hour.
+ * timer or an operator.
  */
-export function misuseWrite({ journal }: { journal: { misuses: number } }, reason: string): Write {
-  const sleep_ms = Math.min(1000 * 2 ** journal.misuses, 3_600_000);
+export function misuseWrite({ journal }: { journal: { misuses: number } }, reason: string, hasTimer = true): Write {
+  const sleep_ms = hasTimer ? misusePauseMs(journal.misuses) : undefined;
   return {
     entries: [{ kind: "error", reason: fitted(reason, 4096), category: "step_misused", sleep_ms }],
     park: { until_length: Number.MAX_SAFE_INTEGER, waits_for: [{ kind: "error", name: "" }] },

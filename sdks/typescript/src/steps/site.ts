@@ -3,7 +3,7 @@
 //
 // An outcome's *place* is the position of the journal entry that decides it. A *misuse* is a mistake in the handler's
 // code, which parks the execution. A run is *frozen* during a request that may end its lease.
-import { decode, type Encoded, fitted, parse, type Schema, sizeOf } from "../core/codec.js";
+import { type Encoded, fitted, parse, type Schema, sizeOf } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import { type Deferred, deferred } from "../core/time.js";
@@ -46,21 +46,22 @@ export function unfit(name: string, step: Step): Error {
   return new Misuse(`the journal already has ${kinds[step.kind]} under the name ${JSON.stringify(name)}; ${RENAME}`);
 }
 
-/** A promise that notices its first `await`. Only a wait that is awaited parks the run. */
+/** A promise that notices when it is awaited. Only a wait that is awaited parks the run. */
 export class Watched<T> implements Promise<T> {
   readonly [Symbol.toStringTag] = "Promise";
   readonly #onAwait: () => Promise<T>;
+  readonly #onRead?: () => void;
   #inner?: Promise<T>;
 
-  constructor(onAwait: () => Promise<T>) {
+  /** `onAwait` is called for the first `await`. `onRead` is called for each, while the awaiting code is on the stack. */
+  constructor(onAwait: () => Promise<T>, onRead?: () => void) {
     this.#onAwait = onAwait;
+    this.#onRead = onRead;
   }
 
-  then<A = T, B = never>(
-    resolved?: ((value: T) => A | PromiseLike<A>) | null,
-    rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
-  ): Promise<A | B> {
-    return (this.#inner ??= this.#onAwait()).then(resolved, rejected);
+  get then(): Promise<T>["then"] {
+    this.#onRead?.();
+    return (resolved, rejected) => (this.#inner ??= this.#onAwait()).then(resolved, rejected);
   }
 
   catch<B = never>(rejected?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {
@@ -120,6 +121,7 @@ export class Site implements Delivery {
   claim(name = this.name): this {
     this.state.fallbacks.noteCall(name);
     this.state.actor.noteStepCalled();
+    this.state.defaults.queue();
 
     const isNew = this.state.names.reserve(name);
     if (!isName(name)) {
@@ -164,7 +166,9 @@ export class Site implements Delivery {
         this.#settle({ error });
       },
     );
-    return new Watched(() => {
+
+    const { abandoned } = this.state;
+    const onAwait = () => {
       this.checkCaller();
       this.state.fallbacks.noteAwait(this.name);
       this.#awaited = deferred<unknown>();
@@ -172,7 +176,9 @@ export class Site implements Delivery {
       if (this.#waiter) this.state.block(this.#waiter, { isAwaited: true });
       if (this.#place) this.state.order.add(this);
       return this.#awaited.promise as Promise<T>;
-    });
+    };
+    abandoned.noteCall(this.name);
+    return new Watched(onAwait, () => abandoned.noteAwait(this.name));
   }
 
   #settle(outcome: { value: unknown } | { error: unknown }): void {
@@ -185,6 +191,7 @@ export class Site implements Delivery {
     const { state } = this;
     const outcome = this.#outcome!;
     state.actor.noteStepReturned();
+    state.abandoned.noteDelivered(this.name, "value" in outcome);
     if ("value" in outcome) return this.#awaited!.resolve(outcome.value);
     state.failures.noteSeen(this.name, this.forgets ?? []);
     state.touch();
@@ -229,10 +236,11 @@ export class Site implements Delivery {
   }
 
   /** Reads a stored value. One that does not fit is misuse. */
-  async decode<T>(value: Encoded, schema: Schema<T> | undefined, remedy: string): Promise<T> {
+  async decode<T>(value: Encoded, schema: Schema<T> | undefined, remedy: string, index = 0): Promise<T> {
     try {
       const subject = "the stored value";
-      return schema ? await this.state.hold(decode(value, schema, subject)) : (parse(value, subject) as T);
+      if (!schema) return parse(value, subject) as T;
+      return await this.state.hold(this.state.defaults.read(value, schema, subject, this.name, index));
     } catch (error) {
       this.misuse(`${messageOf(error)}; ${remedy}`);
       return this.end();

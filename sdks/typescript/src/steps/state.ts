@@ -8,11 +8,13 @@ import type { Encoded } from "../core/codec.js";
 import type { StepSettings } from "../core/task.js";
 import { deferred } from "../core/time.js";
 import type { Lease } from "../worker/lease.js";
-import type { Outcome } from "../worker/outcome.js";
+import { LEAVE, type Outcome } from "../worker/outcome.js";
 import { Rejections } from "../worker/rejections.js";
+import { Abandoned } from "./abandoned.js";
 import { ActorRun } from "./actor-run.js";
 import { Bodies } from "./bodies.js";
 import type { Body } from "./body.js";
+import { Defaults } from "./defaults.js";
 import type { NewEntry } from "./entries.js";
 import { Failures } from "./failures.js";
 import { Fallbacks } from "./fallbacks.js";
@@ -40,8 +42,11 @@ export interface Settings extends StepSettings {
 /** The way in which a run ends, once its bodies have ended and its entries are stored. */
 export type Stop =
   | Outcome
-  /** After a bug in a step, `failed` has the failed steps that the handler has just seen. */
-  | { type: "misuse"; reason: string; failed?: readonly string[] }
+  /**
+   * After a bug in a step, `failed` has the failed steps that the handler has just seen. `givesUp` has the steps that
+   * later runs must not return.
+   */
+  | { type: "misuse"; reason: string; failed?: readonly string[]; givesUp?: string[]; isUnstored?: true }
   | { type: "restart"; value: Encoded }
   | { type: "rerun" };
 
@@ -54,9 +59,11 @@ export class RunState {
   readonly bodies = new Bodies();
   readonly holds = new Holds();
   readonly choices = new PendingChoices();
+  readonly abandoned = new Abandoned();
   readonly failures = new Failures();
   readonly fallbacks: Fallbacks;
   readonly actor: ActorRun;
+  readonly defaults = new Defaults(this);
   readonly rejections: Rejections;
 
   #stop?: Stop;
@@ -148,6 +155,18 @@ export class RunState {
     }
     this.#stop ??= stop;
     this.touch();
+  }
+
+  /**
+   * Parks for a body that has run and left no stored outcome. That replaces the handler's outcome, which ignores the
+   * effect. The park has no timer, because another run would repeat the body.
+   */
+  endForOperator(reason: string): void {
+    if (!this.lease.reason && this.#stop?.type !== "leave") {
+      this.#stop = undefined;
+      this.#hasSucceeded = false;
+    }
+    this.end(this.lease.reason ? LEAVE : { type: "misuse", reason, isUnstored: true });
   }
 
   /** Ends the run whatever its earlier cause. */

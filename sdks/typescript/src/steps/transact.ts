@@ -9,6 +9,7 @@ import { backoffMs, pause } from "../core/time.js";
 import type { Database, Query } from "../database/drivers.js";
 import { isCausedBy, isMark, Proof } from "../database/proof.js";
 import { signalOf } from "./body.js";
+import { Unstorable } from "./bugs.js";
 import { keyOf } from "./cache.js";
 import type { NewEntry } from "./entries.js";
 import { encodeValue, resultEntry, type RunOptions, type Step, type Try } from "./tries.js";
@@ -55,6 +56,9 @@ export class Transact<Tx, T> {
           return (entry = await (found === undefined ? this.#apply(tx, proof) : this.#adopt(found)));
         });
       } catch (error) {
+        if (error instanceof Unstorable) {
+          this.#misuse(`the transaction was rolled back, because its result cannot be stored: ${error.message}`);
+        }
         // The body has finished, so it is the commit that has failed, and it may still have taken effect.
         if (entry && !isConflict(error)) return this.#lookAgain(error);
         if (!isConflict(error) || conflicts === CONFLICTS_MAX || lease.reason) throw error;

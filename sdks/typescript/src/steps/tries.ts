@@ -5,15 +5,15 @@
 //
 // A body is *shielded* if its result must be stored, because it has an undo or a transaction, or reverses a step. It
 // then gets the worker's grace period after a cancellation. *Frames* are what a body writes to the output stream.
-import { checkSize, decode, encode, type Encoded, type Schema, sizeOf } from "../core/codec.js";
-import { checkDefaults } from "../core/defaults.js";
+import { checkSize, encode, type Encoded, type Schema, parse, sizeOf } from "../core/codec.js";
 import { checkStep, type Child, type StepDefaults, withoutUndefined } from "../core/task.js";
 import { TOO_OLD } from "../worker/outcome.js";
 import type { StepName } from "./api.js";
 import { type Body, currentBody, signalOf } from "./body.js";
+import { FAIL_ON_PURPOSE, uncatchableBugs, Unstorable } from "./bugs.js";
 import { type NewEntry, VALUE_BYTES_MAX } from "./entries.js";
 import { stepKey } from "./keys.js";
-import { OneTry, type Queued, unstorable, type Work } from "./one-try.js";
+import { OneTry, type Queued, refusedFrames, type Work } from "./one-try.js";
 import { type Checked, RENAME, type Site, unfit } from "./site.js";
 import { START } from "./waiters.js";
 
@@ -54,7 +54,11 @@ export function run<T>(site: Site, options: RunOptions<T>, work: Work, { isShiel
   const { returns, undo, undoes, ...own } = options;
   if (!site.hasEnded) checkStep(own, "A step");
   if (!site.hasEnded && undoes !== undefined) checkReversal(site, options);
-  if (undo) site.state.bodies.noteUndo();
+  if (undoes !== undefined) site.state.fallbacks.noteReversal(site.name, String(undoes));
+  if (undo) {
+    site.state.bodies.noteUndo();
+    site.state.abandoned.noteRisk(site.name);
+  }
 
   const stored = site.state.journal.steps.get(site.name);
   // Each run passes through all stored steps, so they get a fast path. A result with `of` belongs to a `receive`.
@@ -102,7 +106,7 @@ function warnOfTaskRetries({ state: { settings, lease } }: Site): void {
   );
 }
 
-/** JavaScript does not show that a handler abandons a step. The only sign is a stored step that this run skips. */
+/** Warns of a stored step that this run skips, which is a sign of code that differs between runs. */
 function warnOfOtherPath(site: Site): void {
   const passed = site.state.order.passedOver();
   if (passed === undefined) return;
@@ -138,6 +142,11 @@ function nextTry(
   const stored = state.journal.steps.get(name);
   if (stored && stored.kind !== "backoff") {
     state.holds.releaseBackoff(name);
+    if (stored.kind === "failed" && stored.isBug && uncatchableBugs(state).includes(name)) {
+      const reason = `step ${JSON.stringify(name)} needs a code fix; ${FAIL_ON_PURPOSE}: ${stored.failure.reason}`;
+      state.end({ type: "misuse", reason, failed: [] });
+      return { need: "write", name };
+    }
     if (stored.kind !== "result" || stored.of) throw unfit(name, stored);
     site.reach(stored);
     return { value: { stored: stored.value } };
@@ -168,14 +177,14 @@ function nextTry(
   return { value: { step, body } };
 }
 
-/** Encodes a body's value. If it cannot be stored, the error is final, because a retry would only repeat the effect. */
+/** Encodes a body's value. Throws `Unstorable` if it cannot be stored. */
 export function encodeValue(site: Site, value: unknown): Encoded {
   try {
-    const encoded = encode(value, "the value", site.log);
+    const encoded = encode(value, "the value");
     checkSize("the value", site.state.lease.codec.size(sizeOf(encoded)), VALUE_BYTES_MAX);
     return encoded;
   } catch (error) {
-    throw unstorable(error);
+    throw new Unstorable(error);
   }
 }
 
@@ -196,7 +205,7 @@ export function resultEntry<T>(site: Site, value: Encoded, options: RunOptions<T
 
   return lease.frames.flush().then(finish, (error: unknown) => {
     // The stream ends with the execution, but the undo is still needed.
-    if (!lease.hasEnded) throw unstorable(error);
+    if (!lease.hasEnded) throw refusedFrames(error);
     return finish();
   });
 }
@@ -205,13 +214,16 @@ export function resultEntry<T>(site: Site, value: Encoded, options: RunOptions<T
 async function readBack<T>(site: Site, entry: NewEntry, { returns, undo }: RunOptions<T>): Promise<NewEntry> {
   const { value } = entry;
   try {
-    const read = await decode(value, returns, "the value, read back from its stored form,");
-    if (returns) await checkDefaults(value, returns, read, "the value", site.log);
+    const { defaults } = site.state;
+    const subject = "the value, read back from its stored form,";
+    const read = returns ? await defaults.read(value, returns, subject, site.name) : (parse(value, subject) as T);
+    // The undo may contain a generated default.
+    defaults.queue();
     if (undo) entry.undo = undo(read).request;
     if (undo && !entry.undo) throw new TypeError("undo must return child(task, payload)");
     checkSize("the undo", site.state.lease.codec.size(sizeOf(JSON.stringify(entry.undo))), 64 << 10);
     return entry;
   } catch (error) {
-    throw unstorable(error);
+    throw new Unstorable(error);
   }
 }

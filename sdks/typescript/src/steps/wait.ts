@@ -7,7 +7,7 @@
 // A suspension's *pointer* is a text that the server keeps for the worker. Here it is the key of the step, a UUID. It
 // tells a later run which step the suspension belongs to.
 import type { Wire } from "../api/types.js";
-import { fitted, fromBase64, utf8 } from "../core/codec.js";
+import { fitted, fromBase64, parse, utf8 } from "../core/codec.js";
 import { isRefused, messageOf, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import type { Lease } from "../worker/lease.js";
@@ -185,7 +185,7 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
 function resumedOf(kept: StoredOutcome): Resumed {
   const signals = kept.signals.map(({ key, name, source_identity, accepted_at, payload: stored }): Signal => {
     const payload = typeof stored === "string" ? utf8(stored) : stored && Uint8Array.from(stored);
-    const json = (): unknown => JSON.parse(new TextDecoder().decode(payload) || "null");
+    const json = (): unknown => parse(payload || undefined, "the signal's value") ?? null;
     return { key, name, by: source_identity, acceptedAt: new Date(accepted_at), payload, json };
   });
   const isApproved = kept.how === "satisfied" && signals.every((signal) => signal.name === "approved");
@@ -244,6 +244,16 @@ function queueOutcome(
   names.reserve(name);
   state.push({ kind: "result", name, value: JSON.stringify(kept) });
   return name;
+}
+
+/** Returns true if an earlier run has suspended the execution for the wait `name`. */
+export async function hasBegun({ journal, lease }: RunState, name: string): Promise<boolean> {
+  const pointer = stepKey(lease.task.execution_id, lease.task.created_at, journal.generation(name).seq, name);
+  if (journal.steps.has(name) || journal.steps.has(SAVED_WAIT + pointer)) return true;
+
+  const { suspension } = lease.task;
+  const last = suspension === undefined ? await lastSuspension(lease) : suspension;
+  return last?.continuation_metadata_pointer === pointer;
 }
 
 function lastSuspension(lease: Lease): Promise<Wire["SuspensionAnswer"] | undefined> {

@@ -16,10 +16,17 @@ import type { Waiter } from "../codec/transfers.js";
 import { type Encoded, fitted, utf8, withValue } from "../core/codec.js";
 import { CodecError, hasFault, messageOf, Unreachable } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
+import { membersOf, objectOf } from "../core/verbatim.js";
 import { KeySeed } from "../steps/keys.js";
 import type { Assignment, Lease } from "./lease.js";
 
-const VALUE: Places = { value: ["json", "value"] };
+const VALUE: Places = { value: ["verbatim", "value"] };
+
+/** A decoded value, as JSON text or in base64. */
+interface Opened {
+  value?: string;
+  value_base64?: string;
+}
 
 /** A signal's payload cannot be decoded. Unlike a `CodecError` from a handler's own client, it fails no step. */
 export class UndecodedSignal extends CodecError {}
@@ -156,22 +163,35 @@ export async function openTask(lease: Lease): Promise<void> {
   if (actor?.followers?.includes("$leasehold")) actor.followers = await openFollowers(codec, actor.followers);
 }
 
-/** Decodes the values that the engine has put together: the results of upstreams, or the reason of a failure. */
+/**
+ * Decodes the values that the engine has put together: the results of upstreams, or the payload and the reason of a
+ * failure. They stay JSON text, because parsing would round large numbers.
+ */
 async function openParts(lease: Lease, payload: Uint8Array): Promise<Uint8Array> {
-  const { codec } = lease;
-  const whole = JSON.parse(toText(payload)) as Record<string, Holder | null | undefined>;
-  await decodeAnswer(codec, whole, { payload: ["json", "value"], reason: ["text", "reason"] }, true, waiterOf(lease));
-  // A decoded payload that is not JSON is in `payload_base64`, so clear the member that held its envelope.
-  if (whole.payload_base64) whole.payload = null;
-  const results = Object.entries(whole.results ?? {}).map(([name, value]): Holder & { name: string } => ({
-    name,
-    value,
-  }));
-  for (const { name, ...opened } of await decodeAnswer(codec, results, VALUE, true, waiterOf(lease))) {
-    whole.results![name] = opened.value;
-    if (opened.value_base64) (whole.results_base64 ??= {})[name] = opened.value_base64;
+  const open = <T>(holders: T, places: Places) => decodeAnswer(lease.codec, holders, places, true, waiterOf(lease));
+  const whole = membersOf(toText(payload));
+
+  const reason: unknown = JSON.parse(whole.reason ?? "null");
+  const failure: Opened & Holder = { value: whole.payload, reason };
+  await open(failure, { ...VALUE, reason: ["text", "reason"] });
+  if (whole.reason) whole.reason = JSON.stringify(failure.reason);
+  // A decoded value that is not JSON is in `payload_base64`, so clear the member that held its envelope.
+  if (whole.payload) whole.payload = failure.value ?? "null";
+  if (failure.value_base64) whole.payload_base64 = JSON.stringify(failure.value_base64);
+
+  if (whole.results) {
+    const results = membersOf(whole.results);
+    const bytes = membersOf(whole.results_base64 ?? "{}");
+    const parts = Object.entries(results).map(([name, value]): Opened & { name: string } => ({ name, value }));
+    for (const { name, value, value_base64 } of await open(parts, VALUE)) {
+      if (value === undefined) delete results[name];
+      else results[name] = value;
+      if (value_base64) bytes[name] = JSON.stringify(value_base64);
+    }
+    whole.results = objectOf(results);
+    if (Object.keys(bytes).length > 0) whole.results_base64 = objectOf(bytes);
   }
-  return utf8(JSON.stringify(whole));
+  return utf8(objectOf(whole));
 }
 
 /**

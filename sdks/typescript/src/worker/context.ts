@@ -96,7 +96,7 @@ export class Context {
     judge(this.#lease, budget, await hold(this.#lease, this.#lease.call("report_usage", usage)));
   };
 
-  /** Sets amounts aside. If it lacks only room that others have reserved, it throws a `Delay`. */
+  /** Sets amounts aside. It throws a `Delay` if others have reserved the rest, or the budget is stopped or missing. */
   readonly reserve = (budget: string, amounts: Amounts, options?: { ttl?: Duration }): Promise<Reservation> => {
     return reserve(this.#lease, budget, amounts, options?.ttl);
   };
@@ -127,7 +127,6 @@ export async function reserve(lease: Lease, budget: string, amounts: Amounts, tt
   const { handle } = lease.task;
   const ttl_ms = toMs(ttl, "ttl");
   const answer = await hold(lease, lease.call("reserve_budget", { ...usage, handle, dimensions: amounts, ttl_ms }));
-  if (answer.retry_at) throw new Delay(new Date(answer.retry_at));
   judge(lease, budget, answer);
   let isSettled = false;
   const settle = async (dimensions: Amounts) => {
@@ -149,6 +148,7 @@ export async function reserve(lease: Lease, budget: string, amounts: Amounts, tt
 /** Logs the server's warnings with the budget's name in place of its id, and throws if a hard limit is breached. */
 function judge(lease: Lease, budget: string, answer: Wire["UsageAnswer"]): void {
   for (const text of answer.warnings ?? []) lease.host.warnOnce(text.replace(limitId(budget, "budget"), () => budget));
+  if (answer.retry_at) throw new Delay(new Date(answer.retry_at));
   if (answer.outcome !== "hard_breach") return;
   throw new Permanent(`budget ${budget} is out of ${answer.dimension}`, { category: "budget_exceeded" });
 }

@@ -79,13 +79,17 @@ export class Frames {
 
   /** Resolves once the frame has room in the buffer. */
   add(data: unknown, mode?: Wire["StreamMode"]): Promise<void> {
-    const content = typeof data === "string" ? data.toWellFormed() : (encode(data, "the frame", this.lease.log) ?? "");
-    const size = sizeOf(content);
-    if (mode === "summary" && this.lease.codec.layers.length > 0) {
-      this.lease.host.warnOnce(
-        "A handler writes a summary, which is stored unencrypted because the server has to merge it.",
+    const { codec, host, task } = this.lease;
+    if (mode === "summary" && codec.layers.length > 0 && !codec.plainSummaries) {
+      host.warnOnce(
+        `The summaries of ${task.execution_kind} cannot be encrypted, so they stay empty; ` +
+          "set plainSummaries: true on the codec to store them unencrypted.",
       );
+      data = {};
     }
+
+    const content = typeof data === "string" ? data.toWellFormed() : (encode(data, "the frame") ?? "");
+    const size = sizeOf(content);
     checkSize("the frame", this.#stored(size), FRAME_BYTES_MAX);
     const frame: Wire["Frame"] =
       typeof content === "string"

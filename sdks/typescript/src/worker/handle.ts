@@ -3,14 +3,15 @@
 //
 // `AsyncLocalStorage` makes every promise more expensive, so the path of a plain task avoids `await` where it can.
 import type { Codec } from "../codec/envelope.js";
-import { checkSize, decode, encode, type Encoded, parse, sizeOf } from "../core/codec.js";
-import { checkDefaults } from "../core/defaults.js";
-import { CodecError, messageOf, Permanent, Transient } from "../core/errors.js";
+import { checkSize, decode, encode, type Encoded, parse, Rounded, sizeOf } from "../core/codec.js";
+import { CodecError, Delay, messageOf, Permanent, Transient } from "../core/errors.js";
 import { STEP_RETRIES, type StepSettings, type Task } from "../core/task.js";
 import { inRunSpan } from "../core/telemetry.js";
+import { FAIL_ON_PURPOSE, isBugOfChild, Unstorable, unstoredChildReason } from "../steps/bugs.js";
 import type { Cache } from "../steps/cache.js";
+import { Unkept } from "../steps/defaults.js";
 import { drive } from "../steps/driver.js";
-import type { Testing } from "../steps/state.js";
+import type { RunState, Testing } from "../steps/state.js";
 import { Steps } from "../steps/api.js";
 import type { Catalogue } from "./catalogue.js";
 import { needsOpening, openTask } from "./coding.js";
@@ -21,6 +22,7 @@ import { MessageRun, type MethodRegistration } from "./method.js";
 import {
   checkRetryOn,
   isExcused,
+  isRetried,
   LEAVE,
   type Outcome,
   outcomeOf,
@@ -31,6 +33,7 @@ import {
 } from "./outcome.js";
 import { Rejections } from "./rejections.js";
 import { park } from "./undecoded.js";
+import { NEVER, waitForFix } from "./wait-for-fix.js";
 
 /** The code of a task. It may run several times from its first line, so put each effect into a step. */
 export type Handler<In, Out> = (payload: In, steps: Steps, ctx: Context) => Out | Promise<Out>;
@@ -93,7 +96,7 @@ function dispatch(lease: Lease, deployment: Deployment, cache: Cache, catalogue:
   if (registration.actor || registration.takesSteps || lease.task.steps?.length || needsOpening(lease)) {
     return loadAndRun(lease, registration, deployment, cache);
   }
-  return runPlain(lease, registration, deployment.middleware);
+  return runPlain(lease, registration, deployment);
 }
 
 /** Runs a task once its values are decoded and its journal is read. */
@@ -119,15 +122,16 @@ async function loadAndRun(
   }
 
   if (journal) {
-    const { stepDefaults, onBug = deployment.onBug } = registration.task;
-    const patience = lease.task.actor?.on_failure === "pause" && PATIENT_STEPS;
+    const { stepDefaults } = registration.task;
+    const patience = (lease.task.actor?.on_failure === "pause" || !!lease.task.terms?.is_undo) && PATIENT_STEPS;
     const { retries } = registration.task.policy;
     // A task's `retries` do not apply to its steps. A user may expect them to, unless step defaults are set.
-    const mayMislead = !registration.actor && !stepDefaults && !deployment.stepDefaults && retries !== STEP_RETRIES;
+    const mayMislead =
+      !registration.actor && !patience && !stepDefaults && !deployment.stepDefaults && retries !== STEP_RETRIES;
     const settings = {
       taskRetries: mayMislead ? retries : undefined,
       stepDefaults: { ...patience, ...deployment.stepDefaults, ...stepDefaults },
-      onBug,
+      onBug: onBugOf(registration, deployment),
       testing: deployment.testing,
     };
 
@@ -145,7 +149,7 @@ async function loadAndRun(
         lease,
         journal,
         cache,
-        (steps) => invoke(lease, registration, deployment.middleware, steps),
+        (steps, state) => invoke(lease, registration, deployment.middleware, steps, state),
         settings,
       );
     }
@@ -160,18 +164,19 @@ async function loadAndRun(
   }
 
   // A method always has a journal.
-  return runPlain(lease, registration as Registration, deployment.middleware);
+  return runPlain(lease, registration as Registration, deployment);
 }
 
 /** Runs a handler without steps. It may never return after an unhandled rejection, so that is reported at once. */
-async function runPlain(lease: Lease, registration: Registration, chain: Middleware[]): Promise<Outcome> {
-  const handler = () => invoke(lease, registration, chain, NO_STEPS);
+async function runPlain(lease: Lease, registration: Registration, deployment: Deployment): Promise<Outcome> {
+  const handler = () => invoke(lease, registration, deployment.middleware, NO_STEPS);
+  const conclude = (outcome: Outcome) => concludePlain(lease, outcome, registration, deployment);
   lease.beginRun();
   const rejections = new Rejections(lease);
 
   let outcome: Outcome, reported: Promise<Outcome> | undefined;
   const fail = async (error: unknown) => {
-    const failed = await unlessExcused(lease, outcomeOf(lease, error));
+    const failed = await conclude(outcomeOf(lease, error));
     await lease.frames.settle();
     await report(lease, failed);
     lease.lose("lease_lost");
@@ -185,13 +190,35 @@ async function runPlain(lease: Lease, registration: Registration, chain: Middlew
     outcome = outcomeOf(lease, error);
   }
   rejections.close();
-  return reported ?? (outcome.type === "fail" ? unlessExcused(lease, outcome) : outcome);
+  return reported ?? (outcome.type === "fail" ? conclude(outcome) : outcome);
 }
 
-/** Gives a failed task back instead, if the failure was probably caused by the signal that stops the worker. */
-async function unlessExcused(lease: Lease, outcome: Outcome): Promise<Outcome> {
-  return outcome.type === "fail" && (await isExcused(lease, outcome)) ? LEAVE : outcome;
+/**
+ * Gives a failed task back instead, if the failure was probably caused by the signal that stops the worker, and parks a
+ * workflow's child that has a bug.
+ */
+async function concludePlain(
+  lease: Lease,
+  outcome: Outcome,
+  registration: Registration,
+  deployment: Deployment,
+): Promise<Outcome> {
+  if (outcome.type !== "fail") return outcome;
+  if (await isExcused(lease, outcome)) return LEAVE;
+  const isBug = onBugOf(registration, deployment) === "park" && isBugOfChild(lease, outcome.error);
+  if (!isBug || isRetried(lease, outcome)) return outcome;
+
+  const hasRun = outcome.error instanceof Unstorable;
+  const reason = hasRun
+    ? unstoredChildReason(outcome.reason)
+    : `the handler failed; ${FAIL_ON_PURPOSE}: ${outcome.reason}`;
+  deployment.testing?.onMisuse(reason);
+  const nextTry = await waitForFix(lease, reason);
+  return { type: "delay", until: hasRun ? NEVER : nextTry };
 }
+
+const onBugOf = ({ task }: Registration | MethodRegistration, deployment: Deployment) =>
+  task.onBug ?? deployment.onBug ?? "park";
 
 const isThenable = (value: unknown): value is PromiseLike<unknown> =>
   typeof (value as Partial<PromiseLike<unknown>> | undefined)?.then === "function";
@@ -202,16 +229,23 @@ export async function invoke(
   { task, handler }: Pick<Registration, "task" | "handler">,
   chain: Middleware[],
   steps: Steps,
+  state?: RunState,
 ): Promise<Encoded> {
   const stored = lease.payload;
   let payload;
   try {
-    payload = task.input ? await decode(stored, task.input, "the payload") : parse(stored, "the payload");
+    if (!task.input) payload = parse(stored, "the payload");
+    else if (state && steps !== NO_STEPS) payload = await state.defaults.read(stored, task.input, "the payload");
+    else payload = await decode(stored, task.input, "the payload");
   } catch (error) {
+    if (error instanceof Rounded || error instanceof Unkept) {
+      // Only new code or another worker can read this payload, so the task waits without using a retry.
+      state?.end({ type: "misuse", reason: error.message });
+      throw state ? error : new Delay(new Date(await waitForFix(lease, error.message)));
+    }
     // During a deploy, the retry may reach a worker with newer code.
     throw new Transient(messageOf(error), { category: PAYLOAD_DECODE });
   }
-  if (steps !== NO_STEPS && task.input) await checkDefaults(stored, task.input, payload, "the payload", lease.log);
 
   // The lease may have ended while a large value was read.
   if (lease.reason) throw lease.signal.reason;
@@ -238,7 +272,7 @@ export async function invoke(
 /** Returns a promise only if the task has a schema for its result. */
 export function encodeResult(lease: Lease, task: Task, value: unknown): Encoded | Promise<Encoded> {
   try {
-    const result = encode(value, "the result", lease.log);
+    const result = encode(value, "the result");
     checkSize("the result", lease.codec.size(sizeOf(result)), 1 << 20);
     return task.output ? decode(result, task.output, "the result").then(() => result, refuseResult) : result;
   } catch (error) {
@@ -247,5 +281,5 @@ export function encodeResult(lease: Lease, task: Task, value: unknown): Encoded 
 }
 
 function refuseResult(error: unknown): never {
-  throw new Permanent(messageOf(error), { category: "handler_result" });
+  throw new Unstorable(error, "handler_result");
 }

@@ -11,7 +11,7 @@ import type { Members } from "../actors/defaults.js";
 import { type Me, meOf } from "../actors/me.js";
 import { checkNumbers, Draft, STATE_BYTES_MAX, type Stored, storedOf, Unreadable } from "../actors/state.js";
 import type { Wire } from "../api/types.js";
-import { decode, type Encoded, sizeOf, withValue } from "../core/codec.js";
+import { decode, type Encoded, mayBeRounded, sizeOf, withValue } from "../core/codec.js";
 import { isRejection, Permanent } from "../core/errors.js";
 import { performance } from "../core/timers.js";
 import { DEFAULTS, type Journal } from "../steps/journal.js";
@@ -108,7 +108,7 @@ export class MessageRun {
       this.#front = state.actor.activation = activation;
       const handler: Registration["handler"] = (argument, steps, ctx) =>
         own.call(meOf(activation, part.sent_at, ctx), argument, steps);
-      return invoke(lease, { task: own.task, handler }, this.deployment.middleware, pure ? NO_STEPS : steps);
+      return invoke(lease, { task: own.task, handler }, this.deployment.middleware, pure ? NO_STEPS : steps, state);
     };
 
     try {
@@ -184,6 +184,8 @@ export class MessageRun {
       const last = ends.at(-1)!;
       if (last.tellsItself || performance.now() >= until) return;
       if (!next?.actor || !next.method.pure || (payload === null && !next.ignoresNull)) return;
+      // As the front, it is read from its stored text, which shows whether a number is rounded.
+      if (mayBeRounded(payload)) return;
       const call = async (activation: Activation) => {
         const argument = await decode(JSON.stringify(payload), next.task.input, "the payload");
         return encodeResult(this.lease, next.task, await next.call(meOf(activation, sent_at), argument, NO_STEPS));

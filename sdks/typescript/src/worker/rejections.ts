@@ -1,7 +1,7 @@
 // Keeps an unhandled rejection within its run. Node would end the process, and with it all other runs.
 //
 // After an unhandled `StepFailed`, the run continues, because it may await that promise later. If it never does, the
-// worker logs the failure. Any other error is logged and fails the run, but steps that are already running finish and
+// workflow cannot complete. Any other error is logged and fails the run, but steps that are already running finish and
 // are stored. If the handler has already returned, the error is only logged.
 //
 // If you set `--unhandled-rejections` to a mode other than `throw`, the worker leaves all rejections to Node.
@@ -59,6 +59,11 @@ export class Rejections {
 
   release(promise: object): void {
     this.#failedSteps.delete(promise);
+  }
+
+  /** The first step whose failure is still held. */
+  get failedStep(): string | undefined {
+    return [...this.#failedSteps.values()].find((error) => error instanceof StepFailed)?.step;
   }
 
   /** Logs the failures that are still held. A park does not call this, because the next run may await them. */

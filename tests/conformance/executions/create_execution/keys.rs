@@ -41,6 +41,19 @@ pub async fn a_key_makes_no_second_execution(case: &mut Case) {
     assert_eq!(case.find_record(second).await, None);
 }
 
+pub async fn a_key_or_id_of_another_kind_is_refused(case: &mut Case) {
+    let first = keyed(case, "order-1");
+    assert!(is_new(case, first.clone()).await);
+    let same_id = CreateExecution { idempotency_key: None, ..first };
+    for args in [keyed(case, "order-1"), same_id] {
+        let other = CreateExecution { execution_kind: "refund".into(), ..args };
+        case.code(case.engine.create_execution(other.clone()).await, "idempotency_conflict");
+        let bulk = case.engine.create_executions(vec![other, case.create(case.id())]).await.unwrap();
+        assert_eq!(bulk[0].as_ref().unwrap_err().code(), "idempotency_conflict");
+        assert!(bulk[1].is_ok());
+    }
+}
+
 pub async fn a_key_counts_in_its_namespace_and_partition(case: &mut Case) {
     assert!(is_new(case, keyed(case, "order-1")).await);
     assert!(is_new(case, keyed(case, "order-2")).await);

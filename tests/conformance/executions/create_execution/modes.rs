@@ -46,7 +46,7 @@ pub async fn a_replacement_cancels_the_holder_but_never_itself(case: &mut Case) 
         assert_eq!(case.record(id).await.vector().public_state(), state);
     }
     let other = CreateExecution { execution_kind: "other".into(), ..keyed(case, REPLACE, "c") };
-    case.code(case.engine.create_execution(other).await, "invalid_input");
+    case.code(case.engine.create_execution(other).await, "idempotency_conflict");
 }
 
 pub async fn a_debounce_moves_payload_and_delay_until_the_holder_starts(case: &mut Case) {

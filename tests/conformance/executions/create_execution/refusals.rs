@@ -135,3 +135,34 @@ pub async fn a_refused_create_leaves_neither_key_nor_lane(case: &mut Case) {
     let outcome = case.engine.create_execution(good).await.unwrap();
     assert!(matches!(outcome, CreateOutcome::Created { .. }));
 }
+
+pub async fn a_limit_must_exist_when_it_is_named(case: &mut Case) {
+    use crate::limited::{ID, budget, plain, quota};
+    let policies = [
+        (serde_json::json!({"budget_ids": [ID]}), "budget_not_found"),
+        (serde_json::json!({"quota_policy_id": ID}), "quota_policy_not_found"),
+    ];
+    let naming = |case: &Case, policy: &serde_json::Value| leasehold_contract::CreateExecution {
+        policy_json: Some(policy.to_string().into()),
+        ..case.create(case.id())
+    };
+    let refuses_both = async |case: &Case| {
+        for (policy, code) in &policies {
+            let args = naming(case, policy);
+            case.code(case.engine.create_execution(args.clone()).await, code);
+            let bulk = case.engine.create_executions(vec![args.clone(), case.create(case.id())]).await.unwrap();
+            assert_eq!((bulk[0].as_ref().unwrap_err().code(), bulk[1].is_ok()), (*code, true));
+            assert_eq!(case.find_record(args.execution_id).await, None);
+        }
+    };
+
+    refuses_both(case).await;
+    budget(case, 1, 0).await;
+    quota(case, 1, 1).await;
+    for (policy, _) in &policies {
+        case.engine.create_execution(naming(case, policy)).await.unwrap();
+    }
+    case.engine.delete_budget(plain()).await.unwrap();
+    case.engine.delete_quota_policy(plain()).await.unwrap();
+    refuses_both(case).await;
+}

@@ -87,7 +87,13 @@ impl Operators {
     pub async fn cancel(&self, turn: u64) -> Fallible {
         let Some(execution_id) = self.choose(BULK.len(), Change::Cancelled) else { return Ok(()) };
         let (source, fence) = (CommandSource::OperatorOverride, FenceTriple::NONE);
-        let args = CancelExecution { execution_id, reason: "the operator cancels".to_owned(), source, fence };
+        let args = CancelExecution {
+            execution_id,
+            reason: "the operator cancels".to_owned(),
+            source,
+            fence,
+            if_replays: None,
+        };
         let cancel = || self.clients.engine(turn).cancel_execution(args.clone());
         self.clients.call("cancel_execution", cancel, |_| vec![(execution_id, Change::Cancelled)]).await.map(drop)
     }
@@ -95,7 +101,7 @@ impl Operators {
     /// Replays any execution.
     pub async fn replay(&self, turn: u64) -> Fallible {
         let Some(execution_id) = self.choose(usize::MAX, Change::Replayed) else { return Ok(()) };
-        let args = ReplayExecution { execution_id, requested_by: Some("operator".to_owned()), reason: None };
+        let args = ReplayExecution { requested_by: Some("operator".to_owned()), ..ReplayExecution::new(execution_id) };
         let replay = || self.clients.engine(turn).replay_execution(args.clone());
         self.clients.call("replay_execution", replay, |_| vec![(execution_id, Change::Replayed)]).await.map(drop)
     }

@@ -65,8 +65,6 @@ fn seat(card: Option<&[u8]>) -> Option<usize> {
 pub struct Trails {
     members: Members,
     trails: BTreeMap<Partition, Vec<NodeId>>,
-    /// The changes of owner.
-    pub moves: usize,
     /// The partitions that went back to an earlier owner.
     pub returned: Vec<Partition>,
 }
@@ -77,7 +75,6 @@ impl Trails {
         for (partition, owner) in &now.owners {
             let trail = self.trails.entry(*partition).or_default();
             let has_moved = trail.last().is_some_and(|last| *last != owner.node);
-            self.moves += usize::from(has_moved);
             if now.members != self.members {
                 trail.clear();
             }
@@ -111,7 +108,7 @@ mod tests {
         for (members, owner) in [(&[1, 2][..], 1), (&[1, 2], 2), (&[1, 2, 3], 1), (&[1, 2, 3], 3)] {
             trails.add(&reading(members, owner));
         }
-        assert_eq!((trails.moves, trails.returned.len()), (3, 0));
+        assert_eq!(trails.returned, []);
         trails.add(&reading(&[1, 2, 3], 1));
         assert_eq!(trails.returned, [Partition::flow(0)]);
     }

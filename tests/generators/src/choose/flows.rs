@@ -234,7 +234,7 @@ impl Chooser<'_> {
         match self.dice.below(10) {
             0..=3 => {
                 let wait = self.dice.pick(&[CancelWait::NoWait, CancelWait::Timeout(2000), CancelWait::Indefinite]);
-                Call::CancelFlow(CancelFlow { flow_id, reason, cancellation_policy }, wait)
+                Call::CancelFlow(CancelFlow { flow_id, reason, cancellation_policy, if_open: false }, wait)
             }
             4 | 5 => {
                 let grace_ms = self.dice.pick(&[0, 1500, 30_000, u64::MAX]);

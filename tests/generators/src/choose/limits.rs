@@ -19,6 +19,10 @@ impl Chooser<'_> {
         let attached = if self.profile.overrules && self.profile.flows > 0 { dice.below(3) } else { 0 };
         let mut spender = ExecutionId::from_parts(0, Uuid::from_u128(dice.pick(&[1, 2, 3])));
         let (mut calls, mut ends) = (vec![self.limit_call(uuid, spender, dice.below(2))], Vec::new());
+        if attached > 0 {
+            // A create is refused unless both of its limits exist.
+            calls.extend([0, 1].map(|roll| self.limit_call(uuid, spender, roll)));
+        }
         for _ in 0..attached {
             let mut args = arguments::create(dice, self.now, &self.profile.partitions);
             let key = dice.pick(&["", r#","quota_key":"a""#, r#","quota_key":"ä b""#]);

@@ -23,7 +23,7 @@ impl Chooser<'_> {
             5 => Call::ListMemberStatuses(flow_id, None, limit),
             _ => {
                 let from = self.dice.one_in(3).then(|| self.dice.pick(&["n0".to_owned(), execution_id.plain()]));
-                Call::ReplayFlow(ReplayFlow { flow_id, from, requested_by: None, reason: self.maybe_text() })
+                Call::ReplayFlow(ReplayFlow { from, reason: self.maybe_text(), ..ReplayFlow::new(flow_id) })
             }
         }
     }

@@ -71,9 +71,9 @@ impl Chooser<'_> {
             }),
             6..=8 => Call::MarkLeaseExpired(MarkLeaseExpired { execution_id: self.mostly(State::Leased) }),
             9..=12 => Call::ReplayExecution(ReplayExecution {
-                execution_id: self.mostly(State::Ended),
                 requested_by: self.maybe_text(),
                 reason: self.maybe_text(),
+                ..ReplayExecution::new(self.mostly(State::Ended))
             }),
             13..=15 => {
                 let new_priority = if dice.one_in(3) { dice.below(4) as i32 } else { dice.below(12_000) as i32 - 1000 };
@@ -113,7 +113,7 @@ impl Chooser<'_> {
             Some(held) => (held.lease.execution_id, self.fence(&held), self.source()),
             None => (self.target(), FenceTriple::NONE, CommandSource::OperatorOverride),
         };
-        Call::CancelExecution(CancelExecution { execution_id, reason: self.text(), source, fence })
+        Call::CancelExecution(CancelExecution { execution_id, reason: self.text(), source, fence, if_replays: None })
     }
 
     /// Somebody looks.

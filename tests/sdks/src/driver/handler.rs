@@ -144,8 +144,10 @@ impl Driver {
 
     async fn plain(&self, line: &Plain, values: &mut Vec<Value>) -> Result<(), Stop> {
         match line {
-            Plain::Effect { effect, refuses, fails, throws } => {
-                judge(effect, self.record(effect, None).await, [*refuses, *fails, *throws]).map_err(failed)?;
+            Plain::Effect { effect, refuses, fails, throws, typo } => {
+                let count = self.record(effect, None).await;
+                judge(effect, count, [*refuses, *fails, *throws]).map_err(failed)?;
+                assert!(count > *typo, "{effect}#{count} typo");
             }
             Plain::Abort { abort } => return Err(Stop::Handler(HandlerError::permanent(abort.clone()))),
             Plain::Gate { gate, on_cancel: None, .. } => _ = self.ask(json!({"gate": gate})).await,
@@ -210,8 +212,8 @@ impl Driver {
                 let child = child_with(child, *delay_ms, *start_within_ms, group.as_ref());
                 steps.spawn(spawn, if *detached { child.detached() } else { child }).await?;
             }
-            Stepped::Call { call, child, spread } => {
-                let child = Child::json(KIND, child);
+            Stepped::Call { call, child, kind, spread } => {
+                let child = Child::json(kind.as_deref().unwrap_or(KIND), child);
                 values.push(steps.call(call, if *spread { child.spread() } else { child }).await?);
             }
             Stepped::Chain { chain, pages, detached, pad_bytes, .. } => {

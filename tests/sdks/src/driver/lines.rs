@@ -19,7 +19,8 @@ pub enum Line {
 #[serde(untagged, deny_unknown_fields)]
 #[rustfmt::skip]
 pub enum Plain {
-    Effect { effect: String, #[serde(default)] refuses: u64, #[serde(default)] fails: u64, #[serde(default)] throws: u64 },
+    Effect { effect: String, #[serde(default)] refuses: u64, #[serde(default)] fails: u64, #[serde(default)] throws: u64,
+             #[serde(default)] typo: u64 },
     Gate { gate: String, on_cancel: Option<String>, #[serde(default)] returns_early: bool,
            #[serde(default, rename = "ignores_cancel")] _ignores_cancel: bool },
     Abort { abort: String },
@@ -45,7 +46,7 @@ pub enum Stepped {
     SleepUntil { sleep: String, until_ms: i64 },
     Spawn { spawn: String, child: Value, #[serde(default)] detached: bool, delay_ms: Option<u64>, start_within_ms: Option<u64>,
             #[serde(default, deserialize_with = "present")] group: Option<Value> },
-    Call { call: String, child: Value, #[serde(default)] spread: bool },
+    Call { call: String, child: Value, kind: Option<String>, #[serde(default)] spread: bool },
     Chain { chain: String, pages: usize, detached: bool, pad_bytes: usize, #[serde(default, rename = "pad")] _pad: String },
     Ask { ask: String, key: String, method: Option<String>, r#do: Vec<Value>, #[serde(default)] undo: bool },
     Tell { tell: String, key: String, method: Option<String>, r#do: Vec<Value> },

@@ -50,8 +50,8 @@ impl Workers {
         if let Some(defaults) = call.get("step_defaults") {
             worker = worker.step_defaults(StepDefaults::new().retries(member(defaults, "retries")));
         }
-        if call["on_bug"] == "park" {
-            worker = worker.on_bug(OnBug::Park);
+        if call["on_bug"] == "fail" {
+            worker = worker.on_bug(OnBug::Fail);
         }
         if let Some(set) = call.get("schedules") {
             let schedules: Vec<Value> = member(set, "schedules");

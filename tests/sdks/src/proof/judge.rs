@@ -33,7 +33,7 @@ pub fn judge(lines: &[Line], ledger: &Ledger, findings: &mut Findings) {
         }
     }
     messages(ledger, findings);
-    end(ledger, findings);
+    end(lines, ledger, findings);
 }
 
 fn keys(effect: &Call, ledger: &Ledger, findings: &mut Findings) {
@@ -119,8 +119,17 @@ fn messages(ledger: &Ledger, findings: &mut Findings) {
     }
 }
 
+/// Returns true if a journal entry parks for a step with an undo that the program may have stopped waiting for.
+pub fn is_park_for_abandoned_step(lines: &[Line], entry: &Value) -> bool {
+    let reason = entry["reason"].as_str().unwrap_or_default();
+    let name = reason.split('"').nth(1).and_then(|step| step.rsplit('/').next()).unwrap_or_default();
+    let may_be_abandoned = body(lines, name).is_some_and(|body| body.is_loose && body.undo.is_some());
+    may_be_abandoned
+        && ["took effect after the handler stopped", "dropped the step"].iter().any(|it| reason.contains(it))
+}
+
 /// Checks that only the outside has kept the program from completing.
-fn end(ledger: &Ledger, findings: &mut Findings) {
+fn end(lines: &[Line], ledger: &Ledger, findings: &mut Findings) {
     let explain = &ledger.ends[&ledger.root].explain;
     let has_cause = match explain["state"].as_str() {
         Some("completed") => true,
@@ -131,7 +140,9 @@ fn end(ledger: &Ledger, findings: &mut Findings) {
         findings.add("end without a cause", explain);
     }
     let mut entries = ledger.ends.values().flat_map(|end| &end.journal);
-    if let Some(entry) = entries.find(|entry| entry["category"] == category::STEP_MISUSED) {
+    if let Some(entry) =
+        entries.find(|entry| entry["category"] == category::STEP_MISUSED && !is_park_for_abandoned_step(lines, entry))
+    {
         findings.add("misuse", entry);
     }
 }

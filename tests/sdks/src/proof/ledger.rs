@@ -89,9 +89,11 @@ impl fmt::Display for Call {
 }
 
 impl Replay {
-    /// Returns true if a warning names the step of an earlier call, or a child around it.
+    /// Returns true if a warning names the step of an earlier call or a child around it, or has no room to name all.
     pub fn warns_of(&self, call: &Call) -> bool {
-        call.start < self.at && self.warnings.iter().flat_map(|text| text.split('"')).any(|step| call.is_within(step))
+        let is_cut = |text: &String| text.contains("skips the later steps") && text.ends_with(" more");
+        let names = |text: &String| text.split('"').any(|step| call.is_within(step));
+        call.start < self.at && self.warnings.iter().any(|text| names(text) || is_cut(text))
     }
 }
 

@@ -7,6 +7,6 @@ pub(crate) mod ledger;
 mod path;
 pub(crate) mod program;
 
-pub use judge::{Findings, judge};
+pub use judge::{Findings, is_park_for_abandoned_step, judge};
 pub use ledger::Ledger;
 pub use program::Line;

@@ -43,10 +43,12 @@ fn items_fold_into_these_texts() {
     });
     for row in rows("transcripts") {
         let mut transcript = Transcript::default();
-        for (members, text) in cell::<Vec<(Map<String, Value>, String)>>(&row, "items") {
+        let gaps = row["gaps"].as_array().cloned().unwrap_or_default();
+        for (at, (members, text)) in cell::<Vec<(Map<String, Value>, String)>>(&row, "items").into_iter().enumerate() {
             let mut item = defaults.clone();
             item.as_object_mut().unwrap().extend(members);
-            transcript.add(&serde_json::from_value(item).unwrap()).unwrap();
+            let added = transcript.add(&serde_json::from_value(item).unwrap());
+            assert_eq!(added.is_err(), gaps.contains(&at.into()), "{added:?}");
             assert_eq!(transcript.text(), text, "{}", row["name"]);
         }
     }

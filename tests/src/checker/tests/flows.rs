@@ -61,7 +61,12 @@ async fn pair(bench: &mut Workbench) -> (FlowId, [ExecutionId; 2]) {
 }
 
 fn cancelling(flow_id: FlowId) -> CancelFlow {
-    CancelFlow { flow_id, reason: "over".to_owned(), cancellation_policy: CancellationPolicy::CancelAll }
+    CancelFlow {
+        flow_id,
+        reason: "over".to_owned(),
+        cancellation_policy: CancellationPolicy::CancelAll,
+        if_open: false,
+    }
 }
 
 fn alter_members(set: &mut ChangeSet, f: impl Fn(&mut Member)) {

@@ -23,7 +23,7 @@ fn schedule(bench: &mut Workbench) -> StoreSchedule {
     let (timing, target) = (Timing { every_ms: Some(1000), ..Timing::default() }, ScheduledExecution::new("work"));
     let definition = Definition::new(&timing, RunPolicy::default(), &Target::Execution(target)).unwrap();
     let address = Address::new(1, "default".parse().unwrap(), "a".to_owned());
-    StoreSchedule { address, definition, salt: bench.mint(), set_number: None, is_rollback: None }
+    StoreSchedule { address, definition, salt: bench.mint(), set_number: None, is_rollback: None, if_version: None }
 }
 
 fn without(kind: RecordKind) -> impl FnOnce(&mut ChangeSet) {

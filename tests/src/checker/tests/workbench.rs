@@ -242,7 +242,7 @@ pub fn promotion(execution_id: ExecutionId) -> PromoteDelayed {
 
 /// The arguments that replay an execution.
 pub fn replay(execution_id: ExecutionId) -> ReplayExecution {
-    ReplayExecution { execution_id, requested_by: None, reason: None }
+    ReplayExecution::new(execution_id)
 }
 
 /// Writes executions other than decided.
@@ -308,5 +308,6 @@ pub fn cancellation(execution_id: ExecutionId) -> CancelExecution {
         reason: "test".to_owned(),
         source: CommandSource::OperatorOverride,
         fence: FenceTriple::NONE,
+        if_replays: None,
     }
 }

@@ -7,7 +7,7 @@ use futures::FutureExt;
 use leasehold_actors::cluster::PlacementOverrides;
 use leasehold_actors::cluster::placement::RULE;
 use leasehold_actors::sighting::MoveStep;
-use leasehold_backend::{Clock, Lifecycle, Membership};
+use leasehold_backend::{Clock, Membership};
 use leasehold_core::ids::NodeId;
 use leasehold_memory::Rates;
 use std::sync::Arc;
@@ -42,7 +42,6 @@ pub const CLUSTER_FAULTS: &[&str] = &[
     "receiver_dies_taken",
     "store_gone",
     "store_hangs",
-    "switch_from_format_6",
 ];
 
 /// A store that refuses every call.
@@ -53,9 +52,6 @@ const DRAIN_MS: u64 = 1400;
 
 /// The time in which a node finds a peer doubtful.
 const DOUBT_TIME: Duration = Duration::from_secs(2);
-
-/// The time from the start of a storm within which the format is switched.
-const SWITCH_WITHIN_MS: u64 = 12_000;
 
 /// The faults in force.
 #[derive(Default)]
@@ -89,16 +85,6 @@ impl Cluster {
         }));
         drop(weather);
         self.apply_rates();
-        self.later(self.below(SWITCH_WITHIN_MS), Self::switch_format);
-    }
-
-    /// Switches a store of an older format. Each node notices that at its own time.
-    fn switch_format(&self) {
-        if !matches!(self.inspector.format().now_or_never(), Some(Ok(6))) {
-            return;
-        }
-        self.inspector.switch_format(&[]).now_or_never().and_then(Result::ok).expect("nothing goes wrong here");
-        self.note("switch_from_format_6", "");
     }
 
     fn stir(self: &Arc<Self>) {

@@ -183,7 +183,7 @@ impl Order {
                 engine.replay_execution(replay(id)).await.map(drop)
             }
             Self::ReplayFlow(flow_id) => {
-                let replay = ReplayFlow { flow_id, from: None, requested_by: None, reason: None };
+                let replay = ReplayFlow::new(flow_id);
                 for member in engine.replay_flow(replay).await? {
                     note_replay(&mut account.book(), member.execution_id, account.clock.now());
                 }

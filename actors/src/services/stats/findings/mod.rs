@@ -30,7 +30,7 @@
 //! |---|---|
 //! | `no_worker`, `no_worker_for_kind`, `capability_missing`, `workers_draining` | No worker can take the ready work |
 //! | `budget_spent`, `stopped_by_budget`, `blocked` | An execution waits, and `explain` gives this cause |
-//! | `handler_missing`, `step_misused`, `codec_failing` | An execution waits, and `explain` gives this cause |
+//! | `handler_missing`, `step_misused`, `step_unstored`, `codec_failing` | An execution waits, and `explain` gives this cause |
 //! | `store_slow` | A node's commits or heartbeats usually take 500 ms or more, or a check times out |
 //! | `run_overdue` | A handler has run far longer than its kind usually does |
 //! | `lane_behind` | Ready work has waited for over a minute |

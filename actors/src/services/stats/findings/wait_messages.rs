@@ -61,6 +61,12 @@ pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog, l
         Cause::StepMisused => {
             (format!("{kind} has a bug or misuses a step, and is waiting for you to deploy a fix."), search)
         }
+        Cause::StepUnstored => {
+            detail += " Its result cannot be stored, or it has a bug and allows no retry. Whatever effect it had has \
+                       happened, and cancelling will not undo it. Deploy a fix, then run \
+                       `leasehold promote ID --now` to repeat the step with the same idempotency key.";
+            (format!("A step of {kind} has run, but has no stored result."), search)
+        }
         Cause::CodecFailing => {
             detail += " An encryption key or the storage for large values is unavailable; `leasehold explain` shows \
                        the worker's report.";

@@ -146,7 +146,9 @@ impl Facts {
         match class.cause {
             Cause::Queued | Cause::LimitQueue => {}
             Cause::Unwinding => return (backlog.oldest_ms >= UNDO_LATE_MS).then(|| of_lane(Cause::Unwinding)),
-            Cause::HandlerMissing | Cause::StepMisused | Cause::CodecFailing => return Some(of_kind(class.cause)),
+            Cause::HandlerMissing | Cause::StepMisused | Cause::StepUnstored | Cause::CodecFailing => {
+                return Some(of_kind(class.cause));
+            }
             cause => return Some(of_all(cause)),
         }
 

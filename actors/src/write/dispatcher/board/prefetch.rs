@@ -46,9 +46,9 @@ impl Board {
     /// Returns the highest [`Demand`] of an execution that this worker may prefetch.
     ///
     /// An execution with a timeout qualifies only if its wait in the worker can be added to that timeout. That needs
-    /// support from both the store's format and the worker, and a long enough lease.
+    /// support from the worker, and a long enough lease.
     pub(super) fn prefetch_allows(&self, worker: &Worker) -> Demand {
-        if self.has_timeouts_on_call && worker.has_opted_in() && worker.spec.lease_ttl_ms >= PREFETCH_LEASE_MS_MIN {
+        if worker.has_opted_in() && worker.spec.lease_ttl_ms >= PREFETCH_LEASE_MS_MIN {
             Demand::ExtendedTimeout
         } else {
             Demand::Nothing

@@ -338,10 +338,9 @@ impl State {
         };
         let context = Context { now, random, promised_until };
 
-        let format = self.env.format.in_force();
         let cache = &self.generation.cache;
         let limits = self.env.options.step_limits;
-        std::panic::catch_unwind(AssertUnwindSafe(|| command::decide_in(format, command, cache, &context, limits)))
+        std::panic::catch_unwind(AssertUnwindSafe(|| command::decide_within(command, cache, &context, limits)))
     }
 
     /// Requests the records that a decision lacks, and pauses eviction so that those it has read stay cached.

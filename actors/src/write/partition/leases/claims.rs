@@ -202,7 +202,7 @@ impl State {
                     let suspension =
                         has_waited.then(|| last_suspension::cached(&self.generation.cache, execution)).flatten();
                     let task = Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) };
-                    let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.generation.cache));
+                    let steps = of_task(&request.capabilities, execution, Some(&self.generation.cache));
                     let task = Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution)));
                     Some(Box::new(task.with_actor(actor).with_fair(execution.is_fair())))
                 });

@@ -214,3 +214,15 @@ async fn a_socket_is_reached_without_a_host() {
         "-1"
     );
 }
+
+#[tokio::test]
+async fn a_server_that_ends_idle_sessions_leaves_those_of_the_store_open() {
+    use sqlx::ConnectOptions;
+
+    let server = Postgres::start(&PostgresConfig::default()).unwrap();
+    server.sql("ALTER DATABASE postgres SET idle_session_timeout = '1h'").unwrap();
+    let options = leasehold_postgres::PostgresOptions::new(server.url()).connect_options().unwrap();
+    let mut session = options.connect().await.unwrap();
+    let timeout: String = sqlx::query_scalar("SHOW idle_session_timeout").fetch_one(&mut session).await.unwrap();
+    assert_eq!(timeout, "0");
+}

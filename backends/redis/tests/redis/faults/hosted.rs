@@ -320,6 +320,7 @@ async fn a_partition_waits_while_its_slot_moves_and_loses_nothing() {
     tokio::time::timeout(PATIENCE, agreed).await.unwrap();
     assert!(engine.exists(id).await);
     engine.created([1]).await;
+    assert!(!begins_anew(&engine).await, "a moved slot is no failover");
 }
 
 #[tokio::test]

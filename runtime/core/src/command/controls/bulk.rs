@@ -70,11 +70,19 @@ impl PartitionRule for ActInBulk {
                 let fence = FenceTriple::default();
                 let reason = order.reason.clone().unwrap_or(by);
                 let notice = Notice::CancelRequested { reason: reason.clone(), source: source.as_str().to_owned() };
-                member_rule::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
+                member_rule::decide(
+                    &CancelExecution { execution_id, reason, source, fence, if_replays: None },
+                    view,
+                    on,
+                )?;
                 view.view.notify_of(execution_id, on.context.now, notice);
             }
             BulkAction::Replay => {
-                let replay = ReplayExecution { execution_id, requested_by: Some(by), reason: order.reason.clone() };
+                let replay = ReplayExecution {
+                    requested_by: Some(by),
+                    reason: order.reason.clone(),
+                    ..ReplayExecution::new(execution_id)
+                };
                 member_rule::decide(&ReplayAmongMany(replay), view, on)?;
                 // Preserve order among the replayed executions. A message goes ahead of the failed message that has
                 // paused its mailbox, and a flow member waits for the upstreams that this job has replayed too.

@@ -26,7 +26,7 @@ use crate::command::execution_rule::{HasOutcome, InFlow};
 use crate::command::finish::groups;
 use crate::command::{ExecutionRule, mailbox, steps, text};
 use crate::decision::{Context, Rejection};
-use crate::error::{EngineError, StateKind};
+use crate::error::{ConflictKind, EngineError, StateKind};
 use crate::event::Fact;
 use crate::ids::ExecutionId;
 use crate::mailbox::ReplayKeepingSteps;
@@ -44,6 +44,8 @@ use crate::view::View;
 /// `invalid_dependency` while its dependencies cannot be met. A child whose parent has not ended is refused with
 /// `invalid_input`, and so is a singleton whose key another execution holds, and an erased execution.
 /// One that unwinds is refused with `execution_not_terminal`.
+///
+/// The engine reads the journal before it sends this command, and refuses with `unsafe_replay` unless `force` is set.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReplayExecution {
     /// The id of the execution.
@@ -52,6 +54,12 @@ pub struct ReplayExecution {
     pub requested_by: Option<String>,
     /// Why; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: Option<String>,
+    /// Replays even if that could build on reversed work, such as shipping an order that was refunded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+    /// The `replays` that you last saw. Refused with `replayed_since` if the execution has been replayed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_replays: Option<u32>,
 }
 
 /// Answer of `replay_execution`.
@@ -72,6 +80,16 @@ impl ExecutionRule for ReplayExecution {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
         self.replay(view, context, Selection::Named, StepChoice::Unchosen)
+    }
+}
+
+impl Execution {
+    /// Refuses an action that was decided on an earlier run, when the replay count was `seen`.
+    pub fn check_replays(&self, seen: Option<u32>) -> Result<(), EngineError> {
+        if seen.is_some_and(|seen| seen != self.replay_count) {
+            return Err(ConflictKind::ReplayedSince.into());
+        }
+        Ok(())
     }
 }
 
@@ -102,7 +120,7 @@ impl ExecutionRule for ReplaySteps {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
-        let Self { execution_id, from, requested_by, reason } = self.clone();
+        let Self { execution_id, from, requested_by, reason, if_replays, .. } = self.clone();
         let length = view.execution(execution_id)?.journal()?.map_or(0, |journal| journal.length);
         if !(1..=length).contains(&from) {
             let detail = format!(
@@ -110,7 +128,7 @@ impl ExecutionRule for ReplaySteps {
             );
             return Err(EngineError::invalid_input(detail).into());
         }
-        ReplayExecution { execution_id, requested_by, reason }.replay(
+        ReplayExecution { requested_by, reason, if_replays, ..ReplayExecution::new(execution_id) }.replay(
             view,
             context,
             Selection::Named,
@@ -127,12 +145,22 @@ impl ExecutionRule for ReplayKeepingSteps {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
-        let Self { execution_id, requested_by, reason } = self.clone();
-        ReplayExecution { execution_id, requested_by, reason }.replay(view, context, Selection::Named, StepChoice::Keep)
+        let Self { execution_id, requested_by, reason, if_replays, .. } = self.clone();
+        ReplayExecution { requested_by, reason, if_replays, ..ReplayExecution::new(execution_id) }.replay(
+            view,
+            context,
+            Selection::Named,
+            StepChoice::Keep,
+        )
     }
 }
 
 impl ReplayExecution {
+    /// Returns the arguments of a plain replay, without a requester or a condition.
+    pub const fn new(execution_id: ExecutionId) -> Self {
+        Self { execution_id, requested_by: None, reason: None, force: false, if_replays: None }
+    }
+
     fn replay(
         &self,
         view: &mut View<'_>,
@@ -146,6 +174,7 @@ impl ReplayExecution {
         if !execution.vector().is_terminal() {
             return Err(StateKind::ExecutionNotTerminal.into());
         }
+        execution.check_replays(self.if_replays)?;
         execution.check_not_erased()?;
 
         mailbox::check_replay(view, &execution, selection)?;

@@ -7,16 +7,20 @@
 //!
 //! A draining or disabled lane still accepts the entry, because the application's transaction has committed.
 //!
+//! An entry whose idempotency key belongs to another kind of task is stored on hold. Only a person can tell whether it
+//! is different work, or the same work under a new name.
+//!
 //! A *finding* is a stored report of lost work, which operators can list.
 
 use super::create_execution::Writer;
 use crate::command::lost_work::losses;
-use crate::command::{CreateExecution, CreateOutcome, ExecutionRule, mailbox, text};
+use crate::command::{CreateExecution, CreateOutcome, ExecutionRule, HoldExecution, mailbox, text};
 use crate::decision::{Context, Rejection};
-use crate::error::EngineError;
+use crate::error::{ConflictKind, EngineError};
 use crate::event::Fact;
 use crate::ids::ExecutionId;
 use crate::inbox;
+use crate::mailbox::digest;
 use crate::record::RecordKey;
 use crate::tags::validate_tags;
 use crate::view::View;
@@ -81,7 +85,7 @@ impl ExecutionRule for Admit {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<AdmitOutcome, Rejection> {
         let created = match &self.create {
-            Ok(create) => create.create(view, context, Writer::Committed).map_err(|rejection| rejection.error),
+            Ok(create) => create_or_hold(view, context, create).map_err(|rejection| rejection.error),
             Err(error) => Err(error.clone()),
         };
 
@@ -107,6 +111,33 @@ impl ExecutionRule for Admit {
         view.leave_inbox(self.number);
         Ok(outcome)
     }
+}
+
+/// Creates the execution of an entry, and holds it if its idempotency key belongs to another kind of task.
+fn create_or_hold(
+    view: &mut View<'_>,
+    context: &Context,
+    create: &CreateExecution,
+) -> Result<CreateOutcome, Rejection> {
+    let first = match create.create(view, context, Writer::Committed) {
+        Err(Rejection { error: EngineError::Conflict { kind: ConflictKind::IdempotencyConflict(first) }, .. }) => first,
+        outcome => return outcome,
+    };
+    view.take_back();
+
+    // Repeats of this entry get the same new key, so they are still duplicates of each other.
+    let parts = [&*create.execution_kind, create.idempotency_key.as_deref().unwrap_or_default()];
+    let idempotency_key = Some(format!("conflict:{}", digest(&parts.map(str::as_bytes))).into());
+    let outcome = CreateExecution { idempotency_key, ..create.clone() }.create(view, context, Writer::Committed)?;
+    if let CreateOutcome::Created { execution_id, .. } = outcome {
+        let reason = format!(
+            "idempotency_conflict: its idempotency key belongs to {}, which is another kind of task; \
+             release this execution to run it, or cancel it",
+            first.execution_id.plain()
+        );
+        HoldExecution { execution_id, reason: Some(reason) }.decide(view, context)?;
+    }
+    Ok(outcome)
 }
 
 /// Stores a refused create as a failed execution, without the parts that may have been the cause.

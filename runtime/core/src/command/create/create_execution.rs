@@ -1,13 +1,13 @@
 //! `create_execution`: creates an execution, or returns the existing one with the same idempotency key or id.
 //!
 //! The execution that currently owns an idempotency key is its *holder*. By default the holder is returned unchanged.
-//! `duplicates.rs` implements the other two modes, `replace` and `debounce`.
+//! `duplicates.rs` implements the other two modes, `replace` and `debounce`. A holder of another kind is a conflict.
 //!
 //! A *message* is an execution in a mailbox. A *group* is a name under which executions can be cancelled together.
 //! A *submit token* identifies one call, so that its retry can be told from a new request with the same key. An
 //! *extension* is an optional field of a record.
 
-use super::duplicates::{holder_of, store_submit_token};
+use super::duplicates::{DebouncedSince, check_kind, holder_of, keep_hold, store_submit_token};
 use super::earlier_holders::note_earlier_holders;
 use crate::capability::CapabilitySet;
 use crate::command::finish::groups;
@@ -82,7 +82,7 @@ pub enum CreateOutcome {
         /// Waiting or delayed.
         public_state: PublicState,
     },
-    /// An execution with this key or id already exists. Its content was not compared, and only a debounce changes it.
+    /// An execution with this key or id already exists. Only its kind was compared, and only a debounce changes it.
     Duplicate {
         /// Its id.
         execution_id: ExecutionId,
@@ -328,7 +328,7 @@ impl CreateExecution {
         fields: KeyFields<'_>,
         duplicates: Duplicates,
     ) -> Result<CreateOutcome, Rejection> {
-        let KeyFields { members, key, .. } = fields;
+        let KeyFields { members, mailbox, key } = fields;
         let now = context.now;
         let key_record = key.as_ref().and_then(|key| view.idempotency(key));
 
@@ -345,12 +345,19 @@ impl CreateExecution {
         let live_key = key_record
             .clone()
             .filter(|record| now < record.expires_at || holder_of(view, record).is_some_and(retains_key));
+        // The key of a message already includes its kind.
+        let holder = live_key.as_ref().filter(|_| mailbox.is_none()).and_then(|record| holder_of(view, record));
+        holder.as_ref().map_or(Ok(()), |holder| check_kind(holder, &self.execution_kind))?;
         if let Some(record) = &live_key
             && !duplicates.changes_holder()
         {
             return Ok(CreateOutcome::Duplicate { execution_id: record.execution_id });
         }
-        if view.find_execution(self.execution_id).is_some() {
+        if let Some(existing) = view.find_execution(self.execution_id) {
+            // The error must not reveal anything about another namespace.
+            if writer == Writer::Waits && existing.spec.namespace == self.namespace {
+                check_kind(&existing, &self.execution_kind)?;
+            }
             return Ok(CreateOutcome::Duplicate { execution_id: self.execution_id });
         }
 
@@ -374,7 +381,11 @@ impl CreateExecution {
         if duplicates.keeps_key() {
             extras.extensions.set(&KeepsKey)?;
         }
-        let mut execution = self.execution(policy.base, extras, duplicates.latest(now), now)?;
+        // A debounce that replaces its holder continues the holder's burst.
+        let debounced = holder.as_deref().filter(|holder| duplicates.debounces() && holder.is_unstarted(now));
+        let since = debounced.map(Execution::debounced_since).transpose()?;
+        since.map_or(Ok(()), |since| extras.extensions.set(&DebouncedSince(since)))?;
+        let mut execution = self.execution(policy.base, extras, duplicates.latest(since.unwrap_or(now)), now)?;
         // Compute the time by which the execution must start, if its policy limits that.
         execution.date_start_deadline(view.format())?;
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
@@ -383,12 +394,12 @@ impl CreateExecution {
         groups::exempt_root(view, &mut execution)?;
         mailbox::check_room(view, &execution, writer == Writer::Waits)?;
 
-        // A live key at this point means `replace` or `debounce`.
-        if let Some(holder) = live_key.and_then(|record| holder_of(view, &record))
+        // A holder at this point means `replace` or `debounce`.
+        if let Some(holder) = &holder
             && duplicates.replace_or_debounce(
                 view,
                 context,
-                &holder,
+                holder,
                 &execution,
                 &self.input_payload,
                 policy.confined.as_deref(),
@@ -430,6 +441,10 @@ impl CreateExecution {
         if let Some(holder) = earlier.filter(|holder| holder.vector().is_terminal() || duplicates.waits()) {
             steps::succession::start_after(view, holder.id, self.execution_id)?;
             steps::settle_all(view, context)?;
+            public_state = view.execution(self.execution_id)?.vector().public_state();
+        }
+        if let Some(replaced) = debounced {
+            keep_hold(view, context, replaced, self.execution_id)?;
             public_state = view.execution(self.execution_id)?.vector().public_state();
         }
 

@@ -2,8 +2,8 @@
 //! idempotency key.
 //!
 //! `replace` cancels the holder, and a new execution takes over the key. `debounce` gives the new payload and start
-//! date to a holder that has not started; otherwise it creates a new execution. In both modes, the payload of the
-//! latest create runs.
+//! date to a holder that has not started, or replaces that holder if its other options differ. If the holder has
+//! started, it creates a new execution. In both modes, the latest create runs, with its own payload and options.
 //!
 //! The key alone cannot distinguish a retry from a new request in these modes, so a create may also carry a *submit
 //! token*. This file stores those tokens, and restores the key of a singleton that is replayed.
@@ -16,13 +16,15 @@ use crate::command::controls::replay_choice::Selection;
 use crate::command::finish::groups;
 use crate::command::leases::fencing::{FenceTriple, Source};
 use crate::command::steps::succession;
-use crate::command::{CancelExecution, ExecutionRule, RescheduleExecution};
+use crate::command::{CancelExecution, ExecutionRule, HoldExecution, RescheduleExecution};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
+use crate::full_policy::Policy;
 use crate::full_policy::duplicates::Duplicates;
 use crate::ids::{ExecutionId, LaneId};
 use crate::log::Notice;
-use crate::record::{BlobKey, BlobKind, Execution, Idempotency, IdempotencyKey, Kinded, Record};
+use crate::record::group::GROUP_TAG;
+use crate::record::{BlobKey, BlobKind, Execution, Extension, Idempotency, IdempotencyKey, Kinded, Record, Tag};
 use crate::retention::{CleanupMarker, Reminded};
 use crate::state::{EligibilityState, PublicState};
 use crate::time::TimestampMs;
@@ -35,6 +37,28 @@ const REPLACED_BY: &str = "replacement";
 
 /// The lifetime of a stored submit token.
 const TOKEN_MS: u64 = 600_000;
+
+/// The time of the first submit of a burst, on an execution that has replaced the burst's earlier one.
+/// `debounce_max_ms` counts from it.
+#[derive(bincode::Encode, bincode::Decode)]
+pub(super) struct DebouncedSince(pub TimestampMs);
+
+impl Extension for DebouncedSince {
+    const TAG: u16 = Tag::DebouncedSince as u16;
+}
+
+impl Execution {
+    /// Returns true if a debounce may still change it. A live grant counts as a start, because it has reserved the
+    /// execution for a worker.
+    pub(super) fn is_unstarted(&self, now: TimestampMs) -> bool {
+        !self.vector().is_terminal() && self.total_attempt_count == 0 && self.live_grant(now).is_none()
+    }
+
+    /// Returns the time of the first submit that it stands for.
+    pub(super) fn debounced_since(&self) -> Result<TimestampMs, EngineError> {
+        Ok(self.extension()?.map_or(self.spec.created_at, |DebouncedSince(since)| since))
+    }
+}
 
 impl Duplicates {
     /// Replaces or debounces the holder. `requested` is the execution that the create would store.
@@ -49,20 +73,16 @@ impl Duplicates {
         payload: &Bytes,
         confined: Option<&[LaneId]>,
     ) -> Result<bool, Rejection> {
-        check_holder(holder, requested)?;
-        let has_required_limits = check_caller_scope(holder, requested, confined)?;
+        refuse_flow_member(holder)?;
+        check_caller_scope(holder, confined)?;
 
-        // A live grant counts as begun, because it has reserved the holder for a worker.
-        let has_begun = holder.total_attempt_count > 0 || holder.live_grant(context.now).is_some();
         let debounces = self.debounces();
-        if holder.vector().is_terminal() || (debounces && has_begun) {
+        if holder.vector().is_terminal() || (debounces && !holder.is_unstarted(context.now)) {
             return Ok(false);
         }
 
-        // A debounce cannot change the holder's encoding, budgets or quota policy. So the holder is replaced if its
-        // encoding differs, or if a namespace-scoped caller requests limits that it lacks.
-        if debounces && has_required_limits && holder.spec.payload_encoding == requested.spec.payload_encoding {
-            self.postpone(view, context, holder, requested)?;
+        if debounces && has_same_options(holder, requested)? {
+            postpone(view, context, holder, requested)?;
             let key = BlobKey { execution: holder.id.uuid(), kind: BlobKind::Payload };
             view.put_blob(key, Some(payload.clone()));
             return Ok(true);
@@ -71,43 +91,62 @@ impl Duplicates {
         let reason = format!("replaced by {}", requested.id);
         let source = Source::Custom(REPLACED_BY.to_owned());
         let notice = Notice::CancelRequested { reason: reason.clone(), source: REPLACED_BY.to_owned() };
-        CancelExecution { execution_id: holder.id, reason, source, fence: FenceTriple::default() }
+        CancelExecution { execution_id: holder.id, reason, source, fence: FenceTriple::default(), if_replays: None }
             .decide(view, context)?;
         view.notify_of(holder.id, context.now, notice);
         Ok(false)
     }
+}
 
-    /// Gives the holder the start date, deadlines and group of the new request. An operator's hold stays in place.
-    fn postpone(
-        self,
-        view: &mut View<'_>,
-        context: &Context,
-        holder: &Execution,
-        requested: &Execution,
-    ) -> Result<(), Rejection> {
-        // Repeated debounces must not postpone the start beyond the maximum wait.
-        let latest_start = self.latest(holder.spec.created_at);
-        let delay_until =
-            requested.delay_until.map(|until| until.min(latest_start)).filter(|until| *until > context.now);
+/// Returns true if the holder differs from the request only in what [`postpone`] can change.
+fn has_same_options(holder: &Execution, requested: &Execution) -> Result<bool, EngineError> {
+    let is_own = |(key, _): &(&String, &String)| *key != GROUP_TAG;
+    let options = Policy::of(requested)?.differences_from_record(holder)?;
+    Ok(holder.lane_id == requested.lane_id
+        && holder.priority == requested.priority
+        && holder.spec.payload_encoding == requested.spec.payload_encoding
+        && holder.tags.iter().filter(is_own).eq(requested.tags.iter().filter(is_own))
+        && options.iter().all(|option| ["group", "start_within_ms"].contains(option)))
+}
 
-        let mut next = Execution { last_mutation_at: context.now, ..holder.clone() };
-        next.take_deadlines(requested)?;
-        next.count_start_from(delay_until, context.now)?;
-        groups::rejoin(view, &mut next, requested)?;
-        let vector = holder.vector();
-        // A held execution cannot be rescheduled, so set the date that applies after its release.
-        if vector.eligibility_state() == EligibilityState::BlockedByOperator {
-            next.delay_until = delay_until;
-        }
-
-        // Write the record even if it is unchanged: the record cache only keeps a staged payload with its execution.
-        view.put_execution(Arc::new(next));
-        // A holder has a waiter while it is queued for a budget or a quota.
-        if vector.is_eligible() || vector.public_state() == PublicState::Delayed || holder.waiter().is_some() {
-            RescheduleExecution { execution_id: holder.id, delay_until }.decide(view, context)?;
-        }
-        Ok(())
+/// Gives the holder the start date, deadlines and group of the new request. An operator's hold stays in place.
+fn postpone(
+    view: &mut View<'_>,
+    context: &Context,
+    holder: &Execution,
+    requested: &Execution,
+) -> Result<(), Rejection> {
+    let delay_until = requested.delay_until;
+    let mut next = Execution { last_mutation_at: context.now, ..holder.clone() };
+    next.take_deadlines(requested)?;
+    next.count_start_from(delay_until, context.now)?;
+    groups::rejoin(view, &mut next, requested)?;
+    let vector = holder.vector();
+    // A held execution cannot be rescheduled, so set the date that applies after its release.
+    if vector.eligibility_state() == EligibilityState::BlockedByOperator {
+        next.delay_until = delay_until;
     }
+
+    // Write the record even if it is unchanged: the record cache only keeps a staged payload with its execution.
+    view.put_execution(Arc::new(next));
+    // A holder has a waiter while it is queued for a budget or a quota.
+    if vector.is_eligible() || vector.public_state() == PublicState::Delayed || holder.waiter().is_some() {
+        RescheduleExecution { execution_id: holder.id, delay_until }.decide(view, context)?;
+    }
+    Ok(())
+}
+
+/// Moves an operator's hold from a holder to the execution with which a debounce has replaced it.
+pub(super) fn keep_hold(
+    view: &mut View<'_>,
+    context: &Context,
+    replaced: &Execution,
+    execution_id: ExecutionId,
+) -> Result<(), Rejection> {
+    if replaced.vector().eligibility_state() == EligibilityState::BlockedByOperator {
+        HoldExecution { execution_id, reason: replaced.blocking_detail.clone() }.decide(view, context)?;
+    }
+    Ok(())
 }
 
 /// Returns the execution that owns an idempotency key.
@@ -161,39 +200,38 @@ pub(crate) fn take_key_back(
     Ok(())
 }
 
-/// Refuses to change a holder that has a different kind or belongs to a flow.
-fn check_holder(holder: &Execution, requested: &Execution) -> Result<(), EngineError> {
-    let which = match holder.flow_id {
-        _ if holder.spec.kind != requested.spec.kind => format!("has the kind {}", holder.spec.kind),
-        Some(flow_id) => format!("is a member of flow {flow_id}"),
-        None => return Ok(()),
-    };
-    let detail =
-        format!("idempotency_key: this key belongs to the execution {}, which {which}; use another key", holder.id);
-    Err(EngineError::invalid_input(detail))
+/// Refuses a create whose key or id belongs to another kind of task, which would otherwise run in its place.
+///
+/// The payload, lane and policy may differ, because a retry can contain a timestamp or come after a deploy.
+pub(super) fn check_kind(existing: &Execution, kind: &str) -> Result<(), EngineError> {
+    if &*existing.spec.kind == kind {
+        return Ok(());
+    }
+    Err(EngineError::idempotency_conflict(existing.id, vec!["kind".to_owned()]))
 }
 
-/// Checks that a caller with a namespace-scoped API key may use the holder's lane. Returns false if the holder lacks
-/// a budget or the quota policy of the request. An unrestricted caller always gets true.
+/// Refuses to change a holder that belongs to a flow.
+fn refuse_flow_member(holder: &Execution) -> Result<(), EngineError> {
+    let Some(flow_id) = holder.flow_id else { return Ok(()) };
+    Err(EngineError::invalid_input(format!(
+        "idempotency_key: this key belongs to the execution {}, which is a member of flow {flow_id}; use another key",
+        holder.id
+    )))
+}
+
+/// Checks that a caller with a namespace-scoped API key may use the holder's lane.
 ///
 /// `confined` lists the shared lanes that the caller may use, and is `None` for an unrestricted caller. The access
 /// guard passes it in the policy, because only the partition knows the holder.
-fn check_caller_scope(
-    holder: &Execution,
-    requested: &Execution,
-    confined: Option<&[LaneId]>,
-) -> Result<bool, EngineError> {
-    let Some(shared) = confined else { return Ok(true) };
+fn check_caller_scope(holder: &Execution, confined: Option<&[LaneId]>) -> Result<(), EngineError> {
     let lane = &holder.lane_id;
-    if lane_owner(lane) != Some(requested.spec.namespace.as_str()) && !shared.contains(lane) {
-        let detail = format!(
-            "idempotency_key: this key belongs to the execution {} in the lane {lane}, which you cannot use; \
-             use another key",
-            holder.id
-        );
-        return Err(denial("lane_refused", detail));
+    if confined.is_none_or(|shared| lane_owner(lane) == Some(holder.spec.namespace.as_str()) || shared.contains(lane)) {
+        return Ok(());
     }
-
-    Ok(requested.budget_ids().iter().all(|id| holder.budget_ids().contains(id))
-        && requested.quota_policy_id().is_none_or(|id| holder.quota_policy_id() == Some(id)))
+    let detail = format!(
+        "idempotency_key: this key belongs to the execution {} in the lane {lane}, which you cannot use; \
+         use another key",
+        holder.id
+    );
+    Err(denial("lane_refused", detail))
 }

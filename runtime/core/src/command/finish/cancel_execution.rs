@@ -34,6 +34,9 @@ pub struct CancelExecution {
     /// Proof of the lease. It is required from a worker and ignored from an operator. For other callers it restricts
     /// the cancellation to that lease.
     pub fence: FenceTriple,
+    /// The `replays` that you last saw. Refused with `replayed_since` if the execution has been replayed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_replays: Option<u32>,
 }
 
 /// The response of `cancel_execution`.
@@ -93,6 +96,7 @@ impl ExecutionRule for CancelExecution {
         if execution.vector().is_terminal() {
             return Err(fencing::not_active(&execution).into());
         }
+        execution.check_replays(self.if_replays)?;
         self.require_authority(&execution)?;
 
         let now = context.now;

@@ -55,7 +55,7 @@ pub(crate) fn cancel_if_covered(
 
     let source = if reporter.is_some() { Source::LeaseHolder } else { Source::Custom(CANCELLED_BY.to_owned()) };
     let fence = reporter.unwrap_or_default();
-    CancelExecution { execution_id: execution.id, reason: cancel.reason.clone(), source, fence }
+    CancelExecution { execution_id: execution.id, reason: cancel.reason.clone(), source, fence, if_replays: None }
         .decide(view, context)?;
     let notice = Notice::CancelRequested { reason: cancel.reason.clone(), source: CANCELLED_BY.to_owned() };
     view.notify_of(execution.id, context.now, notice);

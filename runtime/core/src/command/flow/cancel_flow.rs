@@ -8,7 +8,7 @@
 use super::cascade::{Cascade, members_at};
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
-use crate::error::{EngineError, ValidationKind};
+use crate::error::{EngineError, StateKind, ValidationKind};
 use crate::ids::{ExecutionId, FlowId};
 use crate::record::flow::{CancellationPolicy, FlowCancellation, FlowKey, Ordinals, PendingCancels};
 use crate::state::{LifecyclePhase, StateVector};
@@ -52,6 +52,9 @@ pub struct CancelFlow {
     pub reason: String,
     /// The policy that selects the members to cancel. In an unsealed flow, all are cancelled.
     pub cancellation_policy: CancellationPolicy,
+    /// Refuses with `flow_already_terminal` if all members have finished, instead of marking the flow as cancelled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub if_open: bool,
 }
 
 /// The response of `cancel_flow_header` and of the command behind `cancel_flow`.
@@ -176,6 +179,16 @@ impl DecideFlow for CancelFlow {
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<CancelHeaderOutcome, Halt> {
         text::reason("reason", &self.reason)?;
+        if self.if_open {
+            let flow = view.flow(self.flow_id)?;
+            let summary = view.summary(self.flow_id)?;
+            // An unfinished replay is work left, and makes finished members run again.
+            let has_finished = flow.node_count > 0 && summary.counts.ended() == flow.node_count && !summary.work_left;
+            if has_finished && flow.sealed && flow.cancelled.is_none() {
+                return Err(StateKind::FlowAlreadyTerminal.into());
+            }
+        }
+
         let now = on.context.now;
         let outcome = cancel(view, self.flow_id, &self.reason, self.cancellation_policy, now, now)?;
         Cascade::open(view, on.context, on.limits, self.flow_id, Vec::new())?.run()?;

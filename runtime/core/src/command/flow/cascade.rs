@@ -500,7 +500,7 @@ pub(super) fn cancel_member(
     source: CommandSource,
 ) -> Result<(), Rejection> {
     let reason = reason.to_owned();
-    let args = CancelExecution { execution_id: id, reason, source, fence: FenceTriple::NONE };
+    let args = CancelExecution { execution_id: id, reason, source, fence: FenceTriple::NONE, if_replays: None };
     args.decide(&mut view.view, context).map(drop)
 }
 

@@ -14,8 +14,10 @@ use super::cascade::{Cascade, members_at};
 use super::edges::in_edges;
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
+use crate::error::EngineError;
 use crate::flow::Graph;
 use crate::ids::{ExecutionId, FlowId};
+use crate::record::bulk::Target;
 use crate::record::flow::{Flow, FlowKey, Replays, Work};
 use crate::text;
 use crate::view::Need;
@@ -26,7 +28,7 @@ use serde::Serialize;
 /// Refused with `invalid_input` (texts, no such member, not sealed),
 /// `flow_not_found` and `flow_already_terminal` (cancelled). Refused because of
 /// a member, which the message names, with `invalid_dependency`,
-/// `execution_not_terminal` and `max_replays_exhausted`.
+/// `execution_not_terminal`, `max_replays_exhausted` and `unsafe_replay`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReplayFlow {
     /// The flow.
@@ -38,6 +40,22 @@ pub struct ReplayFlow {
     pub requested_by: Option<String>,
     /// The caller's reason; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: Option<String>,
+    /// Replays even if that could build on reversed work, such as shipping an order that was refunded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+    /// The `replays` that you last saw. Refused with `replayed_since` if the member `from` has been replayed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_replays: Option<u32>,
+    /// The members whose journals the engine has checked for reversed work. It replaces whatever a caller puts here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reviewed: Option<Vec<Target>>,
+}
+
+impl ReplayFlow {
+    /// Returns the arguments that replay the members which did not succeed.
+    pub const fn new(flow_id: FlowId) -> Self {
+        Self { flow_id, from: None, requested_by: None, reason: None, force: false, if_replays: None, reviewed: None }
+    }
 }
 
 /// A member that runs again.
@@ -54,7 +72,8 @@ pub struct ReplayedMember {
 pub enum ReplayFlowOutcome {
     /// These members run again, upstreams first.
     Replayed(Vec<ReplayedMember>),
-    /// The flow still had deferred work. This call did one step of it; send the command again.
+    /// The flow still had deferred work, of which this call did one step, or a member has changed since it was
+    /// reviewed. Send the command again.
     Behind,
 }
 
@@ -67,6 +86,9 @@ impl DecideFlow for ReplayFlow {
         text::optional(text::name, "from", self.from.as_deref())?;
         text::optional(text::label, "requested_by", self.requested_by.as_deref())?;
         text::optional(text::reason, "reason", self.reason.as_deref())?;
+        if self.if_replays.is_some() && self.from.is_none() {
+            return Err(EngineError::invalid_input("if_replays: applies to the member `from`, so give that too").into());
+        }
 
         let flow = view.growing_flow(self.flow_id)?;
         // The plan must be made from final states, so first finish the work that earlier commits have left.
@@ -76,9 +98,21 @@ impl DecideFlow for ReplayFlow {
         }
 
         let steps = graph(view, &flow)?.plan_replay(self.from.as_deref())?;
-        let mut members = Vec::new();
         // A step without a replay count only makes an unfinished member wait again.
-        for execution_id in steps.iter().filter(|step| step.replay_count.is_some()).map(|step| step.execution_id) {
+        let targets = steps
+            .iter()
+            .filter_map(|step| Some(Target { execution_id: step.execution_id, replay_count: step.replay_count? }));
+        let targets: Vec<_> = targets.collect();
+        if self.reviewed.as_ref().is_some_and(|reviewed| *reviewed != targets) {
+            return Ok(ReplayFlowOutcome::Behind);
+        }
+        // Upstreams come first, so that is the member `from`.
+        if let Some(first) = targets.first() {
+            view.execution(first.execution_id)?.check_replays(self.if_replays)?;
+        }
+
+        let mut members = Vec::new();
+        for Target { execution_id, .. } in targets {
             members.push(ReplayedMember { execution_id, name: view.member(self.flow_id, execution_id)?.name.clone() });
         }
 

@@ -32,7 +32,8 @@ pub(super) fn step(
         let requested_by = replays.requested_by.clone();
         let reason = replays.reason.clone();
         // Unlike a replay by id, this keeps the member's start date.
-        ReplayAmongMany(ReplayExecution { execution_id, requested_by, reason }).decide(&mut view.view, context)?;
+        ReplayAmongMany(ReplayExecution { requested_by, reason, ..ReplayExecution::new(execution_id) })
+            .decide(&mut view.view, context)?;
     } else if !before.vector().is_runnable() && !view.member(flow_id, execution_id)?.inbound.is_waiting() {
         // The member is running or suspended, and is past its join. If it still had unresolved dependencies, it could
         // wait for them later, so its join would need the reset below.

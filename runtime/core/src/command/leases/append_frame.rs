@@ -10,7 +10,6 @@ use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
 use crate::ids::{ExecutionId, LeaseFence};
 use crate::partition::fnv1a64;
-use crate::policy::StreamPolicy;
 use crate::record::{Execution, Extension, Kinded, RecordKind, Tag};
 use crate::stream::{
     FRAME_BYTES_MAX, Frame, FrameId, PATCH_KIND, StoredFrame, StreamHead, StreamId, StreamMode, StreamSummary,
@@ -222,9 +221,8 @@ impl ExecutionRule for AppendFrame {
         let version = self.summarize(view, stream, &payloads, context.now)?;
         let policy = execution.spec.policy.as_ref().and_then(|policy| policy.stream_policy.as_ref());
         let maxlen = policy.map(|policy| policy.retention_maxlen).filter(|maxlen| *maxlen > 0);
-        let maxlen = maxlen.unwrap_or_else(|| StreamPolicy::default().retention_maxlen);
         for (frame, payload) in self.frames.iter().zip(payloads) {
-            view.put_new(Arc::new(head.push(frame, payload, maxlen, context.now)).into_record());
+            view.put_new(Arc::new(head.push(frame, payload, maxlen, context.now)?).into_record());
         }
 
         // Each mode has its own track of frames. Those from `stored` up to `first` are trimmed but not yet deleted.

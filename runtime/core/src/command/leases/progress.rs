@@ -11,6 +11,7 @@ use crate::envelope::WAITS;
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::record::Execution;
+use crate::steps::BUG_PREFIX;
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
@@ -40,11 +41,12 @@ pub struct ProgressUpdated {
 
 impl UpdateProgress {
     /// Extracts the error from a message with which an SDK reports that it is waiting for its codec. An empty result
-    /// means that the wait is over.
+    /// means that the wait is over. The report of a bug is kept in the same place, with its prefix.
     fn codec_report(&self, execution: &Execution) -> Option<&str> {
         match self.message.as_deref()? {
             // A released SDK ends the wait with an empty message.
             "" if execution.codec_fault().is_some() => Some(""),
+            message if message.starts_with(BUG_PREFIX) => Some(message),
             message => message.strip_prefix(WAITS),
         }
     }

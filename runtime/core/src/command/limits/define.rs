@@ -8,7 +8,7 @@
 //! is one unit of a quota's concurrency, whose maximum is `cap`. A *waiter* is an execution that is queued for a
 //! limit.
 
-use super::records::LimitRecords;
+use super::records::{LimitRecords, ledger_expiry};
 use crate::error::{EngineError, Entity, ValidationKind};
 use crate::ids::{BudgetId, QuotaPolicyId};
 use crate::log::Notice;
@@ -48,10 +48,9 @@ pub(super) fn check_dimensions(budget: &Budget, more: &Amounts) -> Result<(), En
     names.into_iter().try_for_each(|name| text::name("dimension", name))
 }
 
-/// Drops limits of 0 and refuses a malformed definition.
+/// Drops soft limits of 0 and refuses a malformed definition.
 fn normalise(budget: &mut Budget) -> Result<(), EngineError> {
     let terms = &mut budget.terms;
-    terms.hard_limits.retain(|_, limit| *limit > 0);
     terms.soft_limits.retain(|_, limit| *limit > 0);
     text::label("scope_type", &terms.scope_type)?;
     text::label("scope_id", &terms.scope_id)?;
@@ -123,6 +122,9 @@ pub struct AdjustBudget {
     pub id: BudgetId,
     /// The hard limits to change.
     pub hard_limits: Amounts,
+    /// The dimensions whose hard limits to remove.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remove_hard_limits: Vec<String>,
     /// The soft limits to change.
     pub soft_limits: Amounts,
     /// A new interval. It replaces a calendar.
@@ -135,6 +137,7 @@ impl AdjustBudget {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Budget>, EngineError> {
         let now = records.now;
         let budget = defined_budget(records, self.id)?;
+        budget.terms.hard_limits.retain(|dimension, _| !self.remove_hard_limits.contains(dimension));
         budget.terms.hard_limits.extend(self.hard_limits.clone());
         budget.terms.soft_limits.extend(self.soft_limits.clone());
         budget.terms.stop_work = self.stop_work.unwrap_or(budget.terms.stop_work);
@@ -277,6 +280,7 @@ impl DeleteLimit {
         let mut existed = records.head(self.limit).created_at.take().is_some();
         match self.limit {
             LimitId::Budget(id) => {
+                let now = records.now;
                 let budget = records.budget(id);
                 existed |= !(budget.usage.is_empty() && budget.reserved.is_empty());
                 // A new generation invalidates the budget's receipts, reservations and ledgers without a scan.
@@ -287,6 +291,10 @@ impl DeleteLimit {
                 budget.extensions.remove::<ResetCalendar>();
                 budget.extensions.remove::<StopOrder>();
                 // The emptied record stays until `kept_until`, so that its generation outlives all dependent records.
+                // It also lets the executions that were using the budget go on making reservations.
+                if existed {
+                    budget.kept_until = budget.kept_until.max(ledger_expiry(now));
+                }
                 let Budget { head, kept_until, extensions, .. } = budget.clone();
                 *budget = Budget { head, generation, kept_until, extensions, ..Budget::unused(id) };
             }

@@ -20,6 +20,17 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+pub(super) const DAY_MS: u64 = 86_400_000;
+
+/// The number of full days for which a ledger is kept after its last entry.
+const LEDGER_DAYS: u64 = 30;
+
+/// Returns the time until which a ledger that is written now is kept. It is rounded to whole days, so that the expiry
+/// alarm does not move with every entry.
+pub(super) fn ledger_expiry(now: TimestampMs) -> TimestampMs {
+    TimestampMs(now.0 - now.0 % DAY_MS as i64).plus((LEDGER_DAYS + 1) * DAY_MS)
+}
+
 /// The opened records, each as (original, working copy).
 type Open<T> = BTreeMap<RecordKey, (Arc<T>, T)>;
 

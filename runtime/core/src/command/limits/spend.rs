@@ -10,6 +10,10 @@
 //! A budget's `generation` grows when it is deleted, which invalidates its receipts, reservations and ledgers. A reset
 //! only raises `reset_count`. Ledgers store that count as their `Period`, so that older spending is not refunded.
 //!
+//! A budget that does not exist grants no reservation. An execution is told to try again, so that it goes on once the
+//! budget is created. Deleting a budget lifts its limits, so executions may still reserve from a deleted one. Reports
+//! and settlements always count, because that money is already spent.
+//!
 //! A report that would exceed the hard limit of one dimension counts no amount at all. A settlement is not a breach if
 //! it is within the reserved amount.
 //!
@@ -19,10 +23,10 @@
 
 use super::breach::HardBreach;
 use super::define::check_dimensions;
-use super::records::{LimitRecords, replace};
+use super::records::{DAY_MS, LimitRecords, ledger_expiry, replace};
 use super::reservations;
 use super::spending::{CountAmounts, Counted, SpendBudget, Spending, Spent, UsageOutcome};
-use crate::error::EngineError;
+use crate::error::{EngineError, Entity};
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::record::Extensions;
@@ -30,7 +34,6 @@ use crate::record::limits::{About, Amounts, Budget, Ledger, LimitId, Period, Rec
 use crate::text;
 use crate::time::TimestampMs;
 
-const DAY_MS: u64 = 86_400_000;
 /// The lifetime of a reservation if the caller gives none.
 const DEFAULT_RESERVATION_MS: u64 = 600_000;
 
@@ -42,22 +45,24 @@ const BREACH_RECEIPT: &str = "b";
 /// The suggested retry delay for a reservation that is refused only because of other reservations.
 const RETRY_MS: u64 = 1000;
 
-/// The number of full days for which a ledger is kept after its last entry.
-const LEDGER_DAYS: u64 = 30;
+/// The suggested retry delay for a reservation from a budget that does not exist.
+const MISSING_RETRY_MS: u64 = 5000;
 
 impl CountAmounts {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Counted>, EngineError> {
         let counted = self.spend.apply(records)?;
-        Ok(Box::new(Counted { warnings: warnings(records.budget(self.spend.id), &self.spend.amounts), ..counted }))
+        let warnings = warnings(records.budget(self.spend.id), &self.spend.amounts, counted.retry_at.is_some());
+        Ok(Box::new(Counted { warnings, ..counted }))
     }
 }
 
 /// Warns about calls that are probably mistakes, such as an unknown budget or a dimension without a limit.
-fn warnings(budget: &Budget, amounts: &Amounts) -> Vec<String> {
+fn warnings(budget: &Budget, amounts: &Amounts, waits: bool) -> Vec<String> {
     let id = budget.id;
     let terms = &budget.terms;
     if budget.head.created_at.is_none() {
-        return vec![format!("budget {id} does not exist, so it limits nothing")];
+        let effect = if waits { "the reservation waits; create it, or correct its name" } else { "it limits nothing" };
+        return vec![format!("budget {id} does not exist, so {effect}")];
     }
     let is_unlimited =
         |name: &&String| !terms.hard_limits.contains_key(*name) && !terms.soft_limits.contains_key(*name);
@@ -80,6 +85,10 @@ impl SpendBudget {
         if uses_reservation { text::name("key", &self.key) } else { text::label("key", &self.key) }?;
         if matches!(self.spending, Spending::Reserve(Some(ttl_ms)) if !(1..=DAY_MS).contains(&ttl_ms)) {
             return Err(EngineError::invalid_input(format!("ttl_ms: must be from 1 to {DAY_MS}")));
+        }
+
+        if let Some(refusal) = self.refuse_if_missing(records)? {
+            return Ok(refusal);
         }
 
         if !settles
@@ -121,8 +130,7 @@ impl SpendBudget {
             self.breach(records, breach)?;
         }
 
-        // Round to whole days, so the expiry alarm does not move with every entry.
-        let kept_until = TimestampMs(now.0 - now.0 % DAY_MS as i64).plus((LEDGER_DAYS + 1) * DAY_MS);
+        let kept_until = ledger_expiry(now);
         let budget = records.budget(id);
         budget.kept_until = budget.kept_until.max(kept_until);
 
@@ -149,6 +157,23 @@ impl SpendBudget {
                 Ok(breach.map_or_else(|| outcome.into(), |breach| breach_response(breach, now)))
             }
         }
+    }
+
+    /// Refuses a reservation from a budget that does not exist.
+    fn refuse_if_missing(&self, records: &mut LimitRecords<'_, '_>) -> Result<Option<Counted>, EngineError> {
+        let retry_at = Some(records.now.plus(MISSING_RETRY_MS));
+        let budget = records.budget(self.id);
+        if !matches!(self.spending, Spending::Reserve(_)) || budget.head.created_at.is_some() {
+            return Ok(None);
+        }
+        if self.execution_id.is_none() {
+            return Err(EngineError::not_found(Entity::Budget));
+        }
+
+        let was_deleted = budget.generation > 0;
+        let dimension = self.amounts.keys().next().filter(|_| !was_deleted).cloned();
+        let breach = dimension.map(|dimension| UsageOutcome::HardBreach { dimension, current_usage: 0, hard_limit: 0 });
+        Ok(breach.map(|breach| Counted { retry_at, ..breach.into() }))
     }
 
     /// Returns true if the key has a receipt of this kind.

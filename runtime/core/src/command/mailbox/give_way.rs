@@ -59,7 +59,7 @@ pub(in crate::command) fn give_way(view: &mut View<'_>, context: &Context, id: E
     next.set_extension::<Message>(&message)?;
 
     let reason = Some(YIELDED.to_owned());
-    let replay = ReplayExecution { execution_id: id, requested_by: Some("engine".to_owned()), reason };
+    let replay = ReplayExecution { requested_by: Some("engine".to_owned()), reason, ..ReplayExecution::new(id) };
     replay.reopen(view, context, &next, Selection::Included)?;
     // Unlike an operator's replay, it still has its deadline.
     let reopened = Execution { deadline_at: next.deadline_at, ..(*view.execution(id)?).clone() };

@@ -70,7 +70,7 @@ impl PartitionRule for StartMailbox {
                 mailbox.pause = mailbox.pause.map(|pause| MailboxPause { is_ordered: false, ..pause });
                 mailbox.close(view, on.context.now)?;
                 let reason = Some("its mailbox was resumed".to_owned());
-                ReplayExecution { execution_id, requested_by: None, reason }.decide(view, on.context)?;
+                ReplayExecution { reason, ..ReplayExecution::new(execution_id) }.decide(view, on.context)?;
             }
             (None, Some(PoisonChoice::Skip)) if mailbox.pause.is_none() => skip_front(view, on.context, &mailbox)?,
             _ => {
@@ -92,7 +92,8 @@ fn skip_front(view: &mut View<'_>, context: &Context, mailbox: &Mailbox) -> Resu
 
     let reason = "an operator has skipped it".to_owned();
     let source = CommandSource::OperatorOverride;
-    CancelExecution { execution_id: front.id, reason, source, fence: FenceTriple::NONE }.decide(view, context)?;
+    CancelExecution { execution_id: front.id, reason, source, fence: FenceTriple::NONE, if_replays: None }
+        .decide(view, context)?;
 
     // Advance the mailbox now, so that the response shows the next message.
     steps::settle_all(view, context)?;

@@ -213,7 +213,9 @@ impl Mailbox {
 fn cancel(view: &mut View<'_>, context: &Context, execution_id: ExecutionId, reminder: &str) -> Result<(), Rejection> {
     let reason = format!("the reminder {reminder:?} was replaced or forgotten");
     let source = CommandSource::Custom("reminder".to_owned());
-    CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }.decide(view, context).map(drop)
+    CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE, if_replays: None }
+        .decide(view, context)
+        .map(drop)
 }
 
 /// Returns the first `from + n * every_ms` after `now`.

@@ -14,6 +14,7 @@ use crate::log::Notice;
 use crate::record::schedule::{Address, ReplaceUnclaimed, Schedule, ScheduleCounts, ScheduleTarget};
 use crate::record::{RecordKey, Timer};
 use crate::schedule::{Definition, ScheduleOutcome, Times};
+use crate::text::quoted;
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
@@ -33,6 +34,9 @@ pub struct StoreSchedule {
     /// True if that set was in force before.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_rollback: Option<bool>,
+    /// The [version](Schedule::version) that the stored schedule must have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub if_version: Option<Uuid>,
 }
 
 /// A change that leaves the definition as it is.
@@ -97,6 +101,20 @@ fn save(view: &mut View<'_>, mut schedule: Schedule, change: &str, now: Timestam
 }
 
 impl StoreSchedule {
+    /// Refuses to replace a schedule that has been changed or deleted since the caller read it.
+    fn check_version(&self, stored: Option<&Schedule>, target: Option<&ScheduleTarget>) -> Result<(), EngineError> {
+        let Some(expected) = self.if_version else { return Ok(()) };
+        let change = match stored.zip(target) {
+            Some((stored, target)) if stored.version(target) == expected => return Ok(()),
+            Some(_) => "changed",
+            None => "deleted",
+        };
+        let name = quoted(&self.address.name);
+        Err(EngineError::invalid_input(format!(
+            "if_version: the schedule {name} has been {change} since the version {expected}; read it again"
+        )))
+    }
+
     fn new_schedule(&self, now: TimestampMs) -> Schedule {
         Schedule {
             address: self.address.clone(),
@@ -138,6 +156,7 @@ impl PartitionRule for StoreSchedule {
         if set_number.is_some() && *set_number <= old_target.as_ref().and_then(|old| old.set_number) {
             return Ok(response(ScheduleOutcome::Unchanged, stored));
         }
+        self.check_version(stored.as_deref(), old_target.as_deref())?;
 
         let target =
             ScheduleTarget { address: address.clone(), set_number: *set_number, json: definition.target.clone() };

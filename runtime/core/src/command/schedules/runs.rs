@@ -67,11 +67,12 @@ pub(super) fn cancel(view: &mut FlowView<'_>, on: &On<'_>, id: RunId) -> Result<
             let notice = Notice::CancelRequested { reason: reason.clone(), source: source.clone() };
             let source = CommandSource::Custom(source);
             let fence = FenceTriple::default();
-            member_rule::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
+            member_rule::decide(&CancelExecution { execution_id, reason, source, fence, if_replays: None }, view, on)?;
             view.view.notify_of(execution_id, on.context.now, notice);
         }
         RunId::Flow(flow_id) => {
-            CancelFlow { flow_id, reason, cancellation_policy: CancellationPolicy::CancelAll }.decide(view, on)?;
+            CancelFlow { flow_id, reason, cancellation_policy: CancellationPolicy::CancelAll, if_open: false }
+                .decide(view, on)?;
         }
     }
     Ok(())

@@ -122,7 +122,14 @@ impl DeclareSet {
             declared.changed.push(address.name.clone());
             // A schedule that was only renamed has run its times under the other name.
             let is_rollback = is_rollback.filter(|_| !leaving.contains(&members[name]));
-            let store = StoreSchedule { address, definition, salt, set_number: Some(set.number), is_rollback };
+            let store = StoreSchedule {
+                address,
+                definition,
+                salt,
+                set_number: Some(set.number),
+                is_rollback,
+                if_version: None,
+            };
             view.send(StoredCommand::of(&store)?);
         }
 

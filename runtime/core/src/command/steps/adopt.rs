@@ -197,7 +197,7 @@ pub(super) fn resume(
     keeps_steps: bool,
 ) -> Result<(), Rejection> {
     let requested_by = Some(format!("its parent {parent}"));
-    let replay = ReplayExecution { execution_id: child.id, requested_by, reason: None };
+    let replay = ReplayExecution { requested_by, ..ReplayExecution::new(child.id) };
     replay.reopen(view, context, child, Selection::Included)?;
     let choice = if keeps_steps { StepChoice::Keep } else { StepChoice::Unchosen };
     mailbox::after_adoption(view, context, child.id, choice)

@@ -82,7 +82,11 @@ pub(in crate::command) fn cancel_child(
 
     let reason = reason.to_owned();
     let source = CommandSource::Custom("parent".to_owned());
-    member_rule::decide(&CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }, view, on)?;
+    member_rule::decide(
+        &CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE, if_replays: None },
+        view,
+        on,
+    )?;
     Ok(child.flow_id.is_some())
 }
 

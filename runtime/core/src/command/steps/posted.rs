@@ -290,7 +290,12 @@ pub(in crate::command) fn replay(
     let is_wanted = tie.is_some() || undo.parent()?.as_ref() == Some(asked);
     if is_wanted && undo.is_lost() && undo.is_settled()? && undo.flow_id.is_none() {
         let Replay { requested_by, reason, from, .. } = replay.clone();
-        ReplayExecution { execution_id, requested_by, reason }.reopen(view, context, &undo, Selection::Named)?;
+        ReplayExecution { requested_by, reason, ..ReplayExecution::new(execution_id) }.reopen(
+            view,
+            context,
+            &undo,
+            Selection::Named,
+        )?;
         from.map_or(Ok(()), |from| writer::forget_from(view, execution_id, from, context.now))?;
         mailbox::after_replay(view, execution_id, replay.choice())?;
     }

@@ -77,7 +77,7 @@ pub enum StopWork {
 /// The definition of a budget.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct BudgetTerms {
-    /// The hard limits, each above 0.
+    /// The hard limits. A limit of 0 allows nothing.
     pub hard_limits: Amounts,
     /// The soft limits, each above 0.
     pub soft_limits: Amounts,

@@ -22,7 +22,15 @@ fn define(reset_interval_ms: u64) -> DefineBudget {
 
 fn adjust(reset_interval_ms: Option<u64>) -> AdjustBudget {
     let (hard_limits, soft_limits) = (Amounts::new(), Amounts::new());
-    AdjustBudget { home: HOME, id: ID, hard_limits, soft_limits, reset_interval_ms, stop_work: None }
+    AdjustBudget {
+        home: HOME,
+        id: ID,
+        hard_limits,
+        remove_hard_limits: Vec::new(),
+        soft_limits,
+        reset_interval_ms,
+        stop_work: None,
+    }
 }
 
 fn set(w: &mut World, change: BudgetChange, cron: Option<&str>, zone: Option<&str>) -> Result<bool, EngineError> {

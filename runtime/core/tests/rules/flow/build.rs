@@ -251,7 +251,7 @@ fn a_flow_cancelled_while_it_is_built_ends_every_member_whatever_the_policy() {
         let declared = declare(&mut world, &diamond(), 7);
         outcome(&mut world, &declared.parts[0]);
         let flow_id = declared.flow_id;
-        let cancel = CancelFlow { flow_id, reason: "no use".to_owned(), cancellation_policy: policy };
+        let cancel = CancelFlow { flow_id, reason: "no use".to_owned(), cancellation_policy: policy, if_open: false };
         world.run(cancel).unwrap();
         world.advance_all(flow_id);
         assert_eq!(count(&world, &declared.members, PublicState::Cancelled), 4);
@@ -265,7 +265,7 @@ fn a_replay_while_the_flow_is_built_waits_for_the_seal() {
     let declared = declare(&mut world, &diamond(), 7);
     outcome(&mut world, &declared.parts[0]);
     world.cancel(declared.members[0]);
-    let replay = ReplayExecution { execution_id: declared.members[0], requested_by: None, reason: None };
+    let replay = ReplayExecution::new(declared.members[0]);
     assert_eq!(world.run(replay).unwrap().public_state, PublicState::WaitingChildren);
     world.check(declared.flow_id);
     outcome(&mut world, &declared.parts[1]);

@@ -153,8 +153,7 @@ fn a_member_replayed_before_its_end_is_worked_off_reopens_nothing() {
     world.limits = Limits { rows: 10, ..Limits::DEFAULT };
     world.fail(members[0]);
     assert!(world.summary(flow_id).work_left);
-    let replay =
-        leasehold_core::command::ReplayExecution { execution_id: members[0], requested_by: None, reason: None };
+    let replay = leasehold_core::command::ReplayExecution::new(members[0]);
     world.run(replay).unwrap();
     world.advance_all(flow_id);
     assert!(members[1..].iter().all(|id| world.state(*id) == P::Skipped));

@@ -179,7 +179,7 @@ impl World {
 
     pub fn cancel(&mut self, id: ExecutionId) {
         let (reason, source, fence) = ("by hand".to_owned(), CommandSource::OperatorOverride, FenceTriple::NONE);
-        self.run(CancelExecution { execution_id: id, reason, source, fence }).unwrap();
+        self.run(CancelExecution { execution_id: id, reason, source, fence, if_replays: None }).unwrap();
     }
 
     pub fn payload(&self, id: ExecutionId) -> Option<Blob> {
@@ -259,5 +259,5 @@ pub fn shape(policies: Vec<EdgeGroupPolicy>, edges: &[(u32, u32)]) -> Shape {
 
 /// A cancellation of a flow.
 pub fn cancel_flow(flow_id: FlowId, cancellation_policy: CancellationPolicy) -> CancelFlow {
-    CancelFlow { flow_id, reason: "no longer wanted".into(), cancellation_policy }
+    CancelFlow { flow_id, reason: "no longer wanted".into(), cancellation_policy, if_open: false }
 }

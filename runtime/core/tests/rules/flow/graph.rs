@@ -20,7 +20,12 @@ fn add(flow_id: FlowId, execution_id: ExecutionId) -> AddExecutionToFlow {
 }
 
 fn cancelled(world: &mut World, flow_id: FlowId) {
-    let args = CancelFlow { flow_id, reason: "stop".into(), cancellation_policy: CancellationPolicy::FlowOnly };
+    let args = CancelFlow {
+        flow_id,
+        reason: "stop".into(),
+        cancellation_policy: CancellationPolicy::FlowOnly,
+        if_open: false,
+    };
     world.run(args).unwrap();
 }
 

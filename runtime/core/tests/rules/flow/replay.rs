@@ -10,7 +10,7 @@ use leasehold_core::record::flow::{Beneath, CancellationPolicy};
 use leasehold_core::state::{AttemptState, PublicState as P};
 
 fn replay(execution_id: ExecutionId) -> ReplayExecution {
-    ReplayExecution { execution_id, requested_by: None, reason: None }
+    ReplayExecution::new(execution_id)
 }
 
 #[test]

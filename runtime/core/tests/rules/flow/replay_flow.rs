@@ -35,7 +35,7 @@ fn work(world: &mut World, flow_id: FlowId, ids: &[ExecutionId], failing: &[usiz
 }
 
 fn replay(world: &mut World, flow_id: FlowId) -> ReplayFlowOutcome {
-    world.run(ReplayFlow { flow_id, from: None, requested_by: None, reason: None }).unwrap()
+    world.run(ReplayFlow::new(flow_id)).unwrap()
 }
 
 #[test]

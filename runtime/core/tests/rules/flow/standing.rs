@@ -24,7 +24,7 @@ enum By {
 fn replay(world: &mut World, by: By, ids: &[ExecutionId]) {
     if by == By::Flow {
         let flow_id = world.execution(ids[0]).flow_id.unwrap();
-        world.run(ReplayFlow { flow_id, from: None, requested_by: None, reason: None }).unwrap();
+        world.run(ReplayFlow::new(flow_id)).unwrap();
         return;
     }
     let order =
@@ -35,7 +35,7 @@ fn replay(world: &mut World, by: By, ids: &[ExecutionId]) {
             let target = Target { execution_id, replay_count: 0 };
             assert_eq!(world.run(ActInBulk { job: job.clone(), target }), Ok(true));
         } else {
-            world.run(ReplayExecution { execution_id, requested_by: None, reason: None }).unwrap();
+            world.run(ReplayExecution::new(execution_id)).unwrap();
         }
     }
 }

@@ -87,7 +87,8 @@ fn cancel_execution_by_the_holder() {
         (S::CancelledUnstarted, "ok"),
     ];
     check("execution_not_active", &rows, |world, id, fence| {
-        let args = CancelExecution { execution_id: id, reason: "why".into(), source: holder(), fence };
+        let args =
+            CancelExecution { execution_id: id, reason: "why".into(), source: holder(), fence, if_replays: None };
         code(&world.run(args)).to_owned()
     });
 }

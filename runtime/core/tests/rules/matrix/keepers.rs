@@ -17,8 +17,13 @@ fn cancel_execution_by_an_operator() {
         (S::TimedOut, "execution_not_active"),
     ];
     check("ok", &rows, |world, id, _| {
-        let args =
-            CancelExecution { execution_id: id, reason: "why".into(), source: operator(), fence: FenceTriple::NONE };
+        let args = CancelExecution {
+            execution_id: id,
+            reason: "why".into(),
+            source: operator(),
+            fence: FenceTriple::NONE,
+            if_replays: None,
+        };
         code(&world.run(args)).to_owned()
     });
 }
@@ -154,9 +159,7 @@ fn replay_execution() {
         (S::CancelledUnstarted, "ok"),
         (S::TimedOut, "ok"),
     ];
-    check("execution_not_terminal", &rows, |world, id, _| {
-        code(&world.run(ReplayExecution { execution_id: id, requested_by: None, reason: None })).to_owned()
-    });
+    check("execution_not_terminal", &rows, |world, id, _| code(&world.run(ReplayExecution::new(id))).to_owned());
 }
 
 #[test]

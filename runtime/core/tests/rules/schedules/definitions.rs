@@ -61,7 +61,15 @@ fn a_payload_keeps_its_text_and_null_is_one() {
         let definition = Definition::new(&every(10), RunPolicy::default(), &target.unwrap()).unwrap();
         let mut w = World::new();
         let salt = w.mint();
-        w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None }).unwrap();
+        w.run(StoreSchedule {
+            address: address("a"),
+            definition,
+            salt,
+            set_number: None,
+            is_rollback: None,
+            if_version: None,
+        })
+        .unwrap();
         leap(&mut w, second(10));
         assert_eq!(w.payload(last_run(&w)), Some(payload.into()));
     }

@@ -70,9 +70,16 @@ fn world(timing: &Timing, conduct: RunPolicy, target: &Value) -> World {
 
 fn put(w: &mut World, timing: &Timing, conduct: RunPolicy, target: &Value) -> ScheduleOutcome {
     let (definition, salt) = (define(timing, conduct, target).unwrap(), w.mint());
-    w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None })
-        .unwrap()
-        .outcome
+    w.run(StoreSchedule {
+        address: address("a"),
+        definition,
+        salt,
+        set_number: None,
+        is_rollback: None,
+        if_version: None,
+    })
+    .unwrap()
+    .outcome
 }
 
 fn change(w: &mut World, name: &str, change: ScheduleChange) -> Result<ScheduleOutcome, EngineError> {

@@ -58,7 +58,15 @@ fn an_unclaimed_run_gives_way_and_a_started_one_does_not() {
         let mut w = world(&every(100), rules, &target);
         let (definition, salt) =
             (define(&every(100), rules, &target).unwrap().replacing_unclaimed().unwrap(), w.mint());
-        w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None }).unwrap();
+        w.run(StoreSchedule {
+            address: address("a"),
+            definition,
+            salt,
+            set_number: None,
+            is_rollback: None,
+            if_version: None,
+        })
+        .unwrap();
         pass_until(&mut w, second(301));
         let [id] = waiting(&w)[..] else { panic!("one run waits") };
         assert_eq!((time_of(&w.execution(id)), w.public_state(executions(&w)[0].id)), (second(300), Cancelled));

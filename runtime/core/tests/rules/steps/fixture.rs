@@ -154,7 +154,7 @@ impl World {
     }
 
     pub fn rerun(&mut self, execution_id: ExecutionId) -> Result<Replayed, EngineError> {
-        self.run(ReplayExecution { execution_id, requested_by: None, reason: None })
+        self.run(ReplayExecution::new(execution_id))
     }
 
     /// Lets time pass and applies the execution's own timers.

@@ -67,7 +67,7 @@ fn a_member_forgets_its_steps_only_if_its_upstream_runs_again() {
         world.take(second);
         world.write(second, [result("a")]);
         world.give_up(second);
-        world.run(ReplayFlow { flow_id, from, requested_by: None, reason: None }).unwrap();
+        world.run(ReplayFlow { from, ..ReplayFlow::new(flow_id) }).unwrap();
         assert_eq!(world.kinds(second), kinds);
     }
 }

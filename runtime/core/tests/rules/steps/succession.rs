@@ -151,7 +151,7 @@ fn a_singleton_in_a_replayed_flow_waits_for_the_holder_of_its_key() {
     world.run(AddExecutionToFlow { flow_id, partition: 7, execution_id }).unwrap();
     world.fail(execution_id);
     let holder = submit(&mut world, SINGLETON);
-    world.run(ReplayFlow { flow_id, from: None, requested_by: None, reason: None }).unwrap();
+    world.run(ReplayFlow::new(flow_id)).unwrap();
     world.advance_all(flow_id);
     assert_eq!(world.state(execution_id), Delayed);
     world.complete(holder);

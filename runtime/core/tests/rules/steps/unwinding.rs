@@ -5,7 +5,6 @@ use crate::fixture::{World, refused};
 use leasehold_core::command::ActInBulk;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{BulkId, ExecutionId};
-use leasehold_core::policy::RetryPolicy;
 use leasehold_core::record::bulk::{BulkAction, BulkJob, Order};
 use leasehold_core::search::Filter;
 use leasehold_core::state::PublicState::{Active, Cancelled, Completed, Failed, Skipped, Waiting};
@@ -84,7 +83,7 @@ fn undos_run_newest_first_one_at_a_time_and_a_failed_one_stops_nothing() {
     world.let_go(id);
     let first = world.open_undo(id).unwrap();
     assert_eq!(world.last_entry(id), json!({"seq": 5, "kind": "spawn", "name": "c", "child_id": first, "undoes": 4}));
-    assert_eq!(world.execution(first).spec.policy.as_ref().unwrap().retry_policy, Some(RetryPolicy::default()));
+    assert_eq!(world.execution(first).spec.policy.as_ref().unwrap().retry_policy.as_ref().unwrap().max_retries, 150);
     world.take(first);
     assert_eq!(world.turns(id), 0, "it has no timer while it waits");
     world.give_up(first);
@@ -186,7 +185,7 @@ fn a_flow_sees_the_end_at_once_and_is_replayed_only_after_the_unwinding() {
     world.write(first, [undoable("a")]);
     world.give_up(first);
     assert_eq!(world.state(second), Skipped);
-    let replay = leasehold_core::command::flow::ReplayFlow { flow_id, from: None, requested_by: None, reason: None };
+    let replay = leasehold_core::command::flow::ReplayFlow::new(flow_id);
     refused(world.run(replay.clone()), "execution_not_terminal");
     world.undo_all(first);
     world.run(replay).unwrap();

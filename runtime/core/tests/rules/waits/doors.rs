@@ -37,7 +37,7 @@ fn resume(id: ExecutionId, resume_delay_ms: u64) -> ResumeExecution {
 }
 
 fn cancel(id: ExecutionId, source: CommandSource) -> CancelExecution {
-    CancelExecution { execution_id: id, reason: "enough".into(), source, fence: FenceTriple::NONE }
+    CancelExecution { execution_id: id, reason: "enough".into(), source, fence: FenceTriple::NONE, if_replays: None }
 }
 
 /// Returns the close reasons of an execution's waitpoints, in order of creation.

@@ -11,7 +11,7 @@ use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::record::{CloseReason, WaitpointState};
 
 fn cancel(id: ExecutionId, source: CommandSource) -> CancelExecution {
-    CancelExecution { execution_id: id, reason: "enough".into(), source, fence: FenceTriple::NONE }
+    CancelExecution { execution_id: id, reason: "enough".into(), source, fence: FenceTriple::NONE, if_replays: None }
 }
 
 /// A suspended execution with a deadline of its own and a pending waitpoint.
@@ -118,7 +118,7 @@ fn a_replay_begins_without_waits() {
     let (mut w, id, waitpoints) = suspended();
     w.run(cancel(id, operator())).unwrap();
     w.pass(1);
-    w.run(ReplayExecution { execution_id: id, requested_by: None, reason: None }).unwrap();
+    w.run(ReplayExecution::new(id)).unwrap();
     assert!(w.waitpoints().iter().all(|waitpoint| !waitpoint.is_open()));
     w.claim(id);
     let fresh = w.suspend(id, |_| {}).primary.waitpoint_id;

@@ -176,6 +176,7 @@ fn signals_that_come_too_late_find_it_settled() {
         reason: "enough".into(),
         source: crate::fixture::operator(),
         fence: leasehold_core::command::FenceTriple::NONE,
+        if_replays: None,
     })
     .unwrap();
     assert_eq!(settle(&mut w, id), SettleOutcome::default());

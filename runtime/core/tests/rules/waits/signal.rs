@@ -190,8 +190,13 @@ fn who_takes_no_signals_says_so() {
     refused(w.run(args.clone()), "waitpoint_closed");
     let full = leasehold_core::command::DeliverSignal { max_signals_per_execution: 1, ..args.clone() };
     refused(w.run(full), "waitpoint_closed");
-    let cancel =
-        CancelExecution { execution_id: id, reason: String::new(), source: operator(), fence: FenceTriple::NONE };
+    let cancel = CancelExecution {
+        execution_id: id,
+        reason: String::new(),
+        source: operator(),
+        fence: FenceTriple::NONE,
+        if_replays: None,
+    };
     w.run(cancel).unwrap();
     refused(w.run(args.clone()), "target_not_signalable");
 }

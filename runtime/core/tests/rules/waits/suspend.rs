@@ -159,7 +159,13 @@ fn the_lease_is_proven_first() {
     refused(w.run(args.clone()), "already_suspended");
     let mut ended = w.clone();
     ended
-        .run(CancelExecution { execution_id: id, reason: String::new(), source: operator(), fence: FenceTriple::NONE })
+        .run(CancelExecution {
+            execution_id: id,
+            reason: String::new(),
+            source: operator(),
+            fence: FenceTriple::NONE,
+            if_replays: None,
+        })
         .unwrap();
     args.handle_kind = None;
     refused(ended.run(args.clone()), "execution_not_active");

@@ -54,8 +54,13 @@ fn no_answer_before_authentication_tells_anything() {
     let mut closed = w.clone();
     closed.deliver(id, to.waitpoint_id, |args| args.idempotency_key = Some("k".into()));
     let mut ended = closed.clone();
-    let cancel =
-        CancelExecution { execution_id: id, reason: String::new(), source: operator(), fence: FenceTriple::NONE };
+    let cancel = CancelExecution {
+        execution_id: id,
+        reason: String::new(),
+        source: operator(),
+        fence: FenceTriple::NONE,
+        if_replays: None,
+    };
     ended.run(cancel).unwrap();
     let nowhere = WaitpointId::from_uuid(w.mint());
     let digest = "ce2e8e46cb7acfb96903833f6422022db133519d";

@@ -71,6 +71,7 @@ fn of_schedule(call: Call, dice: &Dice) -> Option<Command> {
                 salt: dice.uuid(),
                 set_number: None,
                 is_rollback: None,
+                if_version: None,
             }
             .into_command()
         }
@@ -111,7 +112,9 @@ fn under_lease(call: Call, held: &Held, draw: &Chooser<'_>) -> Option<Command> {
             source,
         }
         .into_command(),
-        Call::Cancel(_, reason) => CancelExecution { execution_id, reason, source, fence }.into_command(),
+        Call::Cancel(_, reason) => {
+            CancelExecution { execution_id, reason, source, fence, if_replays: None }.into_command()
+        }
         Call::Delay(_, delay_until) => Delay { execution_id, fence, source, delay_until }.into_command(),
         Call::WaitChildren(_) => WaitChildren { execution_id, fence, source }.into_command(),
         Call::CreateWaitpoint(_, waitpoint_key, expires_in_ms) => {

@@ -26,7 +26,7 @@ pub struct Ledger {
     epochs: HashMap<ExecutionId, LeaseEpoch>,
     ends: BTreeMap<ExecutionId, usize>,
     ended: HashSet<ExecutionId>,
-    keys: HashMap<String, (ExecutionId, TimestampMs)>,
+    keys: HashMap<String, (ExecutionId, TimestampMs, String)>,
 }
 
 impl Ledger {
@@ -113,16 +113,22 @@ impl Ledger {
             return;
         }
         let Some(key) = args.idempotency_key.as_ref().filter(|key| !key.is_empty()) else { return };
-        let key = format!("{}/{key}", args.namespace);
-        let known =
-            self.keys.get(&key).filter(|(id, until)| now < *until || !self.ended.contains(id)).map(|(id, _)| *id);
+        let holder = |key: &str| self.keys.get(key).filter(|(id, until, _)| now < *until || !self.ended.contains(id));
+        let mut key = format!("{}/{key}", args.namespace);
+        // An inbox entry whose key belongs to another kind gets a key of its own.
+        if matches!(command, Command::Admit(_)) && holder(&key).is_some_and(|(.., kind)| *kind != *args.execution_kind)
+        {
+            key = format!("{key} for {}", args.execution_kind);
+        }
+
+        let known = holder(&key).map(|(id, ..)| *id);
         match outcome {
             CreateOutcome::Duplicate { execution_id } => assert_eq!(known, Some(*execution_id)),
             CreateOutcome::Created { execution_id, .. } => {
                 assert_eq!(known, None);
                 let text = String::from_utf8(args.policy_json.clone().unwrap_or_default().to_vec()).unwrap();
                 let window = if text.contains("dedup_window_ms") { 400 } else { 86_400_000 };
-                self.keys.insert(key, (*execution_id, now.plus(window)));
+                self.keys.insert(key, (*execution_id, now.plus(window), args.execution_kind.to_string()));
             }
         }
     }

@@ -162,7 +162,7 @@ enums! {
         InvalidLeaseForSuspend, InvalidDependency, InvalidWaitpointForExecution, InvalidBlockingReason, InvalidOffset,
         Unauthorized, InvalidBudgetScope, BudgetOverrideNotAllowed, InvalidQuotaSpec, InvalidKid, InvalidSecretHex,
         InvalidGraceMs, InvalidTagKey, InvalidFrameType, FenceRequired, PartialFenceTriple, Corruption,
-        HandleFromOtherBackend, MissingToken, TokenExpired, HmacSecretNotInitialized,
+        HandleFromOtherBackend, MissingToken, TokenExpired, UnsafeReplay, HmacSecretNotInitialized,
     }
     ContentionKind {
         UseClaimResumedExecution, NotAResumedExecution, ExecutionNotLeaseable, LeaseConflict, InvalidClaimGrant,
@@ -173,7 +173,7 @@ enums! {
     ConflictKind {
         CycleDetected, SelfReferencingEdge, ExecutionAlreadyInFlow, WaitpointAlreadyExists, BudgetAttachConflict,
         QuotaAttachConflict, RotationConflict { 0 }, ActiveAttemptExists, DependencyAlreadyExists { 0 },
-        AlreadyMemberOfDifferentFlow { 0 }, EdgeGroupAlreadyFired,
+        ReplayedSince, AlreadyMemberOfDifferentFlow { 0 }, EdgeGroupAlreadyFired, IdempotencyConflict { 0 },
     }
     StateKind {
         StaleLease, LeaseExpired, LeaseRevoked, TargetNotSignalable, ResumeConditionNotMet, ExecutionNotTerminal,

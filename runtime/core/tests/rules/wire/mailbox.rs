@@ -36,5 +36,5 @@ filled! {
     MessagesFinished = serde_json::from_str(r#"{"outcome": "stale"}"#).unwrap() => { outcome stored warnings }
     FinishOutcome = if draw.any() { Self::Finished } else { Self::Stale } => {}
     PoisonChoice = if draw.any() { Self::Retry } else { Self::Skip } => {}
-    ReplayKeepingSteps = Self::new(draw.any()) => { requested_by reason }
+    ReplayKeepingSteps = Self::new(draw.any()) => { requested_by reason force if_replays }
 }

@@ -237,7 +237,7 @@ filled! {
     steps::StepsWritten = Self::new(draw.any(), draw.any(), draw.any()) => {}
     steps::SendMessage = Self::new(draw.any(), "") => { topic value value_base64 idempotency_key }
     steps::MessageSent = Self::new(draw.any(), draw.any()) => {}
-    steps::ReplaySteps = Self::new(draw.any(), draw.any()) => { requested_by reason }
+    steps::ReplaySteps = Self::new(draw.any(), draw.any()) => { requested_by reason force if_replays }
     steps::JsonText = Self::new(draw.pick("1", &["null", "{ \"a\" : 1e400 }"])).unwrap() => {}
     steps::Binary = Self::new(draw.any::<Bytes>()) => {}
     steps::EntryKind = draw.dice.pick(&[

@@ -11,7 +11,7 @@ use leasehold_core::schedule::{
 };
 
 structs! {
-    StoreSchedule { address definition salt set_number is_rollback }
+    StoreSchedule { address definition salt set_number is_rollback if_version }
     ChangeSchedule { address change }
     FireSchedule { address }
     TriggerRun { address key minted_at trace }

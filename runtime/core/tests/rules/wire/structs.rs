@@ -54,7 +54,7 @@ structs! {
     FailExecution {
         execution_id fence attempt_index failure_reason failure_category failure_class retry_policy_json source
     }
-    CancelExecution { execution_id reason source fence }
+    CancelExecution { execution_id reason source fence if_replays }
     Cancelled { execution_id public_state }
     Delay { execution_id fence source delay_until }
     Delayed { execution_id public_state }
@@ -86,7 +86,7 @@ structs! {
     Rescheduled { execution_id public_state delay_until }
     ChangePriority { execution_id new_priority }
     Changed { execution_id priority }
-    ReplayExecution { execution_id requested_by reason }
+    ReplayExecution { execution_id requested_by reason force if_replays }
     Replayed { execution_id public_state }
     SetExecutionTag { execution_id key value }
     TagSet { execution_id }
@@ -117,7 +117,7 @@ structs! {
     CloseWaitpoint { execution_id waitpoint_id because }
     ExpireSuspension { execution_id timeout_signal_id }
     DefineBudget { home id terms }
-    AdjustBudget { home id hard_limits soft_limits reset_interval_ms stop_work }
+    AdjustBudget { home id hard_limits remove_hard_limits soft_limits reset_interval_ms stop_work }
     Budget {
         id head terms generation usage reserved closed breach_count soft_breach_count last_breach reset_count
         next_reset_at kept_until extensions
@@ -198,7 +198,7 @@ structs! {
     CascadeCompletion { flow_id execution_id }
     CascadeOutcome { resolved cascaded_children synchronous }
     EvaluateFlowEligibility { flow_id execution_id }
-    CancelFlow { flow_id reason cancellation_policy }
+    CancelFlow { flow_id reason cancellation_policy if_open }
     CancelFlowHeader { flow_id reason cancellation_policy grace_ms }
     AckCancelMember { flow_id execution_id }
     DrainSiblingCancelGroup { flow_id downstream_execution_id }
@@ -206,7 +206,7 @@ structs! {
     ProjectFlowSummary { flow_id }
     SetFlowTag { flow_id key value }
     FlowTagSet { flow_id }
-    ReplayFlow { flow_id from requested_by reason }
+    ReplayFlow { flow_id from requested_by reason force if_replays reviewed }
     AdvanceFlow { flow_id }
     Advanced { more }
     BuildFlow { flow_id partition flow_kind namespace digest part last nodes edges }
@@ -215,6 +215,7 @@ structs! {
     TimestampMs { 0 }
     SuspensionTimeout { at behavior }
     Edge { edge_id flow_id upstream downstream slot data_passing_ref created_at }
+    Difference { execution_id parts }
     NotActive { terminal_outcome lease_epoch lifecycle_phase attempt_id }
     Lane { lane_id state registered_at }
     FenceTriple { lease_id lease_epoch attempt_id }

@@ -2,7 +2,7 @@
 
 mod vote;
 
-pub(super) use vote::{buttons, command_line, terms, votes};
+pub(super) use vote::{Place, buttons, command_line, counted, terms, votes};
 
 use crate::parts::figures::tags;
 use crate::parts::paging::by_number;
@@ -94,6 +94,10 @@ async fn inbox(cx: &Cx) -> Answer {
             }))
         }
 
+        // Even an empty inbox has the list, in which the script keeps the card that was just answered.
+        div.cards { div.inbox data-rows="Approvals" {
+            @for (item, matter) in items.iter().zip(&matters) { (entry(cx, item, matter)) }
+        } }
         @if items.is_empty() {
             section.card {
                 (empty("No pending approvals.", html! {
@@ -101,9 +105,6 @@ async fn inbox(cx: &Cx) -> Answer {
                 }))
             }
         } @else {
-            div.cards { div.inbox data-rows="Approvals" {
-                @for (item, matter) in items.iter().zip(&matters) { (entry(cx, item, matter)) }
-            } }
             (foot)
         }
     };
@@ -150,7 +151,8 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<RequestDetai
     };
 
     html! {
-        article.card.approval id={ "approval-" (item.execution_id.plain()) } {
+        // The id names the request, so that an execution's next request does not take the place of an answered one.
+        article.card.approval id={ "approval-" (item.execution_id.plain()) "-" (item.suspended_at.0.0) } {
             header {
                 (mark("suspended", Tone::Ask, ""))
                 h2 { a href=(to) { (item.kind) } }
@@ -182,7 +184,7 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<RequestDetai
                     p { b { (vote::wanted(item)) } span.soft { (terms(cx, item)) } }
                 }
                 (votes(cx, item))
-                div.row { @if item.needs_review { (button("Review", &to)) } @else { (buttons(cx, item, &cx.here)) } }
+                div.row { @if item.needs_review { (button("Review", &to)) } @else { (buttons(cx, item, Place::Inbox)) } }
             }
         }
     }

@@ -41,9 +41,14 @@ pub(super) fn wanted(item: &PendingApproval) -> String {
     }
 }
 
+/// Returns the number of votes that count toward the approval. A rejection that can end a quorum counts against it.
+pub(crate) fn counted(item: &PendingApproval) -> usize {
+    item.votes.iter().filter(|vote| vote.counted && !(item.until_rejected && vote.vote == "rejected")).count()
+}
+
 /// Says how many votes the approval needs, and what happens at its deadline.
 pub(crate) fn terms(cx: &Cx, item: &PendingApproval) -> Markup {
-    let counted = item.votes.iter().filter(|vote| vote.counted).count();
+    let counted = counted(item);
     let needed = counted + item.missing as usize;
     html! {
         @if needed > 1 { "It has " (counted) " of the " (needed) " votes that it needs. " }
@@ -91,11 +96,25 @@ pub(crate) fn votes(cx: &Cx, item: &PendingApproval) -> Markup {
     }
 }
 
+/// The page on which voting buttons are shown.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    /// An answered card keeps its place, so one click can approve.
+    Inbox,
+    /// The next request appears under the pointer, so a vote asks for confirmation.
+    Execution,
+}
+
 /// Renders the caller's voting buttons, or the reason why the caller cannot vote.
-pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, back: &Link) -> Markup {
+pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, place: Place) -> Markup {
     let keys = own_keys(cx, item);
     let to = |answer| {
-        cx.links.approvals().at(item.execution_id.plain()).at(answer).with("since", item.suspended_at.0.0).back_to(back)
+        cx.links
+            .approvals()
+            .at(item.execution_id.plain())
+            .at(answer)
+            .with("since", item.suspended_at.0.0)
+            .back_to(&cx.here)
     };
     let is_plain = item.waiting_for.len() == 1 && item.votes.is_empty();
     html! {
@@ -106,7 +125,7 @@ pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, back: &Link) -> Markup {
             small { "You are logged in as " (cx.caller.name()) ", who is not an approver." }
         } @else {
             (ask("Reject", &to("reject")))
-            @if keys.len() > BUTTONS_MAX {
+            @if keys.len() > BUTTONS_MAX || place == Place::Execution {
                 a.button.main href=(to("approve")) data-dialog { "Approve…" }
             } @else {
                 @for key in keys {
@@ -163,10 +182,18 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         waitpoint.waitpoint_key == *first && (names.is_empty() || names.iter().any(|name| name == signal))
     });
 
+    let is_final = item.until_rejected && signal == "rejected";
+    let spare = item.waiting_for.len().saturating_sub(item.missing as usize);
+
     let body = html! {
+        (super::subject(&item))
         p.soft {
             (wanted(&item)) ". "
-            @if counts {
+            @if is_final && spare == 0 {
+                "Your rejection ends the wait as rejected, and cannot be undone."
+            } @else if is_final {
+                "Your rejection cannot be undone. The wait ends as rejected after " (plural(spare as u64, "further rejection")) "."
+            } @else if counts {
                 "Your vote is passed to the handler, and cannot be undone."
             } @else {
                 "Your vote is recorded, but the execution keeps waiting. To stop it, cancel the execution."

@@ -1,11 +1,13 @@
 //! The actions on one execution: their buttons, their confirmation pages and their handlers.
+//!
+//! A form carries the state that its question showed, so that a late answer cannot change a later run or wait.
 
 use super::{Subject, group, id, reason_field, replay, restart};
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{
-    CancelExecution, ChangePriority, CommandSource, FenceTriple, HoldExecution, JsonText, ReleaseHold, ReplayExecution,
-    ReplayKeepingSteps, ReplaySteps, RescheduleExecution, ResumeExecution, SendMessage,
+    CancelExecution, ChangePriority, CommandSource, FenceTriple, HoldExecution, JsonText, ReadExecutionPolicy,
+    ReleaseHold, RescheduleExecution, ResumeExecution, SendMessage,
 };
 use leasehold_core::ids::{ExecutionId, SignalId};
 use leasehold_core::record::ResumeTrigger;
@@ -125,6 +127,9 @@ fn requested(cx: &Cx) -> EngineResult<(ExecutionId, Action)> {
 
 pub(super) async fn question(cx: &Cx) -> Answer {
     let (id, action) = requested(cx)?;
+    // Read the conditions first. If the execution changes in between, they are outdated and the answer is refused.
+    let replays = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?.replays;
+    let wait = current_wait(cx, id, action).await?;
     let subject = Subject::read(cx, id).await?.ok_or_else(EngineError::execution_not_found)?;
     let plain = id.plain();
     let priority = subject.status.info.priority.to_string();
@@ -133,7 +138,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 
     let (question, button, more, body): (_, _, &[&str], _) = match action {
         Action::Restart => return restart::question(cx, &subject, &name),
-        Action::Replay => return replay::question(cx, &subject, &name).await,
+        Action::Replay => return replay::question(cx, &subject, replays, None).await,
         Action::CancelGroup => return group::question(cx, &subject),
         Action::Cancel => (
             format!("Cancel {name}?"),
@@ -146,6 +151,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
                     @if subject.status.info.flow_id.is_some() { " Flow members that depend on it are skipped." }
                 }
                 (reason_field())
+                input type="hidden" name="replays" value=(replays);
             },
         ),
         Action::Promote => (
@@ -212,9 +218,22 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         }
     };
 
+    let body = html! { (body) @if let Some(wait) = wait { input type="hidden" name="wait" value=(wait); } };
     let mut confirm = Confirm::new(question, button, cx.links.execution(id), body);
     confirm.destroys = matches!(action, Action::Cancel | Action::Resume);
     confirm.command(command(&[&[action.row().0, &plain], more].concat())).reply(cx, Section::Executions)
+}
+
+/// Identifies the delay or suspension that the action would end. Returns `None` if the action ends neither.
+async fn current_wait(cx: &Cx, id: ExecutionId, action: Action) -> EngineResult<Option<String>> {
+    let time = match action {
+        Action::Resume => cx.engine.read_suspension(id).await?.map(|wait| wait.created_at),
+        Action::Promote | Action::Reschedule => {
+            cx.engine.read_execution_status(id).await?.and_then(|status| status.delay_until)
+        }
+        _ => return Ok(None),
+    };
+    Ok(Some(time.map_or_else(|| "none".to_owned(), |at| at.0.to_string())))
 }
 
 /// Returns the topic that the execution is waiting on. The explanation has it only inside its suggested `send` command.
@@ -251,37 +270,34 @@ pub(super) async fn change(cx: &Cx) -> Answer {
     let (execution_id, action) = requested(cx)?;
     let engine = &cx.engine;
     let reason = cx.form.parse::<String>("reason")?;
-    let requested_by = Some(cx.caller.name().to_owned());
+
+    if let Some(seen) = cx.form.get("wait")
+        && current_wait(cx, execution_id, action).await?.as_deref() != Some(seen)
+    {
+        return Err(EngineError::invalid_input(
+            "the execution has moved on since you opened this dialog, so nothing has changed; reload the page",
+        ));
+    }
 
     let done = match action {
         Action::Cancel => {
             let source = CommandSource::OperatorOverride;
             let fence = FenceTriple::NONE;
+            let if_replays = cx.form.parse("replays")?;
             engine
-                .cancel_execution(CancelExecution { execution_id, reason: reason.unwrap_or_default(), source, fence })
+                .cancel_execution(CancelExecution {
+                    execution_id,
+                    reason: reason.unwrap_or_default(),
+                    source,
+                    fence,
+                    if_replays,
+                })
                 .await?;
             "Cancelled the execution."
         }
         Action::Restart => restart::restart(cx, execution_id, reason).await.map(|()| "Restarted the handler.")?,
         Action::CancelGroup => group::cancel(cx, execution_id, reason).await.map(|()| "Cancelled the group.")?,
-        Action::Replay => {
-            match cx.query.parse("step")? {
-                Some(from) => {
-                    let mut args = ReplaySteps::new(execution_id, from);
-                    args.requested_by = requested_by;
-                    args.reason = reason;
-                    engine.replay_steps(args).await?
-                }
-                None if cx.form.get("keep").is_some() => {
-                    let mut args = ReplayKeepingSteps::new(execution_id);
-                    args.requested_by = requested_by;
-                    args.reason = reason;
-                    engine.replay_keeping_steps(args).await?.into()
-                }
-                None => engine.replay_execution(ReplayExecution { execution_id, requested_by, reason }).await?,
-            };
-            "The execution will run again."
-        }
+        Action::Replay => return replay::replay(cx, execution_id, reason).await,
         Action::Promote => {
             engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: None }).await?;
             "The execution is due now."

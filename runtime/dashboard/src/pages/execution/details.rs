@@ -170,10 +170,13 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
     };
 
     let shares = status.iter().flatten().flat_map(|status| {
-        let limited = status.hard_limits.iter().filter(|(_, most)| **most > 0);
-        limited.map(|(dimension, most)| (status.usage.get(dimension).copied().unwrap_or(0), *most, dimension))
+        let limits = status.hard_limits.iter();
+        limits.map(|(dimension, most)| (status.usage.get(dimension).copied().unwrap_or(0), *most, dimension))
     });
-    let fullest = shares.max_by_key(|(used, most, _)| u128::from(*used) * 1000 / u128::from(*most));
+    let fullest = shares.max_by_key(|(used, most, _)| {
+        // A limit of 0 is always used up.
+        (u128::from(*used) * 1000).checked_div(u128::from(*most)).unwrap_or(u128::MAX)
+    });
 
     let link = if is_budget { cx.links.budget(&limit.id) } else { cx.links.quota(&limit.id) };
     html! {
@@ -182,7 +185,7 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
             @if let Some((used, most, dimension)) = fullest {
                 a href=(link) {
                     (gauge(used, most, if used >= most { Tone::Late } else { Tone::Run }))
-                    (percent(used, most)) span.faint { " of " (dimension) }
+                    @if most == 0 { "100 %" } @else { (percent(used, most)) } span.faint { " of " (dimension) }
                     @if let Some(name) = &limit.name { span.faint { " in " } (name) }
                 }
             } @else if is_readable { a.link href=(link) { (name) } } @else { (name) }

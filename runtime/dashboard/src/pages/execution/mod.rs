@@ -22,6 +22,8 @@ mod scale;
 mod timeline;
 mod why;
 
+pub(super) use replay::{force_field, is_unsafe};
+
 use crate::parts::refusal::as_sentence;
 use crate::prelude::*;
 use actions::Action;

@@ -35,10 +35,11 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
     card("Output", switch, body)
 }
 
-/// Returns the start of the text, and true if there is more.
-async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, bool)> {
+/// Returns the start of the text, true if there is more, and the number of durable frames that were trimmed.
+async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, bool, u64)> {
     let mut transcript = Transcript::default();
     let mut has_more = false;
+    let mut trimmed = 0;
     for attempt in last.saturating_sub(SHOWN_ATTEMPTS - 1)..=last {
         let mut args = ReadStream::new(subject.id, attempt);
         args.limit = Some(SHOWN_FRAMES);
@@ -46,7 +47,7 @@ async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, 
         has_more |= page.has_more;
         let reason = page.closed_reason.filter(|_| !page.frames.is_empty());
         for frame in page.frames {
-            transcript.add(&FollowItem::Frame(frame))?;
+            trimmed += transcript.add_after_gap(&FollowItem::Frame(frame))?;
         }
         if let Some(reason) = reason {
             transcript.add(&FollowItem::Closed { attempt_index: AttemptIndex(attempt), reason, fenced: false })?;
@@ -56,7 +57,7 @@ async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, 
         transcript.add(&FollowItem::Ended(FollowEnd::new(PublicState::Completed, None, None)))?;
     }
     let text = transcript.text();
-    Ok((text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned(), has_more || text.len() > SHOWN_BYTES))
+    Ok((text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned(), has_more || text.len() > SHOWN_BYTES, trimmed))
 }
 
 async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
@@ -74,6 +75,7 @@ async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
         pre.output id={ "output-" (replays) } tabindex="0" role="log" aria-label="Output" hx-morph-skip
             data-follow=(page.clone().at("follow"))
             data-empty="No output. Anything that the handler streams appears here." {
+            @if kept.2 > 0 { span.remark { "Trimmed: " (plural(kept.2, "frame")) "." } }
             span { (kept.0) }
             @if kept.1 { span.remark { "Download the output to see the rest." } }
         }

@@ -1,4 +1,4 @@
-//! Asks for confirmation before a replay, and lists the steps that will run again.
+//! Asks for confirmation before a replay, lists the steps that will run again, and replays.
 
 use super::journal::KEPT;
 use super::timeline::step_look;
@@ -6,15 +6,37 @@ use super::{Subject, as_sentence, history, reason_field};
 use crate::fields::refused;
 use crate::pages::actors;
 use crate::prelude::*;
+use leasehold_contract::{ReplayExecution, ReplayKeepingSteps, ReplaySteps};
+use leasehold_core::error::{StateKind, ValidationKind};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 
 /// The maximum number of steps that the question names.
 const NAMED_MAX: usize = 12;
 
-pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
+/// Returns true if a replay was refused because it could build on reversed work.
+pub(in crate::pages) fn is_unsafe(error: &EngineError) -> bool {
+    matches!(error.root(), EngineError::Validation { kind: ValidationKind::UnsafeReplay, .. })
+}
+
+/// Renders the checkbox that overrides such a refusal.
+pub(in crate::pages) fn force_field() -> Markup {
+    html! {
+        label.check {
+            input type="checkbox" name="force" required; "Force the replay: it needs nothing that was reversed"
+        }
+    }
+}
+
+/// Asks about the run that has the replay count `replays`. `refusal` is the engine's response to a first answer.
+pub(super) async fn question(cx: &Cx, subject: &Subject, replays: u32, refusal: Option<&EngineError>) -> Answer {
+    if !subject.has_ended() {
+        return Err(StateKind::ExecutionNotTerminal.into());
+    }
     let (history, _) = history::read(cx, subject).await?;
     let journal = &history.own.journal;
     let plain = subject.id.plain();
+    let name = format!("{} {plain}", subject.kind());
 
     let explanation = subject.explanation.as_ref().map_err(Clone::clone)?;
     let advised = explanation.replay_from.as_ref().map(|from| (from.seq, &from.name));
@@ -38,16 +60,16 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
     let reasons = journal.steps.iter().filter_map(|step| step.error.as_deref());
     let has_stale_child = reasons.chain(subject.status.failure_reason.as_deref()).any(|it| it.contains("--keep-steps"));
 
+    // The explanation judges only a plain replay. The engine judges any other when it is confirmed.
+    let explained = warnings("replay_skips_steps").find(|_| from.is_none()).map(|warning| as_sentence(&warning.detail));
+    let hazard = refusal.map(sentence).or(explained);
+
     let body = html! {
-        @for warning in warnings("undo_failed").chain(warnings("journal_unchecked")) {
-            (notice(Tone::Bad, html! { (as_sentence(&warning.detail)) }))
-        }
+        @for warning in warnings("undo_failed") { (notice(Tone::Bad, html! { (as_sentence(&warning.detail)) })) }
         @if again.iter().any(|step| step.note == Some(KEPT)) {
             (notice(Tone::Bad, html! { "This replay repeats a step that was not reversed. Replay its undo first." }))
         }
-        @for warning in warnings("replay_skips_steps").filter(|_| advised.is_none_or(|(seq, _)| seq < first)) {
-            (notice(Tone::Late, html! { (as_sentence(&warning.detail)) }))
-        }
+        @if let Some(text) = &hazard { (notice(Tone::Bad, html! { (text) })) }
         @if let Some((seq, step)) = advised.filter(|(seq, _)| *seq < first) {
             p { a.button href=(ask.with("step", seq)) data-dialog { "Replay from " (step) " instead…" } }
         }
@@ -78,7 +100,9 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
             p.soft { "It goes to the back of its mailbox, unless its failure paused the mailbox." }
         }
         @if from.is_none() && (has_stale_child || kept > 0 && subject.is_for_actor()) { (actors::keep_steps()) }
+        @if hazard.is_some() { (force_field()) }
         (reason_field())
+        input type="hidden" name="replays" value=(replays);
     };
 
     let (question, line) = match from {
@@ -89,4 +113,31 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
         None => (format!("Replay {name}?"), command(&["replay", &plain])),
     };
     Confirm::new(question, "Replay", cx.links.execution(subject.id), body).command(line).reply(cx, Section::Executions)
+}
+
+pub(super) async fn replay(cx: &Cx, execution_id: ExecutionId, reason: Option<String>) -> Answer {
+    let requested_by = Some(cx.caller.name().to_owned());
+    let force = cx.form.get("force").is_some();
+    let if_replays = cx.form.parse("replays")?;
+
+    let outcome = if let Some(from) = cx.query.parse("step")? {
+        let mut args = ReplaySteps::new(execution_id, from);
+        (args.requested_by, args.reason, args.force, args.if_replays) = (requested_by, reason, force, if_replays);
+        cx.engine.replay_steps(args).await
+    } else if cx.form.get("keep").is_some() {
+        let mut args = ReplayKeepingSteps::new(execution_id);
+        (args.requested_by, args.reason, args.force, args.if_replays) = (requested_by, reason, force, if_replays);
+        cx.engine.replay_keeping_steps(args).await.map(Into::into)
+    } else {
+        cx.engine.replay_execution(ReplayExecution { execution_id, requested_by, reason, force, if_replays }).await
+    };
+
+    match (outcome, if_replays) {
+        (Ok(_), _) => Reply::done(cx.back(cx.links.execution(execution_id)), "The execution will run again."),
+        (Err(error), Some(replays)) if is_unsafe(&error) => {
+            let subject = Subject::read(cx, execution_id).await?.ok_or_else(EngineError::execution_not_found)?;
+            question(cx, &subject, replays, Some(&error)).await
+        }
+        (Err(error), _) => Err(error),
+    }
 }

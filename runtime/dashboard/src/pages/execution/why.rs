@@ -13,11 +13,12 @@ use leasehold_core::explain::Cause;
 use leasehold_core::state::{AttemptLifecycle, PublicState};
 
 /// The causes for which `delayed` or `waiting_children` would be a misleading label.
-const MISLABELLED_CAUSES: [&str; 8] = [
+const MISLABELLED_CAUSES: [&str; 9] = [
     "waits_for_children",
     "waits_for_message",
     "step_backoff",
     "step_misused",
+    "step_unstored",
     "codec_failing",
     "sleeping",
     "behind_in_mailbox",
@@ -64,7 +65,7 @@ impl<'a> Reason<'a> {
         let children = steps.filter(|it| it.kind == Kind::Child && it.outcome.is_none() && !it.is_forgotten).count();
         let headline = match (blockers.first().map(|first| first.cause.as_str()), approval) {
             (Some("approval_missing"), Some(approval)) => {
-                let more = if approval.votes.iter().any(|vote| vote.counted) { "more " } else { "" };
+                let more = if approvals::counted(approval) > 0 { "more " } else { "" };
                 match approval.missing {
                     1 => format!("Waiting for one {more}approval"),
                     missing => format!("Waiting for {missing} {more}approvals"),
@@ -156,7 +157,7 @@ impl<'a> Reason<'a> {
                     div.row.end {
                         @match (self.approval, first) {
                             (Some(approval), _) if !approval.needs_review => {
-                                (approvals::buttons(cx, approval, &cx.here))
+                                (approvals::buttons(cx, approval, approvals::Place::Execution))
                             },
                             (_, Some(blocker)) => (remedy(cx, subject, blocker, true)),
                             _ => {},
@@ -237,7 +238,7 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
         (["release-hold", ..], _) => offers(Action::Release),
         (["replay", id], _) if *id != subject.id.plain() => shows("Show the undo", cx.links.executions().at(id)),
         (["replay", id, ..], _) if *id != subject.id.plain() => shows("Show the child", cx.links.executions().at(id)),
-        (["replay", _, _, ..], _) if Action::Replay.is_offered(cx, subject) => html! {
+        (["replay", _, _, ..] | ["steps", ..], _) if Action::Replay.is_offered(cx, subject) => html! {
             @if let Some(from) = subject.explanation.as_ref().ok().and_then(|found| found.replay_from.as_ref()) {
                 (asks(&format!("Replay from {}", from.name), Action::Replay.link(cx, subject).with("step", from.seq)))
             }

@@ -29,7 +29,7 @@ pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
         BulkAction::Replay => (
             "Replay",
             "Each execution runs again and keeps its finished steps, except that a completed execution repeats all \
-             steps. Child executions are left out: replay their parents instead.",
+             steps. A workflow that could build on reversed work, such as a refund, is refused and listed.",
         ),
         BulkAction::Priority => {
             ("Reprioritise", "Higher priorities start sooner. Running and suspended executions are not changed.")
@@ -75,17 +75,18 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
     let began = Instant::now();
     let mut report = cx.engine.start_bulk(request.clone()).await?;
     let mut matched = report.matched;
-    let mut incomplete = report.incomplete_flows;
+    let mut left_out = report.refused;
     while report.next.is_some() && has_time(began).await {
         request.filter.cursor = report.next;
         report = cx.engine.start_bulk(request.clone()).await?;
         matched += report.matched;
-        incomplete += report.incomplete_flows;
+        left_out += report.refused;
     }
 
     let (verb, effect) = words(request.action);
     let is_counted = report.next.is_none();
-    let is_none = is_counted && matched == 0;
+    let changed = matched - left_out;
+    let is_none = is_counted && changed == 0;
     let filter = &report.filter;
     let has_list = Filter::read(cx)?.has_list();
     let group = group(cx, filter).await;
@@ -104,8 +105,11 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
                 "Counting stopped after two seconds. The job also changes all older matches."
             }))
         }
-        @if incomplete > 0 {
-            (notice(Tone::Late, html! { "In " (plural(incomplete, "flow")) " other members stay failed or skipped." }))
+        @if left_out > 0 {
+            (notice(Tone::Late, html! {
+                "This leaves out " (plural(left_out, "matching execution")) ". To replay a child, replay its parent. "
+                "A workflow can be replayed once its undos have finished."
+            }))
         }
         @if !is_none {
             (fields(request.action))
@@ -117,9 +121,9 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
     };
 
     let (question, button) = if is_counted {
-        counted(verb, matched)
+        counted(verb, changed)
     } else {
-        (format!("{verb} at least {}?", plural(matched, "execution")), Some(format!("{verb} all")))
+        (format!("{verb} at least {}?", plural(changed, "execution")), Some(format!("{verb} all")))
     };
     let destroys = request.action == BulkAction::Cancel;
     let command = Some(command_line(request.action, filter)).filter(|_| !is_none);

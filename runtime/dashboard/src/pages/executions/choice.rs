@@ -1,10 +1,12 @@
 //! Cancels, replays or reprioritises the rows that the viewer has selected in a list.
 //!
-//! The question names each execution to which the change applies, and its form carries only those.
+//! The question names each execution to which the change applies, and its form carries only those, each with its
+//! replay count.
 
 use super::change::{action, fields, words};
 use super::search::ROWS_MAX;
 use crate::fields::{Fields, refused};
+use crate::pages::execution::{force_field, is_unsafe};
 use crate::prelude::*;
 use futures::future::{join_all, try_join_all};
 use leasehold_contract::{
@@ -28,7 +30,9 @@ pub(super) fn applies(action: BulkAction, state: PublicState) -> bool {
 pub(super) fn cell(row: &FoundExecution) -> Markup {
     html! {
         td.box { label {
+            // After Back, a browser would restore the ticks by position, although other rows may be there by then.
             input.choice id={ "choose-" (row.id) } type="checkbox" form="choice" name="row" value=(row.id)
+                autocomplete="off"
                 aria-label={ "Select " (row.kind) " " (row.id) };
         } }
     }
@@ -67,17 +71,35 @@ fn chosen(fields: &Fields) -> EngineResult<Vec<ExecutionId>> {
     Ok(ids)
 }
 
-/// Returns the execution if the action applies to it. Like a bulk job, it does not replay a child or cancel an undo.
-async fn taken(cx: &Cx, action: BulkAction, id: ExecutionId) -> EngineResult<Option<ExecutionInfo>> {
+/// Returns the execution and its replay count, if the action applies to it. Like a bulk job, it does not replay a child
+/// or cancel an undo.
+async fn taken(cx: &Cx, action: BulkAction, id: ExecutionId) -> EngineResult<Option<(ExecutionInfo, u32)>> {
+    // Read the count first. If the execution is replayed in between, the count is outdated and the change is refused.
+    let terms = match cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await {
+        Err(error) if matches!(error.root(), EngineError::NotFound { .. }) => return Ok(None),
+        terms => terms?,
+    };
     let info = cx.engine.read_execution_info(id).await?;
     let Some(info) = info.filter(|info| applies(action, info.public_state)) else { return Ok(None) };
-    let terms = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?;
     let is_spared = match action {
         BulkAction::Replay => terms.is_attached,
         BulkAction::Cancel => terms.is_undo,
         BulkAction::Priority => false,
     };
-    Ok((!is_spared).then_some(info))
+    Ok((!is_spared).then_some((info, terms.replays)))
+}
+
+/// Returns the name of the field that has an execution's replay count.
+fn replays_field(id: ExecutionId) -> String {
+    format!("replays-{}", id.plain())
+}
+
+/// Renders the fields that select an execution as the question showed it.
+fn row_fields(id: ExecutionId, replays: &str) -> Markup {
+    html! {
+        input type="hidden" name="row" value=(id.plain());
+        input type="hidden" name=(replays_field(id)) value=(replays);
+    }
 }
 
 pub(super) async fn question(cx: &Cx) -> Answer {
@@ -91,11 +113,11 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let body = html! {
         @if number > 0 {
             p.soft { (effect) }
-            ul.named tabindex="0" { @for info in &taken {
+            ul.named tabindex="0" { @for (info, replays) in &taken {
                 li {
                     (state_mark(info.public_state)) " " (info.execution_kind)
-                    " " (short_id(info.execution_id))
-                    input type="hidden" name="row" value=(info.execution_id.plain());
+                    " " (short_id(info.execution_id)) " " span.soft { (look(info.public_state).2) }
+                    (row_fields(info.execution_id, &replays.to_string()))
                 }
             } }
         }
@@ -116,16 +138,24 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 
 async fn change_one(cx: &Cx, action: BulkAction, execution_id: ExecutionId) -> EngineResult<()> {
     let reason = cx.form.parse::<String>("reason")?;
+    let if_replays = cx.form.parse(&replays_field(execution_id))?;
     match action {
         BulkAction::Cancel => {
             let reason = reason.unwrap_or_default();
             let source = CommandSource::OperatorOverride;
             let fence = FenceTriple::NONE;
-            cx.engine.cancel_execution(CancelExecution { execution_id, reason, source, fence }).await.map(drop)
+            cx.engine
+                .cancel_execution(CancelExecution { execution_id, reason, source, fence, if_replays })
+                .await
+                .map(drop)
         }
         BulkAction::Replay => {
             let requested_by = Some(cx.caller.name().to_owned());
-            cx.engine.replay_execution(ReplayExecution { execution_id, requested_by, reason }).await.map(drop)
+            let force = cx.form.get("force").is_some();
+            cx.engine
+                .replay_execution(ReplayExecution { execution_id, requested_by, reason, force, if_replays })
+                .await
+                .map(drop)
         }
         BulkAction::Priority => {
             let given = leasehold_input::priority(cx.form.need("priority")?);
@@ -147,14 +177,22 @@ pub(super) async fn change(cx: &Cx) -> Answer {
     if failures.is_empty() {
         return Reply::done(back, done + ".");
     }
-    if changed == 0 {
+    let forceable: Vec<_> = failures.iter().filter(|(_, error)| is_unsafe(error)).map(|(id, _)| *id).collect();
+    if changed == 0 && forceable.is_empty() {
         return Err(failures.swap_remove(0).1);
     }
+
     let body = html! {
         ul.named tabindex="0" { @for (id, error) in &failures {
             li { a.link href=(cx.links.execution(*id)) { (short_id(*id)) } " " (sentence(error)) }
         } }
+        @for id in &forceable { (row_fields(*id, cx.form.get(&replays_field(*id)).unwrap_or_default())) }
+        @if !forceable.is_empty() {
+            (force_field())
+            input type="hidden" name="reason" value=[cx.form.get("reason")];
+        }
     };
     let question = format!("{done}, but not {}", if failures.len() == 1 { "this one" } else { "these" });
-    Confirm { question, body, button: None, destroys: false, command: None, back }.reply(cx, Section::Executions)
+    let button = (!forceable.is_empty()).then(|| format!("Replay {} anyway", forceable.len()));
+    Confirm { question, body, button, destroys: true, command: None, back }.reply(cx, Section::Executions)
 }

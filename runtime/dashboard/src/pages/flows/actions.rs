@@ -4,8 +4,10 @@ use super::members::name;
 use super::read::{Flow, id};
 use crate::fields::refused;
 use crate::prelude::*;
-use leasehold_contract::{CancelFlow, CancelWait, ReplayFlow};
+use leasehold_contract::{CancelFlow, CancelWait, ReadExecutionPolicy, ReplayFlow};
+use leasehold_core::error::StateKind;
 use leasehold_core::record::flow::CancellationPolicy;
+use leasehold_core::search::is_end;
 use leasehold_core::state::PublicState;
 use std::collections::{HashMap, HashSet};
 
@@ -58,7 +60,17 @@ pub(super) async fn ask_replay(cx: &Cx) -> Answer {
         }
     };
 
-    let body = html! { p { (text) } (reason_field()) };
+    let mut replays = None;
+    if let Some(at) = flow.member(cx, "member") {
+        let member = flow.graph.members[at].member.execution_id;
+        replays = Some(cx.engine.read_execution_policy(ReadExecutionPolicy::new(member)).await?.replays);
+        // The count identifies an outcome only once that run has finished.
+        if !cx.engine.read_execution_state(member).await?.is_some_and(is_end) {
+            return Err(StateKind::ExecutionNotTerminal.into());
+        }
+    }
+
+    let body = html! { p { (text) } (reason_field()) input type="hidden" name="replays" value=[replays]; };
     Confirm::new(question, "Replay", cx.links.flow(header.flow_id), body).command(line).reply(cx, Section::Flows)
 }
 
@@ -67,7 +79,9 @@ pub(super) async fn replay(cx: &Cx) -> Answer {
     let from = cx.query.parse("member")?;
     let reason = cx.form.parse("reason")?;
     let requested_by = Some(cx.caller.name().to_owned());
-    let done = match cx.engine.replay_flow(ReplayFlow { flow_id, from, requested_by, reason }).await?.len() {
+    let if_replays = cx.form.parse("replays")?;
+    let args = ReplayFlow { from, requested_by, reason, if_replays, ..ReplayFlow::new(flow_id) };
+    let done = match cx.engine.replay_flow(args).await?.len() {
         0 => "No member had to run again.".to_owned(),
         count => format!("Replayed {}.", plural(count as u64, "member")),
     };
@@ -99,6 +113,8 @@ pub(super) async fn cancel(cx: &Cx) -> Answer {
     let reason = cx.form.parse("reason")?.unwrap_or_default();
     let spares = cx.form.get("spare").is_some();
     let cancellation_policy = if spares { CancellationPolicy::CancelPending } else { CancellationPolicy::CancelAll };
-    cx.engine.cancel_flow(CancelFlow { flow_id, reason, cancellation_policy }, CancelWait::NoWait).await?;
+    cx.engine
+        .cancel_flow(CancelFlow { flow_id, reason, cancellation_policy, if_open: true }, CancelWait::NoWait)
+        .await?;
     Reply::done(cx.back(cx.links.flow(flow_id)), "Cancelled the flow.")
 }

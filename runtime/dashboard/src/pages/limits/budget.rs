@@ -1,6 +1,7 @@
 //! Shows a budget, changes its limits, and resets, stops or resumes it.
 
-use super::{action, amount, ask_switch, changed, may_change, said, share};
+use super::{action, amount, ask_switch, is_changed, may_change, number, share};
+use crate::fields::refused;
 use crate::pages::schedules::words;
 use crate::prelude::*;
 use leasehold_contract::{
@@ -35,7 +36,7 @@ fn dimensions(budget: &BudgetStatus) -> Vec<&str> {
 fn usage(budget: &BudgetStatus, dimension: &str) -> Markup {
     share(
         of(&budget.usage, dimension),
-        of(&budget.hard_limits, dimension),
+        budget.hard_limits.get(dimension).copied(),
         budget.spent_dimension.as_deref() == Some(dimension),
     )
 }
@@ -188,14 +189,19 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let question = match action {
         "update" => {
             let body = html! {
-                p.soft { "Waiting work starts as soon as the budget allows. Enter 0 to remove a limit." }
+                p.soft { "Waiting work starts as soon as the budget allows. An empty field means no limit." }
                 @for dimension in dimensions(&budget) {
                     div.fields {
                         @let used = format!("{} used", grouped(of(&budget.usage, dimension)));
-                        @let hard = of(&budget.hard_limits, dimension);
+                        @let hard = budget.hard_limits.get(dimension).copied();
+                        @let soft = budget.soft_limits.get(dimension).copied();
                         (amount(&format!("Limit of {dimension}"), &format!("hard {dimension}"), hard, &used))
-                        (amount("Warn above", &format!("soft {dimension}"), of(&budget.soft_limits, dimension), ""))
+                        (amount("Warn above", &format!("soft {dimension}"), soft, ""))
                     }
+                }
+                div.fields {
+                    (field("New dimension", "dimension", "", "Optional, such as tokens or cents."))
+                    (amount("Its limit", "limit", None, ""))
                 }
             };
             Confirm::new(format!("Change the limits of {name}"), "Save", back, body)
@@ -220,21 +226,38 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     question.reply(cx, Section::Limits)
 }
 
+/// Reads the limits that the viewer has changed or added.
+fn changes(cx: &Cx, budget_id: BudgetId) -> EngineResult<UpdateBudget> {
+    let mut args = UpdateBudget::new(budget_id);
+    // A budget has at most 64 dimensions, each with two fields and their former values.
+    for (name, _) in cx.form.pairs().iter().take(256) {
+        let Some((kind @ ("hard" | "soft"), dimension)) = name.split_once(' ') else { continue };
+        if !is_changed(cx, name)? {
+            continue;
+        }
+        let dimension = dimension.to_owned();
+        match (kind, number(cx, name)?) {
+            ("hard", None) => args.remove_hard_limits.push(dimension),
+            ("hard", Some(limit)) => args.hard_limits.extend([(dimension, limit)]),
+            (_, Some(0)) => return Err(refused(name, &"enter at least 1, or nothing for no warning")),
+            (_, limit) => args.soft_limits.extend([(dimension, limit.unwrap_or(0))]),
+        }
+    }
+
+    match (cx.form.get("dimension"), number(cx, "limit")?) {
+        (Some(dimension), Some(limit)) => args.hard_limits.extend([(dimension.to_owned(), limit)]),
+        (None, None) => {}
+        _ => return Err(refused("dimension", &"enter both the new dimension and its limit")),
+    }
+    Ok(args)
+}
+
 pub(super) async fn change(cx: &Cx) -> Answer {
     let budget_id: BudgetId = cx.path.need("id")?;
     let (done, call) = match action(cx, &ACTIONS)? {
         "update" => {
-            let mut args = UpdateBudget::new(budget_id);
-            // A budget has at most 64 dimensions, each with two fields and their former values.
-            for (name, _) in cx.form.pairs().iter().take(256) {
-                let (limits, dimension) = match name.split_once(' ') {
-                    Some(("hard", dimension)) => (&mut args.hard_limits, dimension),
-                    Some(("soft", dimension)) => (&mut args.soft_limits, dimension),
-                    _ => continue,
-                };
-                limits.extend(changed(cx, name)?.map(|limit| (dimension.to_owned(), limit)));
-            }
-            if args.hard_limits.is_empty() && args.soft_limits.is_empty() {
+            let args = changes(cx, budget_id)?;
+            if args.hard_limits.is_empty() && args.remove_hard_limits.is_empty() && args.soft_limits.is_empty() {
                 return Reply::done(cx.back(cx.links.budget(budget_id)), "No limit was changed.");
             }
             ("Changed the limits of", cx.engine.update_budget(args))
@@ -244,8 +267,5 @@ pub(super) async fn change(cx: &Cx) -> Answer {
         _ => ("Resumed", cx.engine.resume_budget(ResumeBudget::new(budget_id))),
     };
     let budget = call.await?;
-    Reply::done(
-        cx.back(cx.links.budget(budget_id)),
-        said(&format!("{done} the budget {}.", name(&budget)), &budget.warnings),
-    )
+    Reply::done(cx.back(cx.links.budget(budget_id)), format!("{done} the budget {}.", name(&budget)))
 }

@@ -67,7 +67,7 @@ impl Load {
     /// Shows a sum beside the limit that each key has for itself.
     pub fn against(&self, sum: u64, limit: u64) -> Markup {
         if self.is_keyless() {
-            return super::share(sum, limit, false);
+            return super::share(sum, super::limited(limit), false);
         }
         html! {
             (self.show(sum))

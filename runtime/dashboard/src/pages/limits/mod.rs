@@ -3,8 +3,8 @@
 mod budget;
 mod load;
 mod quota;
+mod quota_forms;
 
-use crate::fields::refused;
 use crate::parts::paging::by_cursor;
 use crate::prelude::*;
 use futures::future::join_all;
@@ -25,8 +25,8 @@ pub(super) const ROUTES: &[Route] = &[
     Route::action(
         "/quotas/{id}/{action}",
         Scope::Operate,
-        |cx| Box::pin(quota::question(cx)),
-        |cx| Box::pin(quota::change(cx)),
+        |cx| Box::pin(quota_forms::question(cx)),
+        |cx| Box::pin(quota_forms::change(cx)),
     ),
 ];
 
@@ -48,40 +48,47 @@ fn action<'a>(cx: &'a Cx, known: &[&str]) -> EngineResult<&'a str> {
     }
 }
 
-/// Renders an amount and its limit, with a warning colour from 90 %. A limit of 0 means no limit.
-fn share(used: u64, limit: u64, is_bad: bool) -> Markup {
+/// Renders an amount and its limit, with a warning colour from 90 %.
+fn share(used: u64, limit: Option<u64>, is_bad: bool) -> Markup {
+    let Some(limit) = limit else { return html! { (count(used)) span.faint { " · no limit" } } };
     let tone = match u128::from(used) * 10 {
         _ if is_bad => Tone::Bad,
         tenths if tenths >= u128::from(limit) * 9 => Tone::Late,
         _ => Tone::Run,
     };
-    html! {
-        @if limit == 0 { (count(used)) span.faint { " · no limit" } }
-        @else { (gauge(used, limit, tone)) (grouped(used)) span.faint { " of " (grouped(limit)) } }
-    }
+    html! { (gauge(used, limit, tone)) (grouped(used)) span.faint { " of " (grouped(limit)) } }
 }
 
-/// Parses a number from the form, allowing thousands separators. Returns `None` if the viewer did not change it, so
-/// that an outdated form does not undo someone else's change to that number.
-fn changed(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
-    let Some(text) = cx.form.get(name) else { return Ok(None) };
-    let mut groups = text.split([',', '_', ' ', '\u{a0}', '\u{202f}']);
-    let is_grouped = groups.next().is_some() && groups.all(|group| group.len() == 3);
-    let digits: String = text.chars().filter(|sign| !matches!(sign, ',' | '_' | ' ' | '\u{a0}' | '\u{202f}')).collect();
-    let number = digits.parse().ok().filter(|_| is_grouped);
-    let number = number.ok_or_else(|| refused(name, &"enter a whole number such as 50000, or 0 for no limit"))?;
-    Ok(Some(number).filter(|number: &u64| cx.form.get(&format!("was {name}")) != Some(&number.to_string())))
+/// Converts a limit of a quota, where the API writes "no limit" as 0.
+fn limited(limit: u64) -> Option<u64> {
+    Some(limit).filter(|limit| *limit > 0)
 }
 
-/// Renders the field that [`changed`] reads.
-fn amount(label: &str, name: &str, value: u64, hint: &str) -> Markup {
+/// Parses a number from the form, allowing thousands separators. Returns `None` for an empty field.
+fn number(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
+    const SEPARATORS: [char; 5] = [',', '_', ' ', '\u{a0}', '\u{202f}'];
+    cx.form.read(name, |text: &str| {
+        let is_grouped = text.split(SEPARATORS).skip(1).all(|group| group.len() == 3);
+        let number = text.replace(SEPARATORS, "").parse().ok().filter(|_| is_grouped);
+        number.ok_or("enter a whole number such as 50000")
+    })
+}
+
+/// Returns true if the viewer changed a number. Saving only those keeps an outdated form from undoing someone else's
+/// change to another number.
+fn is_changed(cx: &Cx, name: &str) -> EngineResult<bool> {
+    Ok(number(cx, name)? != number(cx, &format!("was {name}"))?)
+}
+
+/// Renders the field that [`number`] and [`is_changed`] read.
+fn amount(label: &str, name: &str, value: Option<u64>, hint: &str) -> Markup {
     html! {
         label.field {
             span { (label) }
-            input name=(name) value=(value) inputmode="numeric" autocomplete="off" required;
+            input name=(name) value=[value] inputmode="numeric" autocomplete="off";
             @if !hint.is_empty() { small { (hint) } }
         }
-        input type="hidden" name={ "was " (name) } value=(value);
+        input type="hidden" name={ "was " (name) } value=[value];
     }
 }
 
@@ -100,10 +107,6 @@ fn ask_switch(name: &str, action: &str, waiting: u64, back: Link) -> Confirm {
             html! { p { "Within its limits, " b { (plural(waiting, "waiting execution")) } " may then start." } };
         Confirm::new(format!("Resume {name}?"), "Resume", back, body)
     }
-}
-
-fn said(done: &str, warnings: &[String]) -> String {
-    warnings.iter().fold(done.to_owned(), |all, warning| format!("{all} Warning: {warning}"))
 }
 
 async fn list(cx: &Cx) -> Answer {

@@ -1,21 +1,15 @@
-//! Shows a quota policy with its keys, and changes the limits of either.
+//! Shows a quota policy with its keys.
 
-use super::{Load, ROWS, action, amount, ask_switch, changed, may_change, said, share};
-use crate::fields::refused;
+use super::{Load, ROWS, limited, may_change, share};
 use crate::parts::figures::figures;
 use crate::parts::paging::by_cursor;
 use crate::prelude::*;
-use leasehold_contract::{
-    ListQuotaKeys, QuotaKeyPage, QuotaStatus, QuotaTotal, ReadQuotaKey, ReadQuotaPolicyLimits, ResumeQuotaPolicy,
-    SetQuotaKey, StopQuotaPolicy, UnsetQuotaKey, UpdateQuotaPolicyWithTotal,
-};
+use leasehold_contract::{ListQuotaKeys, QuotaKeyPage, QuotaStatus, QuotaTotal, ReadQuotaPolicyLimits};
 use leasehold_core::error::Entity;
 use leasehold_core::ids::QuotaPolicyId;
 use std::fmt::Display;
 
-const ACTIONS: [&str; 5] = ["update", "stop", "resume", "set-key", "unset-key"];
-
-fn name(quota: &QuotaStatus) -> String {
+pub(super) fn name(quota: &QuotaStatus) -> String {
     quota.name.clone().unwrap_or_else(|| quota.quota_policy_id.to_string())
 }
 
@@ -36,13 +30,13 @@ fn rate(started: Markup, most: u64, seconds: u64) -> Markup {
 
 fn total_rate(total: &QuotaTotal) -> Markup {
     let most = total.max_requests_per_window;
-    rate(share(total.in_window, most, false), most, total.window_seconds)
+    rate(share(total.in_window, limited(most), false), most, total.window_seconds)
 }
 
 fn total_card(total: &QuotaTotal) -> Markup {
     let facts = html! {
         dl.facts {
-            dt { "Running" } dd { (share(total.active, total.max_concurrent, false)) }
+            dt { "Running" } dd { (share(total.active, limited(total.max_concurrent), false)) }
             dt { "Started" } dd { (total_rate(total)) }
             dt { "Waiting keys" } dd { (count(total.waiting_keys)) }
         }
@@ -72,7 +66,7 @@ pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Markup {
                 td.two.wrap {
                     @match quota.total.as_ref().filter(|total| total.max_concurrent > 0) {
                         Some(total) => {
-                            (share(total.active, total.max_concurrent, false))
+                            (share(total.active, limited(total.max_concurrent), false))
                             @if quota.max_concurrent > 0 {
                                 span.faint { " · each key up to " (grouped(quota.max_concurrent)) }
                             }
@@ -95,7 +89,7 @@ pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Markup {
     table("Quotas", &["Quota", "Running", "~Started", ">Waiting", "~_Actions"], rows)
 }
 
-async fn read(cx: &Cx) -> EngineResult<QuotaStatus> {
+pub(super) async fn read(cx: &Cx) -> EngineResult<QuotaStatus> {
     let limits =
         cx.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id: cx.path.need("id")? }).await?;
     limits.policy.ok_or(EngineError::not_found(Entity::QuotaPolicy))
@@ -177,8 +171,8 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
                     span.name title=(key.key) { (key.key) }
                     @if !key.own.is_empty() { " " (pill(Tone::Idle, "Custom limits")) }
                 }
-                td { (share(key.active, key.max_concurrent, false)) }
-                td.extra { (rate(share(key.in_window, starts, false), starts, key.window_seconds)) }
+                td { (share(key.active, limited(key.max_concurrent), false)) }
+                td.extra { (rate(share(key.in_window, limited(starts), false), starts, key.window_seconds)) }
                 td.num.extra { span.late.toned[key.waiting > 0] { (count(key.waiting)) } }
                 td.num { @if may_change(cx) { div.buttons {
                     @if !key.own.is_empty() { (ask("Unset", &to("unset-key"))) }
@@ -200,110 +194,4 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
         }
         (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
     }
-}
-
-fn terms(at_once: u64, starts: u64, seconds: u64) -> Markup {
-    html! {
-        (amount("Concurrency limit", "max_concurrent", at_once, "0 means no limit."))
-        div.fields {
-            (amount("Starts per window", "max_requests_per_window", starts, "0 means no limit."))
-            (amount("Window in seconds", "window_seconds", seconds, ""))
-        }
-    }
-}
-
-fn total_terms(quota: &QuotaStatus) -> Markup {
-    let (at_once, starts, seconds) = quota.total.as_ref().map_or((0, 0, quota.window_seconds), |total| {
-        (total.max_concurrent, total.max_requests_per_window, total.window_seconds)
-    });
-    html! {
-        (amount("Total concurrency limit", "total_max_concurrent", at_once, "Across all keys. 0 means no limit."))
-        div.fields {
-            (amount("Total starts per window", "total_max_requests_per_window", starts, "0 means no limit."))
-            (amount("Total window in seconds", "total_window_seconds", seconds, ""))
-        }
-    }
-}
-
-fn key(cx: &Cx) -> EngineResult<&str> {
-    cx.query.raw("key").or(cx.form.get("key")).ok_or_else(|| refused("key", &"a value is required"))
-}
-
-pub(super) async fn question(cx: &Cx) -> Answer {
-    let action = action(cx, &ACTIONS)?;
-    let quota = read(cx).await?;
-    let id = quota.quota_policy_id;
-    let name = format!("the quota {}", name(&quota));
-    let back = cx.links.quota(id);
-    let own = terms(quota.max_concurrent, quota.max_requests_per_window, quota.window_seconds);
-
-    let question = match (action, cx.query.raw("key")) {
-        ("update", _) => {
-            let body = html! {
-                p.soft { "Running work continues. The new limits apply to all keys without custom limits." }
-                (own) (total_terms(&quota))
-            };
-            Confirm::new(format!("Change the limits of {name}"), "Save", back, body)
-        }
-        ("set-key", None) => {
-            let body = html! {
-                p.soft { "For fields that you leave unchanged, the key uses the quota's limit." }
-                (field("Key", "key", "", "")) (own)
-            };
-            Confirm::new(format!("Set limits for a key of {name}"), "Save", back, body)
-        }
-        ("set-key", Some(key)) => {
-            let now = cx.engine.read_quota_key(ReadQuotaKey::new(id, key)).await?;
-            let body = terms(now.max_concurrent, now.max_requests_per_window, now.window_seconds);
-            Confirm::new(format!("Change the limits of the key {key}"), "Save", back, body)
-        }
-        ("unset-key", _) => {
-            let key = key(cx)?;
-            let body = html! { p { "The key will use the limits of " (name) "." } };
-            let line = command(&["quota", "key", "unset", &id.to_string(), key]);
-            Confirm::new(format!("Remove the custom limits of the key {key}?"), "Remove custom limits", back, body)
-                .command(line)
-        }
-        _ => ask_switch(&name, action, Load::read(cx, &quota).await.waiting, back).command(command(&[
-            "quota",
-            action,
-            &id.to_string(),
-        ])),
-    };
-
-    question.reply(cx, Section::Limits)
-}
-
-pub(super) async fn change(cx: &Cx) -> Answer {
-    let id: QuotaPolicyId = cx.path.need("id")?;
-    let given =
-        (changed(cx, "max_concurrent")?, changed(cx, "max_requests_per_window")?, changed(cx, "window_seconds")?);
-    let total = (
-        changed(cx, "total_max_concurrent")?,
-        changed(cx, "total_max_requests_per_window")?,
-        changed(cx, "total_window_seconds")?,
-    );
-
-    let (done, warnings) = match action(cx, &ACTIONS)? {
-        "update" | "set-key" if [given, total] == [(None, None, None); 2] => ("No limit was changed.", Vec::new()),
-        "update" => {
-            let mut args = UpdateQuotaPolicyWithTotal::new(id);
-            (args.max_concurrent, args.max_requests_per_window, args.window_seconds) = given;
-            (args.total_max_concurrent, args.total_max_requests_per_window, args.total_window_seconds) = total;
-            ("Changed the limits of the quota.", cx.engine.update_quota_policy_with_total(args).await?.warnings)
-        }
-        "set-key" => {
-            let mut args = SetQuotaKey::new(id, key(cx)?);
-            (args.max_concurrent, args.max_requests_per_window, args.window_seconds) = given;
-            ("Changed the limits of the key.", cx.engine.set_quota_key(args).await?.warnings)
-        }
-        "unset-key" => (
-            "The key uses the quota's limits again.",
-            cx.engine.unset_quota_key(UnsetQuotaKey::new(id, key(cx)?)).await?.warnings,
-        ),
-        "stop" => ("Stopped the quota.", cx.engine.stop_quota_policy(StopQuotaPolicy::new(id)).await?.warnings),
-        _ => ("Resumed the quota.", cx.engine.resume_quota_policy(ResumeQuotaPolicy::new(id)).await?.warnings),
-    };
-
-    Reply::done(cx.back(cx.links.quota(id)), said(done, &warnings))
 }

@@ -120,7 +120,7 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
             }
         }
 
-        "handler_missing" | "step_misused" | "codec_failing" => {
+        "handler_missing" | "step_misused" | "step_unstored" | "codec_failing" => {
             ("Show the work", list().with("waits_for", &found.code))
         }
         _ if lane.is_some() => ("Show the work", list().with("state", "waiting,resumable")),

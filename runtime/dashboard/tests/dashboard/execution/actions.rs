@@ -184,7 +184,7 @@ async fn a_vote_from_the_page_shows_there_and_an_operator_may_resume() {
     assert!(page.text("#why .asked").contains(crate::world::SECRET));
     assert!(!site.role("viewer").await.get(&path(id)).await.body.contains(crate::world::SECRET));
     let ann = site.person("ann", &["ann x"], "approver");
-    let page = ann.post(&ann.get(&path(id)).await.attrs("#why form", "action")[0], &[]).await;
+    let page = ann.confirm(&ann.get(&ann.get(&path(id)).await.link("Approve")).await, &[]).await;
     assert_eq!(page.says("Approval 1 of 2").text("#why h2"), "Waiting for one more approval");
     assert_eq!(press(&root, id, "Resume", &[]).await.said(), "Resumed the execution.");
     site.until(id, PublicState::Completed).await;

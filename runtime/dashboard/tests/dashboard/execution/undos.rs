@@ -49,12 +49,30 @@ async fn a_replay_that_would_skip_later_work_offers_to_start_from_the_undone_ste
         let id = failed(&site, json!([body("load"), reversible(name), body("firewall")])).await;
         site.complete("undo", "").await;
         let (page, root) = (unwound(&site, id).await, site.root().await);
-        assert_eq!(page.all("#why .button"), [&format!("Replay from {name}…"), "Replay…"]);
+        assert_eq!(page.all("#why .button"), [format!("Replay from {name}…")]);
         let plain = root.get(&(path(id) + "/replay")).await;
         let advised = root.get(&plain.says("but skips the later steps \"firewall\"").link("Replay from")).await;
         assert_eq!(advised.all(".again li"), [name, "firewall"]);
         assert!(!advised.page().contains("instead") && plain.select("x-y").is_empty());
         assert_eq!(root.confirm(&advised, &[]).await.all(".forgotten .label a"), [name, "firewall"]);
+    }
+}
+
+#[tokio::test]
+async fn a_refunded_order_is_replayed_only_by_force_from_its_page_and_from_a_list() {
+    let site = Site::new().await;
+    let entries = json!([body("charge"), {"kind": "error", "name": "ship", "reason": "no", "category": "c"}, body("refund"), {"kind": "forget", "names": ["ship"]}]);
+    let ids = [failed(&site, entries.clone()).await, failed(&site, entries).await];
+    unwound(&site, ids[1]).await;
+    let root = site.root().await;
+
+    for (id, address) in ids.into_iter().zip([path(ids[0]) + "/replay", format!("/rows/replay?row={}", ids[1].plain())])
+    {
+        let refusal = root.confirm(&root.get(&address).await, &[]).await;
+        refusal.says("the handler ran \"refund\" after that failure").says("Force the replay");
+        assert_eq!(site.state(id).await, PublicState::Failed);
+        root.confirm(&refusal, &[("force", "on")]).await;
+        assert_eq!(site.state(id).await, PublicState::Waiting);
     }
 }
 
@@ -156,7 +174,7 @@ async fn the_children_of_a_completed_child_outlive_their_root_and_are_replayed_a
 }
 
 #[tokio::test]
-async fn a_replay_also_warns_of_the_steps_that_a_resumed_child_keeps() {
+async fn a_replay_is_also_refused_for_the_steps_that_a_resumed_child_keeps() {
     let (create, firewall) = (reversible("create"), body("firewall"));
     for (own, of_child, warning) in [
         (json!([spawn("vm")]), json!([create, firewall]), Some("resumes the child \"vm\", which repeats the undone")),
@@ -170,10 +188,10 @@ async fn a_replay_also_warns_of_the_steps_that_a_resumed_child_keeps() {
         run.fail("no", Permanent).await;
         site.complete("undo", "").await;
         let shown = unwound(&site, id).await.text("#why");
-        assert_eq!(shown.contains("--from=create"), warning.is_some(), "{shown}");
-        let replay = ReplayExecution { execution_id: id, requested_by: None, reason: None };
-        let warnings = site.engine.replay_execution_with_warnings(replay).await.unwrap().warnings;
-        assert!(warning.map_or(warnings.is_empty(), |text| warnings[0].contains(text)), "{warnings:?}");
+        assert_eq!(shown.contains("plain replay is refused"), warning.is_some(), "{shown}");
+        let refusal = site.engine.replay_execution(ReplayExecution::new(id)).await.err().map(|it| it.to_string());
+        assert_eq!(refusal.is_some(), warning.is_some());
+        assert!(refusal.iter().zip(warning).all(|(refusal, text)| refusal.contains(text)), "{refusal:?}");
     }
 }
 
@@ -186,7 +204,8 @@ async fn a_parent_and_its_replay_name_the_failed_undo_of_a_child() {
     run.fail("no", Permanent).await;
     site.fail("undo", "desk closed").await;
     unwound(&site, id).await.says(&format!("An undo of its descendant {} has failed", child.plain()));
-    let replay = ReplayExecution { execution_id: id, requested_by: None, reason: None };
+    assert_eq!(site.engine.replay_execution(ReplayExecution::new(id)).await.unwrap_err().code(), "unsafe_replay");
+    let replay = ReplayExecution { force: true, ..ReplayExecution::new(id) };
     let warnings = site.engine.replay_execution_with_warnings(replay).await.unwrap().warnings;
     assert!(warnings.concat().contains("the step \"room\" is not reversed"), "{warnings:?}");
 }
@@ -218,6 +237,8 @@ async fn chosen_rows_leave_out_the_replay_of_a_child_and_the_cancel_of_an_undo()
         let question = site.root().await.get(&format!("/rows/{action}?row={}", row.plain())).await;
         question.says(&format!("Nothing to {action}")).says("This leaves out 1 selected row");
     }
+    let all = site.root().await.get("/matches/replay?state=cancelled&kind=ship").await;
+    all.says("Nothing to replay").says("This leaves out 1 matching execution");
 }
 
 #[tokio::test]

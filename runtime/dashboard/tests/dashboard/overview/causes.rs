@@ -36,6 +36,7 @@ fn setup(cause: Cause) -> Option<Setup> {
         C::WorkersDraining => Setup::Register("resting", json!(true)),
         C::HandlerMissing => Setup::Run("unknown"),
         C::StepMisused => Setup::Run("twice"),
+        C::StepUnstored => Setup::Run("unstorable"),
         C::CodecFailing => Setup::Run("release"),
         C::UndoFailed => Setup::Run("book"),
         C::DescendantUnreversed => Setup::Run("trip"),
@@ -94,6 +95,10 @@ async fn worker(site: &Site, cause: Cause) -> Worker {
         }
         Ok(())
     }
+    async fn unstorable(steps: Steps) -> Result<(), HandlerError> {
+        steps.run("rate", |_| async { Ok::<_, HandlerError>(f64::INFINITY) }).await?;
+        Ok(())
+    }
     async fn book(steps: Steps) -> Result<(), HandlerError> {
         steps.run("seat", |_| async { Ok::<_, HandlerError>(1) }).undo(|_| Child::new("release", "")).await?;
         Err(HandlerError::permanent("sold out"))
@@ -113,7 +118,7 @@ async fn worker(site: &Site, cause: Cause) -> Worker {
         Ok::<_, HandlerError>(())
     };
     let worker = site.worker("w").on("twice", twice).on("book", book).on("trip", trip).on("wait", wait);
-    let worker = worker.wait_for_handlers(Duration::from_mins(10));
+    let worker = worker.on("unstorable", unstorable).wait_for_handlers(Duration::from_mins(10));
     worker.on("release", async || Err::<(), _>(HandlerError::permanent("no such seat"))).start().await.unwrap()
 }
 

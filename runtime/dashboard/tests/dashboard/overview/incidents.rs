@@ -101,7 +101,13 @@ async fn a_hung_run_is_a_finding_for_as_long_as_it_hangs() {
     // Neither the hours without a healthy run nor the duration of a cancelled run change what is usual.
     site.advance(Duration::from_hours(2));
     let source = CommandSource::OperatorOverride;
-    let cancel = CancelExecution { execution_id: oldest, reason: String::new(), source, fence: FenceTriple::NONE };
+    let cancel = CancelExecution {
+        execution_id: oldest,
+        reason: String::new(),
+        source,
+        fence: FenceTriple::NONE,
+        if_replays: None,
+    };
     engine(&site).cancel_execution(cancel).await.unwrap();
     assert_eq!(
         found(&site, "run_overdue").await,

@@ -22,6 +22,14 @@ async fn quorum(steps: Steps) -> Result<String, HandlerError> {
     Ok(steps.wait("sign", wait.subject(r#"{"cents":4900}"#)).await?.is_approved().to_string())
 }
 
+async fn vetoed(steps: Steps) -> Result<String, HandlerError> {
+    Ok(steps
+        .wait("sign", Wait::quorum(2, ["finance", "risk", "legal"]).until_rejected())
+        .await?
+        .is_approved()
+        .to_string())
+}
+
 async fn twice(steps: Steps) -> Result<String, HandlerError> {
     for step in ["small", "large"] {
         steps.wait(step, Wait::quorum(1, ["finance"])).await?;
@@ -30,7 +38,7 @@ async fn twice(steps: Steps) -> Result<String, HandlerError> {
 }
 
 async fn waiting(site: &Site, kind: &str) -> (Worker, ExecutionId) {
-    let worker = site.worker("shop").on("single", single).on("quorum", quorum).on("twice", twice);
+    let worker = site.worker("shop").on("single", single).on("quorum", quorum).on("twice", twice).on("vetoed", vetoed);
     let worker = worker.start().await.unwrap();
     let id = site.submit(site.client.submit_json(kind, &[MARKUP, "A-20417"]).tag("shop.note", MARKUP)).await;
     site.until(id, PublicState::Suspended).await;
@@ -99,6 +107,20 @@ async fn a_person_votes_once_and_only_for_their_own_groups() {
 }
 
 #[tokio::test]
+async fn a_rejection_says_when_it_ends_a_quorum_and_is_no_vote_in_favour() {
+    let site = Site::new().await;
+    let (_worker, id) = waiting(&site, "vetoed").await;
+    let ann = site.person("ann", &["finance"], "approver");
+    let first = click(&ann, &ann.get("/approvals").await, "Reject").await;
+    ann.confirm(first.says("ends as rejected after 1 further rejection"), &[]).await.says("It has 0 of the 2 votes");
+
+    let ben = site.person("ben", &["risk"], "approver");
+    let second = click(&ben, &ben.get("/approvals").await, "Reject").await;
+    ben.confirm(second.says("Your rejection ends the wait as rejected"), &[]).await;
+    assert_eq!(result(&site, id).await, "false");
+}
+
+#[tokio::test]
 async fn an_old_page_does_not_answer_a_later_wait_of_the_same_approver() {
     let site = Site::new().await;
     let (_worker, _) = waiting(&site, "twice").await;
@@ -164,7 +186,8 @@ async fn the_command_of_a_vote_is_shown_only_to_who_may_cast_it() {
     let (path, ann) = (format!("/executions/{}", id.plain()), site.person("ann", &["finance", "risk"], "approver"));
     let page = ann.get(&path).await;
     assert_eq!(page.text("#why .shell"), format!("leasehold approve {} finance --by ann", id.plain()));
-    for page in [site.role("approver").await.get(&path).await, press(&ann, &page, "Approve as risk").await] {
+    let voted = ann.confirm(&click(&ann, &page, "Approve").await, &[("at", "risk")]).await;
+    for page in [site.role("approver").await.get(&path).await, voted] {
         assert!(!page.says("Waiting for").body.contains("leasehold approve"));
     }
 }

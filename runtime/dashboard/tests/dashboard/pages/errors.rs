@@ -90,7 +90,11 @@ async fn a_replay_of_children_is_refused_with_the_way_to_their_parents() {
     site.until(order, PublicState::Failed).await;
     let root = site.root().await;
     let question = root.get("/matches/replay?kind=pack").await;
-    let job = ended(&root, &root.confirm(&question, &[]).await).await;
+    question.says("Nothing to replay").says("To replay a child, replay its parent");
+
+    let filter = SearchExecutions { kind: Some("pack".into()), state: Some("failed".into()), ..Default::default() };
+    let id = site.engine.start_bulk(StartBulk::new(BulkAction::Replay, filter)).await.unwrap().bulk_id;
+    let job = ended(&root, &root.get(&format!("/bulk/{id}")).await).await;
     job.says("Done, with rejections").says("Replay the parents").says("invalid_input 1");
     assert_eq!(job.text(".figures .late.toned"), "1");
     assert!(job.link("Open its parent").ends_with(&order.plain()));

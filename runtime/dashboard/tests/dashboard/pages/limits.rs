@@ -91,6 +91,47 @@ async fn a_quota_and_its_keys_get_other_limits() {
     assert_eq!(root.get(&format!("/quotas/{}", ID.replace("ab", "cd"))).await.status, StatusCode::NOT_FOUND);
 }
 
+#[tokio::test]
+async fn the_forms_of_a_quota_save_what_they_show() {
+    let site = Site::new().await;
+    let quota_policy_id = ID.parse().unwrap();
+    let quota = CreateQuotaPolicy { max_concurrent: 2, ..CreateQuotaPolicy::new(quota_policy_id) };
+    site.engine.create_quota_policy(quota).await.unwrap();
+    let root = site.root().await;
+    let save = async |action: &str, typed: &[(&str, &str)]| {
+        root.confirm(&root.get(&format!("/quotas/{ID}/{action}")).await, typed).await
+    };
+
+    save("update", &[("window_seconds", "3600"), ("total_max_requests_per_window", "100")]).await;
+    let stored = site.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id }).await.unwrap();
+    let total = stored.policy.unwrap().total.unwrap();
+    assert_eq!((total.max_requests_per_window, total.window_seconds), (100, 60));
+    assert_eq!(save("update", &[("max_concurrent", "0")]).await.says("stop the quota").status, StatusCode::BAD_REQUEST);
+
+    save("set-key", &[("key", "acme"), ("max_concurrent", "9")]).await;
+    save("set-key", &[("key", "acme"), ("max_requests_per_window", "5")]).await;
+    let key = site.engine.read_quota_key(ReadQuotaKey::new(quota_policy_id, "acme")).await.unwrap();
+    assert_eq!((key.max_concurrent, key.max_requests_per_window), (2, 5));
+}
+
+#[tokio::test]
+async fn a_limit_of_a_budget_is_set_to_zero_removed_and_added() {
+    let site = Site::new().await;
+    let budget_id = ID.parse().unwrap();
+    let hard_limits = [("tokens".to_owned(), 5)].into();
+    site.engine.create_budget(CreateBudget { hard_limits, ..CreateBudget::new(budget_id) }).await.unwrap();
+    let root = site.root().await;
+    let save = async |typed: &[(&str, &str)]| {
+        root.confirm(&root.get(&format!("/budgets/{ID}/update")).await, typed).await;
+        Vec::from_iter(site.engine.get_budget_status(GetBudgetStatus { budget_id }).await.unwrap().hard_limits)
+    };
+
+    assert_eq!(save(&[("hard tokens", "0")]).await, [("tokens".to_owned(), 0)]);
+    root.get(&format!("/budgets/{ID}")).await.says("0 of 0");
+    assert_eq!(save(&[("hard tokens", "")]).await, []);
+    assert_eq!(save(&[("dimension", "cents"), ("limit", "7")]).await, [("cents".to_owned(), 7)]);
+}
+
 async fn endless() -> String {
     std::future::pending().await
 }

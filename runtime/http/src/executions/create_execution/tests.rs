@@ -179,13 +179,15 @@ async fn a_mistyped_create_makes_nothing_alone_in_bulk_or_in_a_flow() {
 }
 
 #[tokio::test]
-async fn a_duplicate_names_its_differences_and_is_refused_only_on_request() {
+async fn a_duplicate_names_its_differences_and_is_refused_on_request_or_for_another_kind() {
     let api = Harness::new().await;
     let first = json!({"kind": "a", "payload": 1, "idempotency_key": "k", "refuse_different": true});
-    let mut other = json!({"kind": "b", "payload": 2, "idempotency_key": "k"});
+    let mut other = json!({"kind": "a", "payload": 2, "idempotency_key": "k"});
     let id = &api.post_bytes("/v1/executions", &[], first.to_string()).await.body["Created"]["id"];
     let answer = api.post_bytes("/v1/executions", &[], other.to_string()).await;
-    assert_eq!((answer.status, &answer.body["Duplicate"]["differs"]), (StatusCode::OK, &json!(["kind", "payload"])));
+    assert_eq!((answer.status, &answer.body["Duplicate"]["differs"]), (StatusCode::OK, &json!(["payload"])));
+    let refused = api.post_bytes("/v1/executions", &[], json!({"kind": "b", "idempotency_key": "k"}).to_string()).await;
+    assert_eq!((refused.status, &refused.body["details"]["differs"]), (StatusCode::CONFLICT, &json!(["kind"])));
     other["refuse_different"] = json!(true);
     let answers =
         api.post_bytes("/v1/executions/bulk", &[], json!({"executions": [first, other]}).to_string()).await.body;

@@ -50,23 +50,18 @@ async fn a_handle_stands_for_the_execution_and_its_lease() {
 async fn what_limits_nothing_is_named_and_a_breach_is_a_failure() {
     const UNKNOWN: &str = "00000000-0000-4000-8000-000000000001";
     let server = start().await;
-    let missing = format!("quota {UNKNOWN}, which does not exist");
     let submitted = server.run(&["submit", "k", "--quota", UNKNOWN, "--budget", BUDGET]).await;
-    submitted.says(0, &format!("warning: the execution refers to {missing}"));
-    assert!(!submitted.notes.contains(BUDGET));
-    for verb in ["inspect", "explain"] {
-        let shown = server.run(&[verb, submitted.data.trim()]).await.data;
-        assert!(shown.contains(&missing) && shown.contains(&format!("budget {BUDGET}\n")), "{shown}");
-    }
+    submitted.says(1, &format!("create the quota {UNKNOWN}"));
+    server.run(&["quota", "create", "--name", "q", "--max-concurrent", "0"]).await.says(2, "at least 1");
     server.run(&["quota", "show", UNKNOWN]).await.says(1, "quota");
     for (words, part) in [
         (&["budget", "report", BUDGET, "--dimensions", "token=500"][..], "has no limit on token"),
-        (&["budget", "update", BUDGET, "--hard-limits", "cents=0"], "0 means no limit"),
         (&["lane", "pause", "mial"], "lane mial is new"),
     ] {
         let shown = server.run(words).await;
         assert!(shown.code == Some(0) && shown.data.contains(part), "{shown:?}");
     }
+    server.submit(&["k"]).await;
     assert_eq!(server.json(&["lane", "pause", "default"]).await["warnings"], json!(null));
     for verb in ["report", "reserve"] {
         let words = ["budget", verb, BUDGET, "--dimensions", "tokens=51", "--idempotency-key", "a"];
@@ -95,7 +90,7 @@ async fn limits_are_created_attached_shown_and_found_by_name() {
     server.json(&["stats"]).await;
     assert!(server.run(&["findings"]).await.data.contains("The budget tokens/ann is stopped"));
     server.run(&["find", "ann"]).await.says(1, "KIND:KEY");
-    server.run(&["submit", "job", "--budget", "tokns"]).await.says(0, "budget tokns, which does not exist");
+    server.run(&["submit", "job", "--budget", "tokns"]).await.says(1, "correct its name");
     server
         .run(&["submit", "job", "--after-failure", "alrt"])
         .await

@@ -95,10 +95,10 @@ impl Desk {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_that_overrides_the_codec_gets_a_warning() {
+async fn an_address_that_overrides_the_profile_keeps_its_codec() {
     let desk = Desk::start().await;
-    desk.say(&format!("submit t --payload 7 --url {}", desk.server.url())).await.says(0, "without its codec");
-    assert_eq!(desk.encrypted().await, 0);
+    desk.say(&format!("submit t --payload 7 --url {}", desk.server.url())).await.says(0, "");
+    assert_eq!(desk.encrypted().await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -77,3 +77,23 @@ async fn the_sqlite_file_keeps_no_erased_value() {
     let text = String::from_utf8_lossy(&bytes);
     assert_eq!([text.contains("ann@example"), text.contains("bob@example")], [false, true]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retention_rule_that_deletes_at_once_needs_confirmation() {
+    let server = Server::start().await;
+    for _ in 0..3 {
+        let id = server.submit(&["mail"]).await;
+        server.json(&["cancel", &id]).await;
+    }
+    let rules = async || server.json(&["retention", "show"]).await;
+    let before = rules().await;
+
+    let strict = ["retention", "set", "--lane", "default", "--max-count", "1"];
+    for output in [&[][..], &["--json"]] {
+        server.run(&[&strict[..], output].concat()).await.says(1, "permanently delete 2 executions");
+    }
+    assert_eq!(rules().await, before);
+
+    server.run(&["retention", "set", "--max-age", "90d"]).await.says(0, "");
+    server.run(&[&strict[..], &["--yes"]].concat()).await.says(0, "");
+}

@@ -45,7 +45,7 @@ async fn a_row_is_known_by_its_file_and_number_or_by_its_field() {
     let server = Server::start().await;
     for (options, text, expected) in [
         ("", "id,to\n1,a\n1,a\n", [2, 0]),
-        ("", "\u{feff}id;to\r\n\r\n1;a\r\n1;\"a\"", [0, 2]),
+        ("--header", "\u{feff}id;to\r\n\r\n1;a\r\n1;\"a\"", [0, 2]),
         ("", "id,to\n1,a\n", [1, 0]),
         ("--idempotency-key again", "id,to\n1,a\n", [1, 0]),
         ("--key-field id", "id,to\n7,a\n", [1, 0]),
@@ -98,17 +98,17 @@ async fn a_quoted_line_end_has_no_part_in_the_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_whose_old_rows_get_new_keys_gets_a_warning() {
+async fn a_file_whose_old_rows_get_new_keys_needs_confirmation() {
     let (server, folder) = (Server::start().await, tempfile::tempdir().unwrap());
-    let submit = async |name: &str, text: &str, option: Option<&str>| {
+    let submit = async |name: &str, text: &str, options: &[&str]| {
         std::fs::write(folder.path().join(name), text).unwrap();
         let mut command = server.command(&["submit", "mail", "--json", "--file", name]);
-        command.args(option).current_dir(&folder).env("XDG_STATE_HOME", folder.path());
+        command.args(options).current_dir(&folder).env("XDG_STATE_HOME", folder.path());
         crate::cli::run(command).await
     };
     // A file of which the server has taken no row is not remembered.
-    submit("a.csv", "to\nrefused", Some("--tag=bad=1")).await.says(1, "bad");
-    for (name, text, option, is_warned) in [
+    submit("a.csv", "to\nrefused", &["--tag=bad=1"]).await.says(1, "bad");
+    for (name, text, option, is_refused) in [
         ("a.csv", "to\na", None, false),
         ("a.csv", "to\r\na\r\n", None, false),
         ("b.csv", "to\nb", None, false),
@@ -117,8 +117,13 @@ async fn a_file_whose_old_rows_get_new_keys_gets_a_warning() {
         ("a.csv", "to\na\nb\nc", Some("--key-content"), false),
         ("a.csv", "to,cc\na,\nb,\nc,", Some("--key-content"), true),
     ] {
-        let warnings = submit(name, text, option).await.json()["warnings"].to_string();
-        assert_eq!(warnings.contains("--key-content"), is_warned, "{text}: {warnings}");
+        let (before, mut options) = (count(&server).await, Vec::from_iter(option));
+        if is_refused {
+            submit(name, text, &options).await.says(1, "--yes");
+            assert_eq!(count(&server).await, before, "{text}");
+            options.push("--yes");
+        }
+        submit(name, text, &options).await.says(0, "");
     }
 }
 

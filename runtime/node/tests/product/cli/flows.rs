@@ -94,7 +94,8 @@ async fn a_failed_flow_shows_why_and_goes_on_from_there() {
     assert!(server.run(&["wait", ship]).await.data.contains(r#""results":{"build":7}"#));
     server.run(&["flow", "replay", FLOW]).await.says(0, "nothing to replay");
     server.run(&["flow", "replay", FLOW, "--from", "shop"]).await.says(1, "shop");
-    let again = server.run(&["flow", "replay", FLOW, "--from", "ship"]).await.data;
+    server.run(&["flow", "replay", FLOW, "--from", "ship"]).await.says(1, "--if-replays 1");
+    let again = server.run(&["flow", "replay", FLOW, "--from", "ship", "--if-replays", "1"]).await.data;
     assert!(again.contains("ship") && !again.contains("build"), "{again}");
     server.run(&["flow", "wait", FLOW]).await.says(0, "completed");
 }

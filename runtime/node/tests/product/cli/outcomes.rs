@@ -205,9 +205,10 @@ async fn another_request_under_the_same_key_is_pointed_out() {
     let first = ["submit", "mail", "--idempotency-key", "k", "--refuse-different"];
     server.json(&first).await;
     assert_eq!(server.json(&first).await["differs"], json!([]));
-    let other = ["submit", "sms", "--payload", "x", "--idempotency-key", "k", "--refuse-different"];
-    server.run(&other[..6]).await.says(0, "differs in kind, payload");
-    assert_eq!(server.json(&other[..6]).await["differs"], json!(["kind", "payload"]));
+    assert_eq!(server.refused(&["submit", "sms", "--idempotency-key", "k"]).await["code"], "idempotency_conflict");
+    let other = ["submit", "mail", "--payload", "x", "--idempotency-key", "k", "--refuse-different"];
+    server.run(&other[..6]).await.says(0, "differs in payload");
+    assert_eq!(server.json(&other[..6]).await["differs"], json!(["payload"]));
     assert_eq!(server.refused(&other).await["code"], "idempotency_conflict");
 }
 

@@ -58,7 +58,7 @@ async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replay_warns_of_the_steps_that_it_skips_and_a_traceback_keeps_its_lines() {
+async fn a_replay_that_skips_steps_needs_force_and_a_traceback_keeps_its_lines() {
     async fn deploy(steps: Steps) -> Result<(), HandlerError> {
         steps.run("create", |_| async { Ok::<_, HandlerError>(1) }).undo(|_| Child::new("destroy", "")).await?;
         steps.run("firewall", |_| async { Ok::<_, HandlerError>(2) }).await?;
@@ -68,16 +68,24 @@ async fn a_replay_warns_of_the_steps_that_it_skips_and_a_traceback_keeps_its_lin
     let worker = server.node.worker("w").on("deploy", deploy).on("destroy", async || ());
     let _worker = worker.start().await.unwrap();
     let id = server.submit(&["deploy"]).await;
-    let advised =
-        async { while !server.run(&["explain", &id]).await.data.contains("--from=create\n\n!! replay_skips") {} };
+    let advised = async {
+        loop {
+            let shown = server.run(&["explain", &id]).await.data;
+            if shown.contains("!! replay_skips") && !shown.contains("unwinding") {
+                break;
+            }
+        }
+    };
     tokio::time::timeout(super::PATIENCE, advised).await.unwrap();
     let shown = server.run(&["inspect", &id]).await.data;
     assert!(
         shown.contains("    in publish\\u{1b}\n") && !shown.contains("\\n") && !shown.contains("Refused: Refused"),
         "{shown}"
     );
+    server.run(&["replay", &id]).await.says(1, "`--from=create` if \"firewall\" should take effect again");
+    server.run(&["bulk", "replay", "--state", "failed", "--yes"]).await.says(1, "replay --stdin --force");
     server
-        .run(&["replay", &id])
+        .run(&["replay", &id, "--force"])
         .await
         .says(0, "repeats the undone steps \"create\" but skips the later steps \"firewall\"");
 }

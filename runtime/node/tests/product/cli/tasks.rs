@@ -3,11 +3,13 @@
 use crate::cli::steps::claim;
 use crate::cli::{Server, nobody};
 use leasehold::contract::{DeclineTask, Workers};
+use leasehold_core::ids::QuotaPolicyId;
 use serde_json::json;
 
 async fn declared() -> Server {
     let server = Server::start().await;
-    let policy = json!({"retry_policy": {"max_retries": 3}, "quota_policy_id": "00000000-0000-4000-8000-000000000001"});
+    server.json(&["quota", "create", "--name", "web", "--max-concurrent", "1"]).await;
+    let policy = json!({"retry_policy": {"max_retries": 3}, "quota_policy_id": QuotaPolicyId::named("web")});
     let tasks = json!({"tasks": [
         {"execution_kind": "fetch", "lane_id": "web", "priority": 5, "policy": policy, "description": "Gets a page."},
         {"execution_kind": "mail", "lane_id": "eu"},

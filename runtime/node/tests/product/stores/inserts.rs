@@ -136,3 +136,28 @@ async fn sqlite_takes_the_same_parameter() {
     }
     assert_eq!(node.enqueued(WELCOME).await, ["Ann", "Ben"]);
 }
+
+#[tokio::test]
+async fn an_older_sqlite_submits_only_without_checkpoints() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("shop.db");
+    let node = TestNode::start_on(Node::builder().sqlite(&path)).await;
+    let pool = SqlitePool::connect(&format!("sqlite:{}", path.display())).await.unwrap();
+    let mut connection = pool.acquire().await.unwrap();
+    let insert = node.client().submit_task(WELCOME, &"Ann".into()).into_insert().await.unwrap();
+    let on_version = |version: &str| {
+        let statement = insert.sqlite().replace("sqlite_version()", &format!("'{version}'"));
+        sqlx::query(sqlx::AssertSqlSafe(statement)).bind(insert.parameter())
+    };
+
+    for version in ["3.46.0", "3.51.2"] {
+        let error = on_version(version).execute(&mut *connection).await.unwrap_err().to_string();
+        assert!(error.contains(version) && error.contains("SQLITE_SETUP"), "{error}");
+    }
+    assert!(node.enqueued(WELCOME).await.is_empty());
+
+    sqlx::raw_sql(Insert::SQLITE_SETUP).execute(&mut *connection).await.unwrap();
+    on_version("3.46.0").execute(&mut *connection).await.unwrap();
+    let pages: i64 = sqlx::query_scalar("PRAGMA wal_autocheckpoint").fetch_one(&mut *connection).await.unwrap();
+    assert_eq!((pages, node.enqueued(WELCOME).await), (0, vec!["Ann".to_owned()]));
+}

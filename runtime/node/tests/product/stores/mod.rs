@@ -14,6 +14,7 @@ mod redis;
 mod restart;
 mod rooms;
 mod service;
+mod settings;
 mod sqlite;
 mod standby;
 mod stranded;

@@ -142,9 +142,9 @@ async fn a_schema_is_brought_up_to_date_once_and_told_beforehand() {
     let server = Server::start();
     let store = server.database("shop");
     let before = server.dump("shop");
-    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(None, 13, true)]);
+    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(None, 14, true)]);
     assert_eq!(server.dump("shop"), before, "it was only told");
-    assert_eq!(store.steps(&["migrate"]).await, [(None, 13, true)]);
+    assert_eq!(store.steps(&["migrate"]).await, [(None, 14, true)]);
     let made = server.dump("shop");
 
     // As the second version left it.
@@ -156,14 +156,14 @@ async fn a_schema_is_brought_up_to_date_once_and_told_beforehand() {
     server.sql("shop", "DROP INDEX leasehold.executions_ended; ALTER TABLE leasehold.nodes DROP COLUMN format");
     server.sql("shop", "DROP TABLE leasehold.kept; DELETE FROM leasehold.migrations WHERE version > 2");
     let before = server.dump("shop");
-    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(Some(2), 13, true)]);
-    assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 2, to be upgraded to 13");
+    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(Some(2), 14, true)]);
+    assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 2, to be upgraded to 14");
     assert_eq!(server.dump("shop"), before, "it was only told");
     let told = store.done(&["migrate"]).await;
-    assert!(told.contains("was upgraded from version 2 to 13"), "{told}");
+    assert!(told.contains("was upgraded from version 2 to 14"), "{told}");
     let tables = "SELECT count(*) FROM pg_tables WHERE schemaname = 'leasehold'";
     assert_eq!(server.sql("shop", tables).trim(), made.matches("CREATE TABLE leasehold.").count().to_string());
-    assert_eq!(store.steps(&["migrate"]).await, [(Some(13), 13, false)]);
+    assert_eq!(store.steps(&["migrate"]).await, [(Some(14), 14, false)]);
 }
 
 #[tokio::test]
@@ -192,7 +192,7 @@ async fn a_trigger_that_a_subscriber_lacks_stops_the_start_until_migrate_restore
         assert!(store.done(&["migrate", "--dry-run"]).await.contains(&format!("{trigger} would be restored")));
         assert_eq!(server.dump("shop"), before, "it was only told");
         assert!(store.done(&["migrate"]).await.contains(&format!("{trigger} was restored")));
-        assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 13");
+        assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 14");
         assert_eq!(server.sql("shop", fenced).trim(), "4");
     }
     let serving = store.serve().await;
@@ -212,7 +212,7 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
     for (check, part) in [
         ("store", "PostgreSQL "),
         ("durability", "fsync and full_page_writes are on, synchronous_commit is on"),
-        ("schema", "version 13, 4 flow, 32 budget and 32 quota partitions, identity "),
+        ("schema", "version 14, 4 flow, 32 budget and 32 quota partitions, identity "),
         ("store clock", "within 2000 ms"),
         ("nodes", "1 live, 0 expired, 0 dead"),
         ("partitions", "all 69 are held by live nodes"),

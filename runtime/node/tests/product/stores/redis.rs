@@ -6,10 +6,10 @@ use leasehold_services::{Flavour, Redis, RedisConfig, Reply, ValkeyCluster};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 /// The version of the function library that this build brings.
-const LIBRARY: u64 = 9;
+const LIBRARY: u64 = 10;
 
 /// The version of the schema that this build knows.
-const SCHEMA: u64 = 7;
+const SCHEMA: u64 = 8;
 
 const FLAVOURS: [Flavour; 2] = [Flavour::Redis, Flavour::Valkey];
 
@@ -142,10 +142,10 @@ async fn contents_that_cannot_be_used_are_refused_and_left_alone() {
         }
 
         // A library of another program under the name of ours.
-        let library = "#!lua name=leasehold_v9\nredis.register_function('theirs', function() return 1 end)";
+        let library = "#!lua name=leasehold_v10\nredis.register_function('theirs', function() return 1 end)";
         server.command(&["FUNCTION", "LOAD", library]).unwrap();
         let before = dump(&server);
-        store.refused(&["function library leasehold_v9", "FUNCTION DELETE leasehold_v9"]).await;
+        store.refused(&["function library leasehold_v10", "FUNCTION DELETE leasehold_v10"]).await;
         assert_eq!(dump(&server), before);
         server.command(&["FUNCTION", "FLUSH"]).unwrap();
 
@@ -165,17 +165,17 @@ async fn contents_that_cannot_be_used_are_refused_and_left_alone() {
 async fn a_library_is_loaded_once_and_told_beforehand_and_a_newer_one_stays() {
     for flavour in FLAVOURS {
         let server = start(flavour, &[]);
-        let newer = "#!lua name=leasehold_v10\nredis.register_function('leasehold_v10_f', function() return 3 end)";
+        let newer = "#!lua name=leasehold_v11\nredis.register_function('leasehold_v11_f', function() return 3 end)";
         server.command(&["FUNCTION", "LOAD", newer]).unwrap();
         let store = configured(&server.url());
         let before = dump(&server);
         assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(None, LIBRARY, true), (None, SCHEMA, true)]);
-        assert_found(&store.diagnosis("functions", &[]).await, "ok", "version 9 will be loaded at the next start");
+        assert_found(&store.diagnosis("functions", &[]).await, "ok", "version 10 will be loaded at the next start");
         assert_eq!(dump(&server), before, "it was only told");
         assert_eq!(store.steps(&["migrate"]).await, [(None, LIBRARY, true), (None, SCHEMA, true)]);
         assert_eq!(store.steps(&["migrate"]).await, [(Some(LIBRARY), LIBRARY, false), (Some(SCHEMA), SCHEMA, false)]);
-        assert_found(&store.diagnosis("functions", &[]).await, "ok", "version 9 is loaded; other versions");
-        assert_eq!(server.command(&["FCALL", "leasehold_v10_f", "0"]).unwrap(), Reply::Integer(3));
+        assert_found(&store.diagnosis("functions", &[]).await, "ok", "version 10 is loaded; other versions");
+        assert_eq!(server.command(&["FCALL", "leasehold_v11_f", "0"]).unwrap(), Reply::Integer(3));
 
         server.command(&["FUNCTION", "FLUSH"]).unwrap();
         assert_eq!(store.steps(&["migrate"]).await, [(None, LIBRARY, true), (Some(SCHEMA), SCHEMA, false)]);
@@ -197,8 +197,8 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
             ("server", ", 0 replicas"),
             ("memory", "of 512 MiB, policy noeviction"),
             ("persistence", "appendfsync everysec, class acknowledged: a power failure can lose up to two seconds"),
-            ("functions", "version 9 is loaded"),
-            ("schema", "version 7, 4 flow, 32 budget and 32 quota partitions, identity "),
+            ("functions", "version 10 is loaded"),
+            ("schema", "version 8, 4 flow, 32 budget and 32 quota partitions, identity "),
             ("store clock", "within 2000 ms"),
             ("nodes", "1 live, 0 expired, 0 dead"),
             ("partitions", "all 69 are held by live nodes"),
@@ -212,7 +212,7 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
         let before = dump(&server);
         let keys = store.diagnosis("keys", &["--keys"]).await;
         assert_found(&keys, "ok", "leasehold:{s}:meta, hash, schema, identity and partition counts: 1 keys, 6 entries");
-        assert_found(&keys, "ok", "leasehold:{s}:leases7, hash, node to lease expiry: 1 keys, 1 entries");
+        assert_found(&keys, "ok", "leasehold:{s}:leases8, hash, node to lease expiry: 1 keys, 1 entries");
         assert_found(
             &keys,
             "ok",
@@ -253,7 +253,7 @@ async fn every_primary_of_a_cluster_is_looked_at_and_brought_up_to_date() {
     let keys = store.diagnosis("keys", &["--keys"]).await;
     assert_found(&keys, "ok", "largest key, about 1 MB");
     assert_found(&keys, "ok", "leasehold:{pN}:head, hash, owner, epoch, nonce, seq and time of a partition: 69 keys");
-    assert_found(&keys, "ok", "leasehold:{s}:leases7, hash, node to lease expiry: 1 keys, 1 entries");
+    assert_found(&keys, "ok", "leasehold:{s}:leases8, hash, node to lease expiry: 1 keys, 1 entries");
     drop(serving);
 }
 

@@ -156,13 +156,18 @@ async fn open_in_cluster(site: &Site, sample: &[&str]) {
     let fixtures = if std::env::var_os("LEASEHOLD_TEST_FULL_SIZE").is_some() { ALL } else { sample };
     for &fixture in fixtures {
         site.restore(fixture);
+        let before = remaining(site).await;
+        let refused = site.configured().with("CLUSTER__LISTEN", "127.0.0.1:0").run(&["serve"]).await;
+        assert!(refused.code == Some(1) && refused.notes.contains("stop all nodes"), "{fixture}: {}", refused.notes);
+        assert_eq!(remaining(site).await, before, "{fixture}: a node in a cluster changes no older store");
+
+        site.configured().done(&["migrate"]).await;
         site.check(fixture, site.serve_in_cluster().await).await;
-        assert_eq!(remaining(site).await.is_null(), fixture != "format-6", "{fixture}: only format 6 awaits `migrate`");
     }
 }
 
 #[tokio::test]
-async fn every_format_opens_whole_in_cluster_mode() {
+async fn every_format_opens_whole_in_a_cluster_after_migrate() {
     open_in_cluster(&Site::postgres(), &["format-1", "format-4", "format-6"]).await;
     open_in_cluster(&Site::valkey(), &["format-3", "format-5", "format-7"]).await;
 }
@@ -171,7 +176,7 @@ async fn every_format_opens_whole_in_cluster_mode() {
 async fn older_nodes(site: &Site, register: impl Fn(&str) -> bool, bury: impl Fn()) {
     assert!(register(OLD_NODE));
     let before = remaining(site).await;
-    assert_eq!((&before["to_format"], &before["waits_for"]), (&json!(7), &json!([OLD_NODE])));
+    assert_eq!((&before["to_format"], &before["waits_for"]), (&json!(8), &json!([OLD_NODE])));
 
     assert!(site.configured().done(&["migrate", "--dry-run"]).await.contains(OLD_NODE));
 
@@ -235,7 +240,7 @@ async fn a_partition_whose_upgrade_was_lost_is_not_taken_before_it_is_converted_
     server.command(&["HDEL", "leasehold:{p0}:head", "format"]).unwrap();
     let take = async || store.take_partitions(node, 1, &[Partition::flow(0)], 0).await;
     assert!(take().await.unwrap_err().to_string().contains("leasehold migrate"));
-    assert_eq!(remaining(&site).await, json!({"to_format": 7, "partitions": 1, "waits_for": []}));
+    assert_eq!(remaining(&site).await, json!({"to_format": 8, "partitions": 1, "waits_for": []}));
     Logged::start(&site, "migrate").finishes().await;
     assert_eq!(take().await.unwrap().len(), 1);
 }

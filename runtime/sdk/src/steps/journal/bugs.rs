@@ -5,11 +5,8 @@
 //! it moves from `stored` through `forgotten` to `parked`.
 
 use crate::steps::Name;
-use leasehold_core::steps::{EntryKind, StepEntry};
+use leasehold_core::steps::{BUG_PREFIX, EntryKind, StepEntry};
 use std::collections::HashMap;
-
-/// Begins the stored reason of a step's final error if that may park the execution. Handlers do not see it.
-pub(in crate::steps) const BUG_PREFIX: &str = "[programming error] ";
 
 /// The steps with a bug, each with the number of its failed tries.
 #[derive(Debug, Default)]
@@ -27,6 +24,11 @@ impl Bugs {
     /// Returns true if the stored outcome of this step is a bug.
     pub fn contains(&self, name: &str) -> bool {
         self.stored.contains_key(name)
+    }
+
+    /// Returns the steps whose stored outcome is a bug.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.stored.keys().map(|name| &**name)
     }
 
     /// Returns the failed tries of a step up to the last park, if its bug has parked the execution.

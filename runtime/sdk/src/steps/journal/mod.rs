@@ -8,18 +8,18 @@
 //! run again, and with a `floor` it is a restart. An `error` without a name records a park for a *misuse*, a mistake in
 //! the handler's code. A step's *key* is its idempotency key, and *frames* are the pieces of its output stream.
 
-pub(super) mod bugs;
+mod bugs;
 #[cfg(test)]
 pub(super) mod tests;
 
 use super::Name;
 use super::order::OutcomePosition;
 use crate::worker::category::STEP_TIMEOUT;
-use bugs::{BUG_PREFIX, Bugs};
+use bugs::Bugs;
 use bytes::Bytes;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
-use leasehold_core::steps::{EntryKind, NAME_BYTES_MAX, StepEntry};
+use leasehold_core::steps::{BUG_PREFIX, EntryKind, NAME_BYTES_MAX, StepEntry};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -296,6 +296,7 @@ impl Journal {
             (EntryKind::Error, None) => self.count_misuse(),
             (EntryKind::Sleep, Some(name)) => return Some(self.store(name, entry, Stored::Sleep(timer?))),
             (EntryKind::Spawn, Some(name)) if entry.undoes.is_none() => {
+                self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));
                 return Some(self.store(name, entry, Stored::Child { id: entry.child_id, end: None }));
             }
             // A step whose undo has started runs again.

@@ -198,7 +198,10 @@ impl<DB: Database> Try<DB> {
             return Err(HandlerError::transient("the handler was cancelled before the transaction committed"));
         }
 
-        let json = String::from_utf8(storable(&value, &self.site.run.context.codec)?.into())?;
+        let json = storable(&value, &self.site.run.context.codec).map_err(|reason| {
+            self.misuse(&format!("the transaction was rolled back, because its result cannot be stored: {reason}"))
+        })?;
+        let json = String::from_utf8(json.into())?;
         self.trace("record");
         proof.record::<DB>(&mut transaction, &json).await.map_err(|error| failed(&error))?;
         self.trace("commit");
@@ -290,7 +293,7 @@ impl<DB: Database> Try<DB> {
             return Err(ended_by_body());
         }
         let misfit = |error| format!("the committed value is not a {}: {error}; {RENAME}", std::any::type_name::<T>());
-        serde_json::from_str(json).map_err(|error| self.misuse(&misfit(error)))
+        crate::decoding::decode(json.as_bytes()).map_err(|error| self.misuse(&misfit(error)))
     }
 
     /// Gives the task back without storing an entry, because the database has seen a later lease. After the engine's

@@ -156,7 +156,7 @@ async fn messages_that_no_close_takes_are_logged() {
         let items: Vec<u8> = steps.close("items", "item").await?;
         nap(&steps, "flush", 1).await.map(|()| Json(items))
     };
-    worker.on("job", handler).start().await.unwrap();
+    worker.on_bug(leasehold_sdk::OnBug::Fail).on("job", handler).start().await.unwrap();
     let id = begin(&rig, "job").await;
     for (topic, value) in [("item", 1), ("flag", 2), ("item", 3)] {
         rig.client.send(id, topic, &value).await.unwrap();

@@ -2,7 +2,7 @@
 
 use crate::engine::races::World;
 use crate::engine::rig::Rig;
-use crate::engine::steps::{Ended, begin, entries, ok};
+use crate::engine::steps::{Ended, begin, entries, misuse, ok};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::policy::{Backoff, RetryPolicy};
 use leasehold_core::state::PublicState::{Completed, Failed};
@@ -45,32 +45,36 @@ async fn ship(task: TaskInfo, steps: Steps) -> Ended<u32> {
 }
 
 #[tokio::test]
-async fn a_step_parks_only_for_an_unhandled_panic_that_may_be_retried() {
+async fn only_a_panic_parks_a_step_and_the_handler_never_sees_it() {
     let cases = [
         ("panic", Completed, Some("2")),
-        ("caught", Completed, Some("0")),
+        ("caught", Completed, Some("2")),
         ("converted", Failed, None),
         ("imitated", Failed, None),
-        ("unlisted", Failed, None),
-        ("chosen", Failed, None),
-        ("compensated", Failed, None),
+        ("chosen", Completed, Some("2")),
+        ("compensated", Completed, Some("2")),
     ];
     let rig = Rig::start().await;
     let worker = cases.iter().fold(rig.worker(), |worker, (kind, ..)| worker.on(*kind, ship));
-    worker.on_bug(OnBug::Park).start().await.unwrap();
+    worker.on("unlisted", ship).start().await.unwrap();
 
     for (kind, state, result) in cases {
         let outcome = rig.outcome(begin(&rig, kind).await).await;
         assert_eq!((outcome.public_state, outcome.result.as_deref()), (state, result.map(str::as_bytes)), "{kind}");
     }
+
+    let id = begin(&rig, "unlisted").await;
+    rig.pass(Duration::from_secs(60)).await;
+    assert!(misuse(&rig, id).await.contains("has a bug and allows no retry"));
+    assert_eq!(entries(&rig, id, EntryKind::Error).await.len(), 1);
 }
 
 #[tokio::test]
-async fn a_sibling_that_the_bug_has_dropped_goes_on_after_the_park() {
+async fn a_sibling_of_the_bug_continues_after_the_park() {
     let (rig, _, worker) = World::start().await;
     let handler = |world: Data<World>, steps: Steps| async move {
         let joined = tokio::try_join!(steps.run("ship", |step| typo(&step)), steps.receive::<u32>("go", "go"));
-        // This wait stores that the sibling was given up.
+        // This wait would store that the sibling was given up.
         world.timer(10).await;
         Ended::Ok(Json(joined?))
     };
@@ -79,7 +83,7 @@ async fn a_sibling_that_the_bug_has_dropped_goes_on_after_the_park() {
 
     let id = begin(&rig, "job").await;
     rig.pass(Duration::from_millis(500)).await;
-    assert_eq!(entries(&rig, id, EntryKind::GaveUp).await.len(), 1);
+    assert_eq!(entries(&rig, id, EntryKind::GaveUp).await.len(), 0);
     rig.client.send(id, "go", &7).await.unwrap();
     assert_eq!(rig.outcome(id).await.result.unwrap(), "[2,7]");
 }

@@ -91,6 +91,7 @@ async fn asking_waits_for_the_commit_and_telling_does_not() {
         reason: "told".to_owned(),
         source: CommandSource::OperatorOverride,
         fence: FenceTriple::NONE,
+        if_replays: None,
     };
     rig.client.tell(cancel).await.unwrap();
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Cancelled);

@@ -259,3 +259,20 @@ async fn a_slow_store_changes_no_order_and_lets_no_cancelled_task_start() {
     rig.pass(Duration::from_mins(1)).await;
     assert_eq!((worker.status().running, worker.status().panics), (0, 0));
 }
+
+#[tokio::test]
+async fn a_summary_is_stored_in_plain_text_only_on_request() {
+    use leasehold_contract::{Frame, ReadSummary, Streams};
+    let handler = async |frames: leasehold_sdk::Frames| {
+        frames.send(Frame::summary(&json!({"iban": "DE02"}))).await.unwrap();
+    };
+    for (codec, is_stored) in [(codec("new"), false), (codec("new").plain_summaries(), true)] {
+        let rig = Rig::start().await;
+        rig.worker().codec(codec).on("report", handler).start().await.unwrap();
+        let id = rig.client.submit("report", "").await.unwrap().execution_id;
+        assert_eq!(rig.outcome(id).await.public_state, PublicState::Completed);
+
+        let summary = rig.engine.read_summary(ReadSummary::new(id, 0)).await.unwrap();
+        assert_eq!(format!("{summary:?}").contains("DE02"), is_stored);
+    }
+}

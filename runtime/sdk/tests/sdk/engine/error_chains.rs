@@ -98,7 +98,7 @@ async fn a_failed_step_under_context_is_permanent_and_a_replay_runs_it_again() {
     assert_eq!(failures(&rig, id).await, [format!("{reason} {tries}")]);
     assert!(rig.clock_ms() >= 9000, "the step ignored retry_after");
 
-    rig.client.replay(id, "fixed").await.unwrap();
+    rig.client.replay(id, "fixed").force().await.unwrap();
     assert!(rig.outcome(id).await.is_success());
     assert_eq!(world.effects(), ["pay"; 3]);
 }

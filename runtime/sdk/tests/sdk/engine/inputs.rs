@@ -49,7 +49,7 @@ async fn a_handler_that_gives_seconds_fails_with_both_readings() {
 #[tokio::test]
 async fn a_duplicate_names_its_differences() {
     let rig = Rig::start().await;
-    for (kind, payload, differs) in [("mail", "a", &[][..]), ("mail", "a", &[]), ("sms", "b", &["kind", "payload"])] {
+    for (kind, payload, differs) in [("mail", "a", &[][..]), ("mail", "a", &[]), ("mail", "b", &["payload"])] {
         assert_eq!(rig.client.submit(kind, payload).idempotency_key("k").send_compared().await.unwrap().1, differs);
     }
 }

@@ -67,6 +67,7 @@ async fn a_put_lifts_the_limits_of_a_total_that_it_leaves_out() {
     let rig = Rig::start().await;
     for (cap, rate, stored) in [(Some(20), None, Some((20, 0))), (None, Some(9), Some((0, 9))), (None, None, None)] {
         let mut quota = leasehold_contract::CreateQuotaPolicyWithWarnings::named("api");
+        quota.max_concurrent = 2;
         quota.total_max_concurrent = cap;
         quota.total_max_requests_per_window = rate;
         let total = rig.client.put_quota(quota).await.unwrap().total;
@@ -83,4 +84,32 @@ async fn a_second_put_replaces_all_limits_of_a_quota() {
         let status = rig.client.put_quota(quota).await.unwrap();
         assert_eq!([status.window_seconds, status.max_requests_per_window, status.max_concurrent], limits);
     }
+}
+
+#[tokio::test]
+async fn a_quota_of_zero_is_refused() {
+    let rig = Rig::start().await;
+    let refusal = rig.client.put_quota(CreateQuotaPolicy::new(QUOTA)).await.unwrap_err();
+    assert!(refusal.to_string().contains("must be at least 1"), "{refusal}");
+}
+
+#[tokio::test]
+async fn a_missing_limit_refuses_a_submit() {
+    let rig = Rig::start().await;
+    let refusal = rig.client.submit("prompt", "").budget(BUDGET).await.unwrap_err();
+    assert!(refusal.to_string().contains(&format!("create the budget {BUDGET}")), "{refusal}");
+    assert_eq!(rig.client.submit("prompt", "").quota(QUOTA).await.unwrap_err().code(), "quota_policy_not_found");
+}
+
+#[tokio::test]
+async fn a_reservation_waits_for_a_missing_budget_and_gets_nothing_from_an_empty_one() {
+    let rig = Rig::start().await;
+    let _worker = rig.worker().on("prompt", prompt).start().await.unwrap();
+    let id = rig.client.submit("prompt", "").await.unwrap().execution_id;
+    rig.pass(Duration::from_secs(60)).await;
+
+    let hard_limits = [("tokens".to_owned(), 0)].into();
+    rig.engine.create_budget(CreateBudget { hard_limits, ..CreateBudget::new(BUDGET) }).await.unwrap();
+    rig.outcome(id).await;
+    assert_eq!(rig.failures(id).await, [Some("budget_exceeded".to_owned())]);
 }

@@ -7,7 +7,6 @@ use leasehold_contract::{CreateQuotaPolicy, ListApprovals, Quotas, Reads, Suspen
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;
 use leasehold_fleet::Host;
-use leasehold_memory::MemoryStore;
 use leasehold_sdk::{
     Context, Data, HandlerError, Issued, Json, Payload, Resumed, Steps, TimeoutBehavior, Wait, Waits, WorkerBuilder,
 };
@@ -95,21 +94,6 @@ async fn a_wait_that_ends_before_the_reclaim_notifies_nobody_again() {
         revoke(&rig, id).await;
         assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys);
         assert!(letters.try_recv().is_err());
-    }
-}
-
-#[tokio::test]
-async fn a_wait_notifies_its_senders_before_the_format_upgrade() {
-    for (kind, keys) in CASES {
-        let rig = Rig::of(MemoryStore::new().of_format(6)).await;
-        let (desk, mut letters) = Desk::new();
-        desk.begin();
-        worker(&rig, desk).start().await.unwrap();
-        let id = rig.client.submit_json(kind, &keys).await.unwrap().execution_id;
-        for waitpoint in rig.until(letters.recv()).await.unwrap() {
-            rig.until(rig.client.signal(&waitpoint, "done").send()).await.unwrap();
-        }
-        assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys);
     }
 }
 

@@ -122,7 +122,8 @@ async fn a_task_with_a_time_limit_or_a_quota_waits_at_the_engine() {
         rig.submit("held", &plain()).await;
         rig.at_once(signals.began.recv()).await;
         let next = rig.client.submit("held", "");
-        let next = if has_quota { next.quota(uuid::Uuid::nil().into()) } else { next.policy(&limited(1000)) };
+        let next =
+            if has_quota { next.quota(rig.quota(uuid::Uuid::nil().into()).await) } else { next.policy(&limited(1000)) };
         let id = next.await.unwrap().execution_id;
         rig.pass(LEASE).await;
         assert_eq!(states(&rig, &[id]).await, [Waiting]);

@@ -119,7 +119,7 @@ async fn falls_back(world: Data<World>, steps: Steps) -> Result<(), HandlerError
     let ms = if world.effects().is_empty() { 900 } else { 0 };
     tokio::select! {
         biased;
-        _ = world.act(&steps, "primary", ms).undo(undo) => {}
+        _ = world.act(&steps, "primary", ms) => {}
         () = world.timer(300) => drop(world.act(&steps, "fallback", 0).await?),
     }
     nap(&steps, "nap", 1).await?;
@@ -128,14 +128,13 @@ async fn falls_back(world: Data<World>, steps: Steps) -> Result<(), HandlerError
 
 #[tokio::test]
 async fn a_step_that_a_timer_gave_up_stays_pending_on_later_runs_and_replays() {
-    let (log, (rig, world, worker)) = (Log::start(), World::start().await);
+    let (rig, world, worker) = World::start().await;
     let worker = worker.on("job", falls_back).start().await.unwrap();
     let id = begin(&rig, "job").await;
     rig.outcome(id).await;
     rig.client.replay(id, "again").await.unwrap();
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
     assert_eq!(world.effects(), ["fallback"]);
-    log.has(1, &["dropped while running", "primary", file!()]);
 
     rig.until(worker.drain(Duration::ZERO)).await;
     let unlimited = |world: Data<World>, steps: Steps| async move { world.act(&steps, "primary", 0).await };
@@ -190,7 +189,8 @@ async fn a_replay_takes_up_the_branches_that_a_raised_failure_has_cut_off() {
     worker.on("job", handler).start().await.unwrap();
     let id = begin(&rig, "job").await;
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
-    rig.client.replay(id, "mended").await.unwrap();
+    assert_eq!(rig.client.replay(id, "mended").await.unwrap_err().code(), "unsafe_replay");
+    rig.client.replay(id, "mended").force().await.unwrap();
     assert!(rig.outcome(id).await.is_success());
     assert_eq!(world.effects(), ["book", "report"]);
 }
@@ -214,7 +214,7 @@ async fn a_timeout_is_a_failed_try_and_spares_a_shielded_body_for_the_grace() {
     assert_eq!(rig.failures(id).await, [Some("step_timeout".to_owned())]);
     let reason = rig.attempts(id).await.remove(0).failure_reason.unwrap();
     assert!(reason.contains("after 2 tries; the task's retries do not apply to steps"), "{reason}");
-    log.has(1, &["dropped while running", "hung"]);
+    log.has(1, &["this try will not be undone", "hung"]);
 }
 
 #[tokio::test]

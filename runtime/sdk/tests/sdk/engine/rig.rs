@@ -2,8 +2,8 @@
 
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, ManualClock, SeededEntropy};
-use leasehold_contract::{AttemptView, Reads};
-use leasehold_core::ids::ExecutionId;
+use leasehold_contract::{AttemptView, CreateQuotaPolicy, Reads};
+use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::policy::{Backoff, ExecutionPolicy, RetryPolicy, TimeoutPolicy};
 use leasehold_core::time::TimestampMs;
@@ -70,6 +70,12 @@ impl Rig {
 
     pub fn worker(&self) -> WorkerBuilder {
         WorkerRuntime::builder(self.engine.clone())
+    }
+
+    /// Creates a quota with room for every test.
+    pub async fn quota(&self, id: QuotaPolicyId) -> QuotaPolicyId {
+        let quota = CreateQuotaPolicy { max_concurrent: 100, ..CreateQuotaPolicy::new(id) };
+        self.client.put_quota(quota).await.unwrap().quota_policy_id
     }
 
     /// Lets everything happen that needs no time.

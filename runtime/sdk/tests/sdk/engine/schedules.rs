@@ -65,6 +65,7 @@ async fn a_wrong_schedule_or_worker_starts_and_declares_nothing() {
 async fn a_client_stores_and_controls_a_schedule_in_its_namespace() {
     let rig = Rig::start().await;
     let quota = uuid::Uuid::from_u128(7);
+    rig.quota(quota.into()).await;
     let schedule = Schedule::every("sync", MINUTE).namespace("shop").quota(quota.into()).lane("slow").priority(5);
     let schedule = schedule.submit("pull", &[1]).policy(&retries(2)).overlap(Overlap::Allow).catch_up(CatchUp::All);
     let put = rig.until(rig.client.put_schedule(schedule)).await.unwrap();

@@ -11,7 +11,7 @@ use leasehold_core::ids::{ExecutionId, NodeId};
 use leasehold_core::record::{Record, RecordKey};
 use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
-use leasehold_sdk::{Cancel, Child, Data, HandlerError, Issued, Json, Payload, Steps, Wait, Waits};
+use leasehold_sdk::{Cancel, Child, Data, HandlerError, Issued, Json, OnBug, Payload, Steps, Wait, Waits};
 use serde::{Deserialize, Serialize};
 use std::future::{Ready, ready};
 use std::time::Duration;
@@ -147,7 +147,7 @@ async fn a_panic_is_a_failed_try_in_a_body_and_forgets_the_failed_step_outside()
         let body = |_| async { Ok::<u8, HandlerError>(std::hint::black_box(None).expect("in the body")) };
         Json(steps.run("a", body).retries(1).await.unwrap())
     };
-    rig.worker().on("job", handler).start().await.unwrap();
+    rig.worker().on_bug(OnBug::Fail).on("job", handler).start().await.unwrap();
     let id = begin(&rig, "job").await;
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
     let errors = entries(&rig, id, EntryKind::Error).await;
@@ -156,21 +156,19 @@ async fn a_panic_is_a_failed_try_in_a_body_and_forgets_the_failed_step_outside()
 }
 
 #[tokio::test]
-async fn an_entry_that_cannot_be_stored_fails_only_its_own_step() {
+async fn a_child_that_cannot_be_stored_fails_only_its_own_step() {
     let rig = Rig::start().await;
     let handler = |steps: Steps| async move {
         let child = || Child::json("child", &());
         let children = [("good", child()), ("engine", child().priority(-1)), ("worker", child().lane(""))];
         let failed = steps.all::<()>(children.map(|(name, child)| steps.spawn(name, child))).await.unwrap_err();
         let alone = steps.call::<()>("alone", child().lane("")).await.unwrap_err();
-        let nan = steps.run("nan", |_| ok(f64::NAN)).await.unwrap_err();
-        let undo = steps.run("undo", |_| ok(())).undo(|()| Child::new("big", vec![0; 65 << 10])).await.unwrap_err();
-        let all = [&failed, &alone, &nan, &undo].into_iter().chain(&failed.others);
+        let all = [&failed, &alone].into_iter().chain(&failed.others);
         Json(all.map(|failed| format!("{} {}", failed.name, failed.category)).collect::<Vec<_>>())
     };
     rig.worker().on("job", handler).on("child", || async {}).start().await.unwrap();
     let id = begin(&rig, "job").await;
-    let expected = ["engine", "alone", "nan", "undo", "worker"].map(|name| format!("{name} step_refused"));
+    let expected = ["engine", "alone", "worker"].map(|name| format!("{name} step_refused"));
     assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), expected);
     assert_eq!(entries(&rig, id, EntryKind::Ended).await.len(), 1);
 }
@@ -299,7 +297,7 @@ async fn a_bad_message_fails_its_step_but_code_that_cannot_read_a_taken_one_is_m
         let count: u8 = steps.receive("second", "count").await?;
         Ended::Ok(Json(count + steps.receive::<u8>("third", "count").await?))
     };
-    let worker = rig.worker().on("job", old).start().await.unwrap();
+    let worker = rig.worker().on_bug(OnBug::Fail).on("job", old).start().await.unwrap();
     let [caught, raised, changed] = [begin(&rig, "job").await, begin(&rig, "job").await, begin(&rig, "job").await];
     for id in [caught, raised, changed] {
         rig.client.send(id, "count", &"many").await.unwrap();

@@ -99,8 +99,9 @@ async fn only_a_try_with_a_result_commits<DB: Database>(rig: &Rig, pool: &Pool<D
     assert_eq!((ended(rig, flaky).await, booked(pool, "flaky").await.len()), (PublicState::Completed, 2));
 
     let unstorable = submit(rig, "unstorable").await;
-    assert_eq!((ended(rig, unstorable).await, booked(pool, "unstorable").await.len()), (PublicState::Failed, 0));
-    assert_eq!(rig.failures(unstorable).await, [Some("step_refused".to_owned())]);
+    assert!(after_first_run(rig, unstorable).await.remove(0).reason.unwrap().contains("was rolled back"));
+    rig.client.cancel(unstorable, "it is parked").await.unwrap();
+    assert_eq!(booked(pool, "unstorable").await.len(), 0);
 
     let regretted = submit(rig, "regretted").await;
     assert_eq!(ended(rig, regretted).await, PublicState::Failed);
@@ -110,7 +111,7 @@ async fn only_a_try_with_a_result_commits<DB: Database>(rig: &Rig, pool: &Pool<D
     assert_eq!(ask(pool, "SELECT value FROM leasehold_steps WHERE execution = $1", &[&execution]).await, ["0.0"]);
 }
 
-/// Takes the executions of the case above: one has completed, and two have failed.
+/// Takes the executions of the case above: one has completed, one was cancelled, and one has failed.
 async fn prune_keeps_what_a_run_may_need<DB: Database>(rig: Rig, pool: &Pool<DB>) {
     let open = rig.submit("unknown", &plain()).await;
     let mut planted = vec![column(&rig, open).await, format!("{open}@1600000000000")];

@@ -126,6 +126,7 @@ async fn the_options_of_a_schedule_override_the_defaults_in_any_order() {
     const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::from_u128(1));
     const LIMITED: TaskDef<u8> = FLAKY.quota(QUOTA).timeout(MINUTE);
     let rig = Rig::start().await;
+    rig.quota(QUOTA).await;
     let options = |schedule: Schedule| schedule.lane("other").priority(0).quota_key("acme");
     let bare = Schedule::every("tick", MINUTE);
 
@@ -257,10 +258,40 @@ async fn a_constant_can_name_its_quota() {
 }
 
 #[tokio::test]
-async fn two_tasks_of_one_kind_cause_a_warning() {
-    let (rig, log) = (Rig::start().await, Log::start());
-    let worker = rig.worker().task(GREET, greet).task(FLAKY, async |_| ());
-    log.has(0, &["same kind"]);
-    worker.task(TaskDef::<u8>::new("greet"), async |_| ()).start().await.unwrap();
-    log.has(1, &["same kind", "greet"]);
+async fn two_tasks_of_one_kind_are_refused() {
+    let rig = Rig::start().await;
+    let worker = rig.worker().task(GREET, greet).task(TaskDef::<u8>::new("greet"), async |_| ());
+    let refusal = worker.start().await.err().unwrap().to_string();
+    assert!(refusal.contains("two tasks of this worker have the kind \"greet\""), "{refusal}");
+}
+
+#[tokio::test]
+async fn a_step_named_after_a_generated_default_runs_once() {
+    use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+    static IDS: AtomicU32 = AtomicU32::new(1);
+    static CHARGES: AtomicU32 = AtomicU32::new(0);
+    fn new_id() -> u32 {
+        IDS.fetch_add(1, Relaxed)
+    }
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Order {
+        #[serde(default = "new_id")]
+        id: u32,
+    }
+    const PAY: TaskDef<Vec<Order>, Vec<u32>> = TaskDef::new("pay");
+
+    let rig = Rig::start().await;
+    let pay = async |orders: Vec<Order>, steps: leasehold_sdk::Steps| {
+        for order in &orders {
+            steps.run(("charge", order.id), |_| crate::engine::steps::ok(CHARGES.fetch_add(1, Relaxed))).await.unwrap();
+        }
+        // tidy: sleep because it is a step
+        steps.sleep("pause", std::time::Duration::from_mins(1)).await.unwrap();
+        orders.iter().map(|order| order.id).collect::<Vec<_>>()
+    };
+    rig.worker().task(PAY, pay).start().await.unwrap();
+    let id = rig.client.submit("pay", r#"[{}, {"id": 0}]"#).await.unwrap().execution_id;
+
+    rig.outcome(id).await;
+    assert_eq!(CHARGES.load(Relaxed), 2);
 }

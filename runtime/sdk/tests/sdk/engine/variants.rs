@@ -25,7 +25,7 @@ struct Nested<Job> {
     job: Job,
 }
 
-fn worker<Job: DeserializeOwned + Send + 'static>(rig: &Rig, version: u8) -> WorkerBuilder {
+fn worker<Job: Serialize + DeserializeOwned + Send + 'static>(rig: &Rig, version: u8) -> WorkerBuilder {
     async fn workflow(version: u8, steps: Steps) -> Result<u8, HandlerError> {
         Ok(steps.run("only", |_| super::steps::ok(version)).await?)
     }
@@ -51,7 +51,7 @@ async fn a_task_without_retries_waits_for_the_worker_that_knows_its_variant() {
     let asked = rig.until(rig.client.durable(List::at("a")).submit(method, nested())).await.unwrap();
 
     rig.pass(Duration::from_mins(1)).await;
-    log.has(4, &["waits for a worker that knows its enum variant", "unknown variant `Text`"]);
+    log.has(4, &["waits for a worker that knows its enum variant", "unknown variant, expected"]);
     log.has(0, &["a task failed"]);
 
     // The old worker keeps running, and competes for the tasks.

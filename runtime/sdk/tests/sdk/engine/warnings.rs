@@ -4,8 +4,8 @@ use crate::engine::log::Log;
 use crate::engine::races::{World, undo};
 use crate::engine::rig::Rig;
 use crate::engine::steps::{begin, ok};
-use leasehold_contract::{Budgets, CreateBudget, CreateQuotaPolicy, Quotas};
-use leasehold_sdk::{Child, HandlerError, Json, Schedule, Spend, Steps};
+use leasehold_contract::{Budgets, CreateBudget};
+use leasehold_sdk::{Child, HandlerError, Schedule, Spend, Steps};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -17,25 +17,10 @@ async fn a_duplicate_that_differs_is_logged_or_refused() {
     assert!(keyed("order", "1").refuse_different().await.unwrap().duplicate);
     rig.client.submit_many(["1", "2"].map(|payload| rig.client.submit("sync", payload).singleton("k"))).await;
     log.has(0, &["differs"]);
-    keyed("refund", "1").await.unwrap();
-    log.has(1, &["differs=\"kind\""]);
+    assert_eq!(keyed("refund", "1").await.unwrap_err().code(), "idempotency_conflict");
     let answers = rig.client.submit_many([keyed("order", "2"), keyed("order", "3").refuse_different()]).await;
     log.has(1, &["differs=\"payload\""]);
     assert!(answers[1].as_ref().unwrap_err().to_string().contains("differs (payload)"));
-}
-
-#[tokio::test]
-async fn a_limit_that_does_not_exist_is_logged_once() {
-    let (log, rig) = (Log::start(), Rig::start().await);
-    let [known, quota, budget] = [1, 2, 3].map(uuid::Uuid::from_u128);
-    rig.engine.create_quota_policy(CreateQuotaPolicy::new(known.into())).await.unwrap();
-    for _ in 0..2 {
-        rig.client.submit("job", "").quota(quota.into()).await.unwrap();
-        rig.client.submit("job", "").quota(known.into()).budget(budget.into()).await.unwrap();
-    }
-    for (count, id) in [(0, known), (1, quota), (1, budget)] {
-        log.has(count, &["a submission refers to", &id.to_string()]);
-    }
 }
 
 #[tokio::test]
@@ -65,25 +50,25 @@ struct Offer {
 }
 
 #[tokio::test]
-async fn a_number_that_would_arrive_as_null_is_refused_or_logged_with_its_field() {
+async fn a_number_that_would_arrive_as_null_is_refused_with_its_field() {
     const ENDLESS: Offer = Offer { limit: Some(f64::INFINITY) };
-    let (log, rig) = (Log::start(), Rig::start().await);
+    let rig = Rig::start().await;
     let handler = |steps: Steps| async move {
         steps.run("none", |_| ok(Offer { limit: None })).await.unwrap();
         assert!(steps.run("result", |_| ok(ENDLESS)).await.unwrap_err().reason.contains("limit: inf"));
         assert!(steps.spawn("child", Child::json("job", &ENDLESS)).await.unwrap_err().reason.contains("limit: inf"));
-        Json(std::collections::BTreeMap::from([("ratios", [f32::NAN])]))
     };
     rig.worker().on("job", handler).start().await.unwrap();
     let id = begin(&rig, "job").await;
     assert_eq!(rig.attempts(id).await.remove(0).failure_reason, None);
-    log.has(1, &["\"ratios\": NaN"]);
+    let ratios = std::collections::BTreeMap::from([("ratios", [Some(f32::NAN)])]);
+    assert!(rig.client.submit_json("job", &ratios).await.unwrap_err().to_string().contains("\"ratios\": NaN"));
     assert!(rig.client.submit_json("job", &ENDLESS).await.unwrap_err().to_string().contains("limit: inf"));
     assert!(rig.client.send(id, "offer", &ENDLESS).await.unwrap_err().to_string().contains("limit: inf"));
 }
 
 #[tokio::test]
-async fn a_replay_that_keeps_a_step_after_an_undone_one_is_logged() {
+async fn a_replay_that_keeps_a_step_after_an_undone_one_needs_force_and_is_logged() {
     let (log, (rig, _, worker)) = (Log::start(), World::start().await);
     let handler = |steps: Steps| async move {
         steps.run("create", |_| ok(())).undo(undo).await?;
@@ -94,7 +79,8 @@ async fn a_replay_that_keeps_a_step_after_an_undone_one_is_logged() {
     let ids = [begin(&rig, "job").await, begin(&rig, "job").await];
     rig.pass(Duration::from_millis(200)).await;
     rig.client.replay_from(ids[0], "create").await.unwrap();
-    rig.client.replay(ids[1], "again").await.unwrap();
+    assert_eq!(rig.client.replay(ids[1], "again").await.unwrap_err().code(), "unsafe_replay");
+    rig.client.replay(ids[1], "again").force().await.unwrap();
     log.has(1, &["a replay returned a warning", "firewall"]);
 }
 
@@ -110,14 +96,13 @@ async fn two_services_under_one_owner_are_logged() {
 }
 
 #[tokio::test]
-async fn a_node_that_would_get_one_of_several_results_is_logged() {
-    let (log, rig) = (Log::start(), Rig::start().await);
+async fn a_node_that_would_get_one_of_several_results_is_refused() {
+    let rig = Rig::start().await;
     let job = || rig.client.submit("job", "");
     let flow = rig.client.flow("chord").node("a", job()).node("b", job());
     let flow = flow.node("one", job()).takes(["a", "a"]).after(["b"]);
     let flow = flow.node("all", job()).takes(["a", "b"]).with_results();
     let flow = flow.node("first", job()).takes(["a", "b"]).any_of(leasehold_sdk::OnSatisfied::LetRun);
-    flow.node("lossy", job()).takes(["a", "b"]).await.unwrap();
-    log.has(1, &["results of several members"]);
-    log.has(1, &["lossy", "with_results"]);
+    let refusal = flow.node("lossy", job()).takes(["a", "b"]).await.unwrap_err().to_string();
+    assert!(refusal.contains("node lossy") && refusal.contains("with_results"), "{refusal}");
 }

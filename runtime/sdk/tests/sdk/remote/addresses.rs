@@ -23,7 +23,7 @@ fn engine(url: &str) -> HttpEngine {
 async fn replay(rig: &Rig) -> ReplayExecution {
     let execution_id = rig.client.submit("work", "").await.unwrap().execution_id;
     rig.client.cancel(execution_id, "ended").await.unwrap();
-    ReplayExecution { execution_id, requested_by: None, reason: None }
+    ReplayExecution::new(execution_id)
 }
 
 #[tokio::test]

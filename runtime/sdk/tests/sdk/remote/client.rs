@@ -104,12 +104,13 @@ async fn a_replacement_or_a_singleton_whose_answer_is_lost_is_sent_again_only_wi
 #[tokio::test]
 async fn a_duplicate_that_differs_is_logged_or_refused_from_the_answer() {
     let (log, (_rig, remote)) = (Log::start(), start().await);
-    let keyed = |kind: &str| remote.submit(kind, "").idempotency_key("A-1");
-    for kind in ["order", "order", "refund"] {
-        keyed(kind).await.unwrap();
+    let keyed = |kind: &str, payload: &'static str| remote.submit(kind, payload).idempotency_key("A-1");
+    for payload in ["1", "1", "2"] {
+        keyed("order", payload).await.unwrap();
     }
-    log.has(1, &["although it differs", "kind"]);
-    assert!(keyed("refund").refuse_different().await.unwrap_err().to_string().contains("differs (kind)"));
+    log.has(1, &["although it differs", "payload"]);
+    assert!(keyed("order", "2").refuse_different().await.unwrap_err().to_string().contains("differs (payload)"));
+    assert_eq!(keyed("refund", "1").await.unwrap_err().code(), "idempotency_conflict");
 }
 
 #[tokio::test]

@@ -28,12 +28,13 @@ from ..errors import CodecError, Delay, LeaseholdError, Permanent, Refused
 from ..steps.bugs import is_deliberate, is_uncaught_step_bug
 from ..steps.cache import Cache
 from ..steps.driver import drive
-from ..steps.entries import Misuse, Rerun, StepBug
+from ..steps.entries import FAIL_ON_PURPOSE, Misuse, Rerun, StepBug, Unstored
 from ..steps.journal import Journal
 from ..steps.state import RunState, Settings
 from ..task import Backoff, OnBug
 from . import coding, failures
 from .catalogue import UnknownKinds, check_terms
+from .child_bugs import is_bug_of_child, is_unstorable, park_child
 from .handler import Handler, Middleware, Undecodable
 from .lease import Lease, LeaseLost, is_for_content
 from .linger import let_go
@@ -62,6 +63,13 @@ def _awaits_carried(error: BaseException) -> bool:
     return bool(re.search(r"await [\w.]+\.carried\(", traceback.extract_tb(error.__traceback__)[-1].line or ""))
 
 
+def _has_steps(run: RunState) -> bool:
+    """Returns true if the workflow has begun a step, in this run or an earlier one."""
+    # A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
+    has_waited = run.lease.has_steps_4 and run.lease.task.get("suspension", {}) is not None
+    return bool(has_waited or run.journal.is_begun or run.writes or run.bodies.has_late)
+
+
 def _reason_to_park(run: RunState, error: BaseException, report: Report, *, is_retried: bool) -> Misuse | None:
     """Returns the reason why a workflow whose handler has failed waits for new code, if it does."""
     if isinstance(error, Undecodable) and run.journal.is_begun:
@@ -74,11 +82,13 @@ def _reason_to_park(run: RunState, error: BaseException, report: Report, *, is_r
     reason = report.arguments["failure_reason"]
     if is_uncaught_step_bug(run, error):
         return StepBug(reason, run.failures.seen)
-    # A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
-    has_waited = run.lease.has_steps_4 and run.lease.task.get("suspension", {}) is not None
-    has_steps = has_waited or run.journal.is_begun or run.writes or run.bodies.has_late
-    if has_steps and not any(map(is_deliberate, leaves(error))):
-        return Misuse(f"the handler failed outside a step: {reason}")
+    if is_unstorable(error) and is_bug_of_child(run.lease, error) and not run.names:
+        return Unstored.child(reason)
+    # A method whose changes cannot be stored has made none. Parking it would block its actor.
+    if is_unstorable(error) and _has_steps(run) and not run.actor.activation:
+        return Misuse(f"the handler's result cannot be stored; {FAIL_ON_PURPOSE}: {reason}")
+    if (_has_steps(run) and not any(map(is_deliberate, leaves(error)))) or is_bug_of_child(run.lease, error):
+        return Misuse(f"the handler failed outside a step; {FAIL_ON_PURPOSE}: {reason}")
     return None
 
 
@@ -256,13 +266,20 @@ class Attempts:
 
         # An event loop that ends cancels all tasks, which must use up no retry.
         is_cut_off = is_cancelled and not report.is_success and self.settings.is_stopping()
-        return GIVE_BACK if lease.reason or is_cut_off else report
+        if lease.reason or is_cut_off:
+            return GIVE_BACK
+
+        has_bug = report.error and self._parks_on_bug(handler) and is_bug_of_child(lease, report.error)
+        if has_bug and not failures.is_retried(lease, handler, report):
+            return await park_child(lease, report, self.settings)
+        return report
 
     async def _with_steps(self, lease: Lease, handler: Handler, journal: Journal) -> Report | None:
         """Runs a workflow, again for each `Rerun`, and then returns its journal to the cache."""
         ending = None
-        parks_on_bug = (handler.task.on_bug or self.on_bug) == "park"
-        defaults = (PATIENT_STEPS if lease.mailbox.get("on_failure") == "pause" else {}) | self.step_defaults
+        parks_on_bug = self._parks_on_bug(handler)
+        is_patient = lease.terms.get("is_undo") or lease.mailbox.get("on_failure") == "pause"
+        defaults = (PATIENT_STEPS if is_patient else {}) | self.step_defaults
         # An older server does not send the execution's timeout, so use the one that the handler declares.
         if not lease.terms and (timeout := handler.options.get("timeout")):
             lease.timeout_at = lease.claimed_at + ms(timeout, "timeout")
@@ -289,6 +306,9 @@ class Attempts:
             self.cache.put(lease, None if isinstance(ending, Report) and ending.is_success else journal)
             lease.task["steps"]["length"] = journal.length  # For a further run after a stale finish.
         return ending if isinstance(ending, Report) else None
+
+    def _parks_on_bug(self, handler: Handler) -> bool:
+        return (handler.task.on_bug or self.on_bug) != "fail"
 
     async def _handle(self, lease: Lease, handler: Handler, run: RunState | None) -> Report:
         """Calls the handler, and turns its result or exception into a report. With steps, that also ends the run."""
@@ -321,6 +341,10 @@ class Attempts:
                 report = _after_failure(lease, handler, run, error, report)
             elif run and isinstance(decisive(error), Delay):
                 self._check_delay(run)
+        else:
+            # The handler has returned a result that cannot be stored. A failure would undo its finished work.
+            if run and report.error and (misuse := _reason_to_park(run, report.error, report, is_retried=False)):
+                run.end(misuse)
 
         if run:
             run.end(report)

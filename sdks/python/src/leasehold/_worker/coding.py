@@ -79,8 +79,6 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
     """
     if operation not in REQUESTS:
         return arguments
-    if lease.codec._layers and any(frame.get("mode") == "summary" for frame in arguments.get("frames", ())):
-        lease.warn_once("", "%s writes a summary, which is stored unencrypted because the server has to merge it")
 
     waiter = partial(_WaitingTask, lease, operation)
     pause, actor = 0.0, lease.mailbox.get("name")

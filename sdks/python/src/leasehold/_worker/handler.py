@@ -16,11 +16,12 @@ from typing import Any
 
 from .. import _current
 from .._io import drive
-from .._values import Misfit, annotated_types, decode, varying_field
+from .._values import Misfit, annotated_types, decode
 from ..context import Context, SyncContext
 from ..errors import Permanent, Transient
 from ..steps.api import Steps
 from ..steps.blocking import SyncSteps
+from ..steps.entries import Misuse
 from ..steps.state import RunState
 from ..task import Task, as_task
 from .earning import timing_thread
@@ -94,9 +95,9 @@ class Handler:
             named["ctx"] = ctx
         return [payload] if self._payload else [], named
 
-    def _decode(self, data: bytes) -> Any:
+    def _decode(self, data: bytes, read: Callable[[bytes, Any], Any] = decode) -> Any:
         try:
-            return decode(data, self.types[0]) if self._payload else None
+            return read(data, self.types[0]) if self._payload else None
         except Misfit as error:
             reason = f"invalid payload for {self.kind!r}: {error}"
             raise Undecodable(reason, category="extractor_payload_decode") from None
@@ -122,10 +123,11 @@ class Handler:
 
     async def _value(self, lease: Lease, run: RunState | None, middleware: Sequence[Middleware]) -> Any:
         """Decodes the payload, and calls the handler inside its middleware."""
-        payload = self._decode(data := lease.payload)
-        if self._gets_steps and self._payload and data and (field := varying_field(data, payload, self.types[0])):
-            remedy = "include the field in the payload, or compute it in a step"
-            lease.warn_once("", f"the payload of %s omits %s, whose default changes on each run; {remedy}", field)
+        try:
+            payload = self._decode(lease.payload, run.defaults.read if run and self._gets_steps else decode)
+        except Misuse as misuse:
+            assert run
+            await run.halt(Misuse(f"the payload: {misuse}"))
 
         steps, ctx = Steps(run) if run else None, Context(lease)
         if not self.is_async:

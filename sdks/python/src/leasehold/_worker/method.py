@@ -20,7 +20,7 @@ from typing import Any
 from pydantic_core import to_json
 
 from .. import _older
-from .._values import Composed, Json, Verbatim, present
+from .._values import Composed, Json, Verbatim, decode, present
 from ..actors.activation import Activation, Ended, current
 from ..actors.definition import Method
 from ..actors.state import STATE_BYTES_MAX, Stored
@@ -55,10 +55,10 @@ class MethodHandler(Handler):
     def types(self) -> tuple[Any, Any]:
         return self.method.task.input, self.method.task.output
 
-    def _decode(self, data: bytes) -> Any:
+    def _decode(self, data: bytes, read: Callable[[bytes, Any], Any] = decode) -> Any:
         if self.method.has_default and not data:
             return self.method.payload(())
-        return super()._decode(data)
+        return super()._decode(data, read)
 
     def _bound(self, ctx: Context | SyncContext) -> Callable[..., Any]:
         activation = current.get()

@@ -11,12 +11,12 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .._values import Composed, Encoded, Json, Misfit, Verbatim, encode, present
+from .._values import Composed, Json, Misfit, Verbatim, encode, present
 from .._worker.outcome import failed
 from .._worker.threads import users_line
 from ..errors import Permanent
 from ..steps.branches import current_body
-from ..steps.entries import DEFAULTS, Entry, Need
+from ..steps.entries import DEFAULTS
 from ..task import Request
 from .definition import MESSAGE_BYTES_MAX, Address, Method
 from .state import STATE_BYTES_MAX, State, Stored, dump
@@ -50,13 +50,11 @@ class Activation:
         self.lease = lease
         self.address = Address(method.actor.model, lease.task["actor"]["key"])
         self.sent_at: int = lease.mailbox["now"] if sent_at is None else sent_at
-        self._journal = run.journal
 
         # The defaults, such as a `uuid4`, that an earlier run of this message generated for the state.
         drawn = run.journal.records.get(DEFAULTS)
         self.state = State(method.actor, stored, drawn.value if drawn else None)
         self._has_checked_defaults = drawn is not None
-        self._has_queued_defaults = False
 
         self._told: set[Address[Any]] = set()
         """The actors that the method has sent a tell to."""
@@ -100,23 +98,15 @@ class Activation:
         if to:
             self._told.add(to)
 
-    def check_ask(self, to: Address[Any]) -> None:
-        """Warns if an ask would overtake an earlier tell to the same actor."""
-        if to in self._told:
-            remedy = "tells are only sent when the method returns, so use two asks or two tells if the order matters"
-            self.lease.warn_once(to.name, f"%s asks %s after a tell, but the ask arrives first; {remedy}", to)
+    def has_told(self, to: Address[Any]) -> bool:
+        return to in self._told
 
     def keep_defaults(self, run: RunState) -> None:
-        """Queues the defaults that another run would generate differently, before the first step can use them."""
+        """Keeps the defaults that another run would generate differently, before the first step can use them."""
         if not self._has_checked_defaults:
             self._has_checked_defaults = True
             if drawn := self.state.unstable_defaults():
-                self._has_queued_defaults = True
-                run.write(Entry({"kind": "result", "name": DEFAULTS}, Encoded(drawn)))
-
-    def unstored_defaults(self) -> Need | None:
-        """Returns a need to wait until the defaults that `keep_defaults` queued are stored."""
-        return Need("write") if self._has_queued_defaults and DEFAULTS not in self._journal.records else None
+                run.defaults.keep(DEFAULTS, drawn)
 
     def remind(self, change: Json, request: Request | None) -> None:
         """Sets a reminder, or removes it if `request` is `None`. An exact repeat of the last change is dropped."""

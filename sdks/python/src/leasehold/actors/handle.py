@@ -179,7 +179,6 @@ class AsyncActorHandle(Generic[A]):
 
         create = Create(item, len(request.payload.data), mailbox=self.address.key, wait_ms=patience_ms)
         (sent,) = await self._client._sends_to(self.address.name).send([create])
-        await self._client._check_limits(request.task, policy)
 
         id = re.sub(r"^\{fp:(\d+)\}:", r"fp\1-", sent["execution_id"])  # The spelling that needs no quotes.
         is_duplicate = is_keyed and sent.get("duplicate", False)

@@ -3,8 +3,8 @@
 A *branch* is an asyncio task of the handler. Its id derives from its function and its position in the order of
 creation, and from those of the tasks that created it.
 
-Parallel branches may reach their agents in another order after a resume. `_runs.py` therefore stores each agent's
-branch with its steps, and uses it to give the agent the same steps again. Here `task` always means an asyncio task.
+Parallel branches may reach their agents in another order after a resume. Each agent's branch is therefore stored
+with its steps, and `_matching.py` uses it to find them again. Here `task` always means an asyncio task.
 """
 
 from __future__ import annotations
@@ -58,6 +58,8 @@ class Branch:
         """True if the caller runs in the handler's own task."""
         self.has_sibling = not self.is_handler and set(own) != branches
         """True if the caller runs in a created task, and a branch other than its creators is open."""
+        self._line = set(own)
+        self._siblings = branches - self._line
 
         created = [task for task in own if run.branches.positions[task].creator]
         self.ancestry: Ancestry = {self._id_of(task): _arguments(task) for task in created}
@@ -65,6 +67,10 @@ class Branch:
         """The id of the caller's branch. It is empty for the handler's own task."""
         self.arguments = sorted(self.ancestry.values())
         """The digests of the arguments of the branch and its creators, which do not depend on their positions."""
+
+    def is_beside(self, other: Branch) -> bool:
+        """Returns true if one of the two branches was open while the other started its agent."""
+        return bool(self._siblings & other._line or other._siblings & self._line)
 
     def others(self) -> dict[str, asyncio.Task[Any]]:
         """Returns the unfinished branches that are not among this one's creators, by their ids."""

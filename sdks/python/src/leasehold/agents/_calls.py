@@ -19,12 +19,14 @@ from typing import Any, Self, TypedDict
 from uuid import UUID
 
 from .. import _current
-from .._values import Json
+from .._values import Json, encode
 from .._worker.frames import Output, Words
 from ..context import Context, SyncContext
 from ..errors import Permanent, StepFailed, Transient
 from ..steps.api import Name, Steps
+from ..steps.entries import INNER, Entry, Misuse
 from ..steps.state import RunState
+from ..steps.suspend import has_begun
 from ..steps.tries import Step, StepOptions
 from ..task import STEP_RETRIES
 from ..wait import Wait
@@ -57,6 +59,11 @@ That step has only three retries, which the usual backoff would spend within a s
 _CHANGES = "leasehold.context"
 """The key of the context changes in a step's value. It also marks a value that wraps a tool's result."""
 
+_UNCOUNTED = (
+    "the model does not report token usage, so the agent's budget cannot be enforced; "
+    "set the agent's option reserve to the tokens that such a call should count as, or remove its budget"
+)
+
 Body = Callable[[], Awaitable[object]]
 Write = Callable[[str], Awaitable[None]]
 Ask = Callable[[Write | None], Awaitable[tuple[object, int, str]]]
@@ -69,11 +76,17 @@ class AgentOptions(TypedDict, total=False):
     budget: str | UUID | Callable[[Any], str | UUID]
     """Counts the `tokens` of each model call. A function gets the `deps` or the `context` of the agent's run."""
     reserve: int
-    """The tokens that the budget must have left before a model call. The default is 1."""
+    """The tokens that the budget must have left before a model call. The default is 1.
+
+    A call whose response reports no usage counts as this many tokens. Without this option, it parks the execution.
+    """
     approval: Wait
     """The wait for a tool that needs approval. The default is `Wait.approval()`."""
     show_arguments: bool
-    """Shows a tool's arguments in the subject of its approval, which is never encrypted. The default is true."""
+    """Shows a tool's arguments in the subject of its approval, which is never encrypted.
+
+    The default is true. With encryption there is no default, and the execution parks until you choose.
+    """
     stream: bool
     """Sends the model's text to the execution's stream. By default an agent that checks its output sends only that."""
 
@@ -193,6 +206,8 @@ class Calls:
         """The adapter sets this while the agent checks its output. Only `publish` then streams text."""
         self._is_held = False
         """True if the text of the last model call was withheld from the stream, and `publish` has yet to send it."""
+        self._is_uncounted = False
+        """True if the last model call could not be counted against the budget."""
         self._last_model: str | None = None
         """The full step name of the previous model call, whose streamed text may have to be withdrawn."""
 
@@ -231,7 +246,9 @@ class Calls:
                 "data": digest_of([context, texts or history]),
                 "settings": digest_of(settings),
             }
-            calls._name = await shared.finder.claim(steps, name, calls._digests, branch, is_dynamic=is_dynamic)
+            calls._name = await shared.finder.claim(
+                steps, name, calls._digests, branch, is_dynamic=is_dynamic, is_callback=isinstance(steps, CallbackSteps)
+            )
             calls._steps = steps.scope(calls._name)
         elif step := Step.current():
             calls._inner = shared.inner_agent(step, [name, prompt, calls._watch.digest(), settings, texts])
@@ -349,10 +366,12 @@ class Calls:
         pack: Callable[[Any], object] = lossless,
         unpack: Callable[[Any], object] = loaded,
         meter: Meter | None = None,
+        on_repeat: Misuse | None = None,
     ) -> Any:
         """Runs the application's code between steps, and stores its result and its changes of the context.
 
         Code that calls steps itself, changes `state`, or leaves something that cannot be stored, runs in each run.
+        With `on_repeat`, only code that calls steps does, and other such code parks the execution in the next run.
 
         `state` describes whatever else the code may change, and is compared before and after. `pack` and `unpack`
         convert the result to and from JSON. The code runs outside a step so that it can call steps itself.
@@ -371,6 +390,10 @@ class Calls:
             self._repeat(f"{self._name}/{step}", stored, name, meter)
             return unpack(stored["result"])
 
+        ran = f"{INNER}ran/{digest_of(steps._full(step))}"
+        if on_repeat and ran in steps._run.journal.records:
+            await steps._run.halt(on_repeat)
+
         own, before, stored = CallbackSteps(current._run, current._prefix), state(), None
         with measuring(meter), watch.callback(lambda: not own.is_used):
             outer = _current.steps.set(own)
@@ -381,12 +404,14 @@ class Calls:
             if not own.is_used and state() == before:
                 with suppress(*UNSTORABLE):
                     stored = {"result": pack(result), **self._effects(watch.changes(all_or_none=True), meter)}
-                if not stored:
+                if not (stored or on_repeat):
                     fault = "returns or sets a value that cannot be stored, so each run repeats it"
                     self._ctx._lease.warn_once(name, f"%s has an agent whose %s {fault}", name)
 
         if stored:
             await steps.run(step, lambda _: stored)
+        elif on_repeat and not own.is_used:
+            steps._run.write(Entry({"kind": "result", "name": ran}, encode(True)))
         return result
 
     def require_context(self, name: str) -> None:
@@ -463,7 +488,8 @@ class Calls:
                 # gets only the retries of an ordinary step, and not all `MODEL_RETRIES`.
                 raise judged(error, is_final=True, category=type(error).__name__) from error
             is_held = not shows and "stream" not in self._options
-            return {**self._digests, "response": response} | ({"held": True} if is_held else {})
+            flags = {"held": is_held, "uncounted": self._is_uncounted}
+            return {**self._digests, "response": response} | {name: True for name, is_set in flags.items() if is_set}
 
         retries = defaults.get("retries", MODEL_RETRIES) if retries is None else retries
         stored = await self.run(label, body, {"retries": retries})
@@ -472,26 +498,31 @@ class Calls:
             lease.warn_once(
                 "", f"%s resumes agent %r with stored responses to a different prompt; {remedy}", self._name
             )
+        if stored.get("uncounted") and self._budget is not None and "reserve" not in self._options:
+            await steps._run.halt(Misuse(_UNCOUNTED))
         self._is_held = stored.get("held", False)
         return stored["response"]
 
     async def _inner_model(self, ask: Ask, model: Hashable, *, needs_stream: bool) -> object:
         """Calls the model of an inner agent, without a step. A transient error retries the whole outer step."""
         try:
-            return await self._asked(ask, model, None, needs_stream=needs_stream)
+            response = await self._asked(ask, model, None, needs_stream=needs_stream)
         except Transient as error:
             if step := Step.current():
                 pause_ms = INNER_PAUSES_MS[min(step.retry_count, len(INNER_PAUSES_MS) - 1)]
                 error._retry_after_ms = max(error._retry_after_ms, pause_ms)
             raise
+        if self._is_uncounted:
+            self._shared.run.end(Misuse(_UNCOUNTED))
+        return response
 
     async def _asked(self, ask: Ask, model: Hashable, words: Words | None, *, needs_stream: bool) -> object:
         """Calls the model, with a stream if one is needed. If the stream may be truncated, calls again without one."""
-        has_begun = False
+        has_written = False
 
         async def write(text: str) -> None:
-            nonlocal has_begun
-            has_begun = True
+            nonlocal has_written
+            has_written = True
             if words:
                 await words.write(text)
 
@@ -501,7 +532,7 @@ class Calls:
             except (Doubtful, Transient) as error:
                 # If the provider asked for a pause, or failed before any event, the step's own retry handles it. Only a
                 # stream that broke off is repeated at once.
-                if isinstance(error, Transient) and (error._retry_after_ms or not has_begun):
+                if isinstance(error, Transient) and (error._retry_after_ms or not has_written):
                     raise
                 if words:
                     words.withdraw()
@@ -525,11 +556,9 @@ class Calls:
                 if tokens := error.tokens if isinstance(error, Doubtful) else tokens_of(error):
                     await reserved._settle_paid(tokens=tokens)
                 raise
-            await reserved._settle_paid(tokens=response[1])
-        if not response[1]:
-            self._ctx._lease.warn_once(
-                "", "%s calls a model that does not report token usage, so the budget is not enforced"
-            )
+            tokens = response[1] or self._options.get("reserve", 0)
+            await reserved._settle_paid(tokens=tokens)
+        self._is_uncounted = not tokens
         return response
 
     async def publish(self, text: str, *, is_held: bool = False) -> None:
@@ -552,16 +581,16 @@ class Calls:
 
         wait, shows = self._options.get("approval", Wait.approval()), self._options.get("show_arguments")
         subject = tool if shows is False else f"{tool} {asked}"
-        if shows is None and self._ctx._lease.codec._layers and "subject" not in wait.options:
-            remedy = "set show_arguments=False on the agent to hide them, or True to silence this warning"
-            self._ctx._lease.warn_once(
-                tool, f"%s stores the arguments of %r unencrypted, so that approvers can read them; {remedy}", tool
-            )
         if (size := len(subject.encode(errors="replace"))) > SUBJECT_BYTES_MAX:
             subject = f"(cut from {size} bytes) {subject}"
 
         name = self.names.take(f"{tool}/{id}/approval")
         async with self._shared.asking:
+            is_undecided = shows is None and self._ctx._lease.codec._layers and "subject" not in wait.options
+            if is_undecided and not await has_begun(steps._run, steps._full(name)):
+                fault = f"the approval of {tool!r} would store the tool's arguments unencrypted"
+                remedy = "set show_arguments=True on the agent to let approvers read them, or False to hide them"
+                await steps._run.halt(Misuse(f"{fault}; {remedy}"))
             resumed = await steps.wait(name, replace(wait, options={"subject": subject, **wait.options}))
         return asked if resumed.is_approved else None
 

@@ -15,7 +15,19 @@ import httpx2
 import openai
 
 from ..errors import Permanent, StepFailed, Transient
+from ..steps.bugs import VERDICTS
 from ._errors import is_of_engine, is_refusal, joined, judged
+
+VERDICTS.extend(
+    [
+        agents.MaxTurnsExceeded,
+        agents.ModelRefusalError,
+        agents.InputGuardrailTripwireTriggered,
+        agents.OutputGuardrailTripwireTriggered,
+        agents.ToolInputGuardrailTripwireTriggered,
+        agents.ToolOutputGuardrailTripwireTriggered,
+    ]
+)
 
 _BROKEN = ("`response.failed`", "`response.error`", "`error`", "has no choices")
 """The phrases in a `ModelBehaviorError` that indicate a provider's failure. Any other such error is final."""

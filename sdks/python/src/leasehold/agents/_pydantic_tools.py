@@ -18,6 +18,7 @@ from pydantic_ai.exceptions import ModelRetry, ToolFailed
 from pydantic_ai.messages import ModelResponse
 
 from .. import _current
+from ..steps.entries import Misuse
 from ..steps.tries import Step
 from ._calls import Shared, shared
 from ._context import Watch
@@ -85,25 +86,26 @@ class _Custom(WrapperToolset[Any]):
         if not (run and run.calls.steps) or tool.tool_def.durable is False:
             return await self.wrapped.call_tool(name, tool_args, ctx, tool)
 
-        # Describes what a call may change but a step cannot store. A call that changes it runs again after a resume.
+        # Describes what a call may change but a step cannot store. A call that changes it cannot be resumed.
         def unstored() -> object:
             return Watch(vars(self.wrapped)).digest(), len(ctx.pending_messages or ())
 
         async def work() -> tuple[str, object]:
             run.calls.require_context(name)
-            before = unstored()
             try:
                 return "result", await self.wrapped.call_tool(name, tool_args, ctx, tool)
             except (ModelRetry, ToolFailed) as error:
                 return "retry" if isinstance(error, ModelRetry) else "failed", error.message
-            finally:
-                if unstored() != before:
-                    fault = "%s repeats the tool %r after each wait, because it changes its toolset or adds a message"
-                    run.calls.warn_once(f"{fault}; return the toolset from a DynamicToolset to run it once", name)
 
         # The label differs from a tool step's, whose value has another format.
         label = f"{name}/{ctx.tool_call_id}/outcome"
-        kind, value = await run.calls.once(label, name, work, state=unstored, meter=UsageMeter(ctx.usage))
+        refusal = Misuse(
+            f"the tool {name!r} would run a second time, because it has changed its toolset, added a message or "
+            "left a value that cannot be stored; set durable=False in its ToolDefinition to repeat it on each resume, "
+            "and put its side effects in steps"
+        )
+        meter = UsageMeter(ctx.usage)
+        kind, value = await run.calls.once(label, name, work, state=unstored, meter=meter, on_repeat=refusal)
         if kind == "result":
             return value
         raise ModelRetry(value) if kind == "retry" else ToolFailed(value)

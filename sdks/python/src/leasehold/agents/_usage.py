@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any
 
@@ -45,16 +45,19 @@ class Meter(ABC):
 
     def attach(self, error: Exception) -> None:
         """Stores the usage in the reason of an error, because a failed step has no value."""
-        if usage := self.dump(totals_only=True):
+        usage = self.dump(totals_only=True) or {}
+        # `detach` reads the last mark, which must not be one in the error's own text.
+        if usage or _MARK in str(error):
             vars(error)[NOTE] = _MARK + json.dumps(usage, separators=(",", ":")) + vars(error).get(NOTE, "")
 
     def detach(self, failure: StepFailed) -> None:
         """Restores the usage that `attach` stored, and removes it from the reason."""
         reason, mark, rest = failure.reason.rpartition(_MARK)
         if mark:
-            usage, end = json.JSONDecoder().raw_decode(rest)
-            failure.reason = reason + rest[end:]
-            self.restore(usage)
+            with suppress(ValueError):  # The mark is part of the error's own text.
+                usage, end = json.JSONDecoder().raw_decode(rest)
+                self.restore(usage)
+                failure.reason = reason + rest[end:]
 
 
 @contextmanager

@@ -23,13 +23,14 @@ from pydantic_ai import (
 from pydantic_ai._run_context import get_current_run_context
 from pydantic_ai.agent import AbstractAgent, EventStreamHandler
 from pydantic_ai.capabilities import AbstractCapability, CapabilityOrdering, CombinedCapability, OutputContext
-from pydantic_ai.exceptions import ToolRetryError
+from pydantic_ai.exceptions import ContentFilterError, ToolRetryError, UsageLimitExceeded
 from pydantic_ai.messages import AgentStreamEvent, TextPart, UserPromptPart
 from pydantic_ai.models import Model
 from pydantic_ai.usage import RequestUsage
 
 from ..errors import Permanent, StepFailed
 from ..steps.api import Steps
+from ..steps.bugs import VERDICTS
 from ..steps.tries import Step, step_of
 from ._calls import REJECTION, AgentOptions, Calls, Shared, Write, checked, shared
 from ._pydantic_checks import checks_output, filters_events, has_validators
@@ -41,6 +42,8 @@ from ._pydantic_usage import UsageMeter
 __all__ = ["AgentOptions", "Durable"]
 
 T = TypeVar("T")
+
+VERDICTS.extend([ContentFilterError, UsageLimitExceeded])
 
 _USAGE = TypeAdapter(RequestUsage)
 
@@ -98,9 +101,9 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
     * `timeout` of a run: Starts again on each resume.
     * Instructions, `prepare`, other hooks, tools with `durable=False`: Run again on each resume. Put their side effects
       in steps.
-    * Your own subclass of `AbstractToolset`: Results are stored, but calls have no retries or idempotency key. A call
-      that changes the toolset or returns a value that cannot be stored runs again on each resume, with a warning.
-      Return the toolset from a `DynamicToolset` to make each call a full step.
+    * Your own subclass of `AbstractToolset`: Results are stored, but calls have no retries or idempotency key. Return
+      the toolset from a `DynamicToolset` to make each call a full step. After a call that changes the toolset or
+      returns a value that cannot be stored, a resume parks the execution, unless the tool has `durable=False`.
     * Toolsets passed to `run`: Not supported. Give them to the agent.
     * `wait_for_external_event`, `cancellation_token`: Not supported. To wait, use `steps.wait` in the handler. To stop
       the agent, cancel the execution.

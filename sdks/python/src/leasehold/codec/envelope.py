@@ -70,6 +70,7 @@ class Codec:
     """Passes each value through the layers, and moves it to `store` if it then has more than 32 KiB.
 
     `reasons` includes the reasons of errors. `public` lists, by an actor's name, the fields that stay readable.
+    The server must read a stream's summary to merge it, so with layers it is stored only if `plain_summaries` is set.
     """
 
     def __init__(
@@ -78,12 +79,14 @@ class Codec:
         store: Store | None = None,
         reasons: bool = False,
         public: Mapping[str, Iterable[str]] | None = None,
+        plain_summaries: bool = False,
     ) -> None:
         if not all(isinstance(getattr(layer, "name", None), str) for layer in layers):
             raise TypeError("Codec's positional arguments must be layers, such as Encryption; pass the store as store=")
         self._layers = layers
         self._store = store
         self._reasons = reasons
+        self._hides_summaries = bool(layers) and not plain_summaries
         self._public = {name: [one] if isinstance(one, str) else [*one] for name, one in (public or {}).items()}
         self._is_set = bool(layers) or store is not None
 

@@ -18,10 +18,22 @@ from .stores import NAME, Store
 USED = b"used"
 UNUSED = b"unused"
 
+_SHARED_LENGTH = 18
+"""The number of characters that the id of a store shares with the ids of its copies."""
+
 
 def note_of(name: str, owner: str) -> str:
     """Returns the name of the note that the engine `owner` keeps for an object."""
     return f"{name}.{owner}"
+
+
+def take_over(store: Store, owner: str) -> None:
+    """Replaces the notes that copies of the engine's store have written. Their ids begin like its own."""
+    for name, listed in listing(store).items():
+        for other in listed.notes.keys() - {owner}:
+            if other[:_SHARED_LENGTH] == owner[:_SHARED_LENGTH]:
+                store.put(note_of(name, owner), USED)
+                store.delete(note_of(name, other))
 
 
 @dataclass

@@ -37,7 +37,7 @@ class Reencrypted:
     schedules: int = 0
     """The number of schedules that it has written."""
     skipped: list[str] = field(default_factory=list)
-    """The places that it has left: unreadable ones, declared schedules, and states that are busy or too large."""
+    """The places that it has left: declared schedules, and values that are unreadable, busy, too large or changing."""
 
 
 def reencrypt(client: Client) -> Reencrypted:
@@ -81,13 +81,7 @@ def _rewrite_state(client: Client, codec: Codec, address: Json, snapshot: Json) 
     if not is_stale:
         return False
     edit = {"state": Verbatim(state), "schema": snapshot["schema"], "if_version": snapshot["version"]}
-    try:
-        client.call("put_actor", address | edit)
-    except Refused as refusal:
-        # It has changed, or a method has begun on it, or it is too large once it is encrypted.
-        if refusal.code in ("invalid_input", "payload_too_large"):
-            raise _Skipped from refusal
-        raise
+    _put(client, "put_actor", address | edit)
     return True
 
 
@@ -106,5 +100,17 @@ def _rewrite_schedule(client: Client, codec: Codec, answer: Json) -> bool:
     if answer["schedule"].get("owner"):  # Only its workers may declare it again.
         raise _Skipped
     definition = {name: answer["schedule"].get(name) for name in _DEFINITION}
-    client.call("put_schedule", present(**definition, execution=plain.get("execution"), flow=plain.get("flow")))
+    target = {"execution": plain.get("execution"), "flow": plain.get("flow")}
+    _put(client, "put_schedule", present(**definition, **target, if_version=answer["version"]))
     return True
+
+
+def _put(client: Client, operation: str, arguments: Json) -> None:
+    """Makes a write that is conditional on the version that was read."""
+    try:
+        client.call(operation, arguments)
+    except Refused as refusal:
+        # The value has changed, or a method has begun on it, or it is too large once it is encrypted.
+        if refusal.code in ("invalid_input", "payload_too_large"):
+            raise _Skipped from refusal
+        raise

@@ -20,7 +20,7 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING
 
 from .._values import Duration, ms
-from .notes import UNUSED, USED, Listed, listing, note_of
+from .notes import UNUSED, USED, Listed, listing, note_of, take_over
 from .reader import Reader
 from .stores import NAME, Store
 
@@ -57,7 +57,11 @@ _DUE = _Verdict.DROP_NOTE, _Verdict.DELETE
 def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False, adopt: bool = False) -> list[str]:
     """Deletes the objects that an earlier call has marked `older_than` ago, and returns their names.
 
-    It marks this engine's objects that are so old and have no use. `adopt` takes over those without an owner.
+    It marks this engine's objects that are so old and have no use.
+
+    `adopt` takes over the objects without an owner, and those that the engine's store wrote before it was restored or
+    moved. Pass it once, and never on a copy that runs beside its original.
+
     It reads all executions, actors and schedules, so it needs an unconfined key with `read` and `payloads`.
     """
     if (store := client._async._transport.codec._store) is None:
@@ -72,6 +76,9 @@ def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False
             "upgrade the server to 0.4.0 or later"
         )
         return []
+    if adopt and not dry_run:
+        take_over(store, owner)
+
     # Scan twice. During the first scan, the engine may copy a name to a place that the scan has already passed.
     used = {*_names(reader), *_names(reader)}
     sweep = _Sweep(store, owner, before, used, adopt)
@@ -94,7 +101,8 @@ def _warn_of_others(counts: Counter[_Verdict]) -> None:
         )
     if count := counts[_Verdict.FOREIGN]:
         log.warning(
-            "%d objects belong to another engine and were kept; check the server URL and the codec's store location",
+            "%d objects belong to another engine and were kept; if this store has replaced their owner, as after a "
+            "restore, pass adopt=True once, and otherwise check the server URL and the codec's store location",
             count,
         )
 

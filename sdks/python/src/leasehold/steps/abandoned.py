@@ -10,7 +10,7 @@ in its place. A *branch* is one of the handler's asyncio tasks or threads, and `
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from .._worker.threads import users_line
@@ -126,9 +126,6 @@ class Abandoned:
         for seq in lifted:
             self._run.write(lift_entry(seq))
         return bool(lifted)
-
-    def steps(self) -> Iterable[str]:
-        return self._causes.keys()
 
     def is_caused_by(self, name: str, failed: set[str]) -> bool:
         """Returns true if this run has cancelled the step right after one of these failures, as a `TaskGroup` does."""

@@ -7,18 +7,23 @@ runtime. A *rejection* is a method's own `Permanent` error, which lets the mailb
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from .._worker.outcome import failed
 from ..errors import REJECTED, StepFailed
 
 if TYPE_CHECKING:
     from ..actors.activation import Activation
+    from ..actors.definition import Address
     from .state import RunState
 
 _HOLDS_KEY = (
     "waiting for an approval, signal or topic would block the actor's other messages; "
     "save the request in the state and handle the reply in another method, or set holds_key"
+)
+_OVERTAKES = (
+    "this ask would arrive before an earlier tell to the same actor, because tell only sends when the method returns; "
+    "use ask for both to keep their order"
 )
 
 
@@ -41,6 +46,11 @@ class ActorRun:
         """Fails a method that waits for a signal or a message, unless it has set `holds_key`."""
         if self.activation and not self.activation.method.holds_key:
             self.forbid(_HOLDS_KEY)
+
+    def check_order(self, name: str, to: Address[Any]) -> None:
+        """Parks if a new ask would overtake an earlier tell to the same actor."""
+        if self.activation and self.activation.has_told(to) and name not in self._run.journal.records:
+            self._run.misuse(name, _OVERTAKES)
 
     def note_step_called(self) -> None:
         """Prepares a method for a step: queues the state's generated defaults, and renews the snapshot of the state."""

@@ -10,23 +10,24 @@ from types import UnionType
 from typing import Any, NoReturn, TypeVar, Unpack, overload
 
 from .._current import CurrentSteps
-from .._values import Encoded, Json, Misfit, When, decode, present
-from .._worker.outcome import failed
-from .._worker.threads import invoke, users_line
-from ..errors import Permanent
+from .._values import Encoded, Json, Misfit, When, present
+from .._worker.threads import invoke
 from ..wait import Resumed, Wait
 from .children import ChildSteps, Name, Spawned
 from .choice import Branch, Choice, Won, has_timed_out, new_sleeps, slept, timer
 from .close import close
-from .entries import Restart
+from .entries import Misuse, Restart
+from .results import result_of, storable
 from .suspend import Suspension
 from .transact import Transaction
-from .tries import RENAME, Step, StepOptions, Tries, result_of, storable
+from .tries import RENAME, Step, StepOptions, Tries
 
 __all__ = ["Name", "Spawned", "Steps"]
 
 T = TypeVar("T")
 D = TypeVar("D")
+
+_OMITTED: Any = object()
 
 
 async def _at_once() -> None:
@@ -74,11 +75,13 @@ class Steps(ChildSteps, CurrentSteps):
         """Calls `body` at least once, and returns its result when that is durable. Raises `StepFailed`.
 
         Every run gets the stored form: of the type `returns`, or else plain JSON. `StepOptions` has retries and `undo`.
-        Without `returns`, a Pydantic model comes back as a `dict` and a `datetime` as a string, with a warning.
+        Without `returns`, a Pydantic model comes back as a `dict` and a `datetime` as a string, with a warning. A
+        `Decimal`, or a key that is not a string, then parks the execution.
 
         A timeout cancels a coroutine, but cannot stop a thread. If you cancel a step, it stays pending in later runs
         too. `asyncio.wait` does not cancel the losers of a race for you. A cancelled step with an undo keeps running
-        for the worker's `grace`, and its undo is stored if it finishes.
+        for the worker's `grace`. If a step with an undo was cancelled or has lost a race, and still takes effect, the
+        workflow parks instead of completing, until a step with `undoes` reverses it or you cancel the execution.
 
         `asyncio.timeout` and `asyncio.wait_for` are not stored, so every later run waits for them again. Around a
         wait, they fire only if they are shorter than 5 s. Do not call a step from a thread that you started.
@@ -157,27 +160,24 @@ class Steps(ChildSteps, CurrentSteps):
         self, name: Name, topic: str, *, returns: Any = ..., timeout: When | None = None, default: Any = None
     ) -> Any: ...
     async def receive(
-        self, name: Name, topic: str, *, returns: Any = Any, timeout: When | None = None, default: Any = None
+        self, name: Name, topic: str, *, returns: Any = Any, timeout: When | None = None, default: Any = _OMITTED
     ) -> Any:
-        """Returns the oldest unread message on a topic, or `default` after the timeout.
+        """Returns the oldest unread message on a topic, or after the timeout `default`, which is `None` if omitted.
 
-        A message without a value returns `None`, so pass another `default` to tell it from a timeout. A message that
-        does not match `returns` is consumed too, and raises `StepFailed`.
+        A message without a value returns `None` too. With a timeout and no `default`, such a message therefore parks
+        the execution. A message that does not match `returns` is consumed, and raises `StepFailed`.
         """
         run = self._run
         full = self._full(name)
-        is_new = full not in run.journal.records
         if timeout is None and has_timed_out(run.journal, full):
             # An earlier version of the code had a timeout here, and the journal says that it won. Keep that outcome.
             timeout = 0
-        branches = {"message": self.message(topic, returns)} | ({} if timeout is None else {"timeout": timer(timeout)})
+        message = Branch("message", topic, returns, needs_value=timeout is not None and default is _OMITTED)
+        branches = {"message": message} | ({} if timeout is None else {"timeout": timer(timeout)})
         run.claim(full)
         won = await Choice(run, full, branches).make()
         if won.name == "timeout":
-            return default
-        if is_new and timeout is not None and won.value is None and default is None:
-            fault = "received a message without a value, which looks the same as a timeout; pass receive a default"
-            run.lease.log.warning("step %r of %s%s %s", full, run.lease.id, users_line(), fault)
+            return None if default is _OMITTED else default
         return won.value
 
     @overload
@@ -187,7 +187,7 @@ class Steps(ChildSteps, CurrentSteps):
     async def close(self, name: Name, topic: str, *, returns: Any = Any) -> list[Any]:
         """Returns the untaken messages of a topic, and makes the server refuse later ones.
 
-        A message that does not fit `returns` is skipped, or parks the execution under `on_bug="park"`.
+        A message that does not fit `returns` parks the execution, or is skipped under `on_bug="fail"`.
         """
         run = self._run
         full = self._claim(name)
@@ -195,7 +195,8 @@ class Steps(ChildSteps, CurrentSteps):
             full, lambda: close(run, full, topic, returns), lambda: run.journal.place(full)
         )
         return [
-            await run.decode(full, value, returns, "keep the type compatible with stored messages") for value in values
+            await run.decode(full, value, returns, "keep the type compatible with stored messages", index)
+            for index, value in enumerate(values)
         ]
 
     def busy(self) -> AbstractContextManager[None]:
@@ -235,8 +236,8 @@ class Steps(ChildSteps, CurrentSteps):
         if (value := self._run.journal.carried) is None:
             return default
         try:
-            return decode(value, returns)
-        except Misfit as error:
+            return self._run.defaults.read(value, returns, index=1)
+        except (Misfit, Misuse) as error:
             self._run.misuse(
                 "carried",
                 f"the stored value does not match its type ({error}); keep the type compatible with earlier restarts",
@@ -251,6 +252,6 @@ class Steps(ChildSteps, CurrentSteps):
         await self._run.until("restart", lambda: None)
         try:
             ending = Restart(storable(value, bytes if isinstance(value, bytes) else Any, self._run.lease.codec))
-        except Permanent as error:
-            await self._run.halt(failed(error))
+        except Misfit as error:
+            await self._run.halt(Misuse(f"the value of steps.restart cannot be stored: {error}"))
         await self._run.halt(ending)

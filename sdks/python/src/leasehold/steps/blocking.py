@@ -12,7 +12,7 @@ from .. import _django
 from .._blocking import blocking
 from .._current import CurrentSteps
 from .._values import When
-from .._worker.threads import guest, on_loop, users_line
+from .._worker.threads import guest, on_loop
 from ..actors.definition import A, Address, Args, MessageOptions, MethodOf, R
 from ..errors import Interrupted
 from ..task import ChildOptions, In, Out, Task
@@ -24,6 +24,11 @@ from .tries import Step, StepOptions
 T = TypeVar("T")
 D = TypeVar("D")
 
+_IN_ATOMIC = (
+    "steps cannot be called inside Django's atomic, because a park or a crash would roll back the writes of finished "
+    "steps; remove atomic, and write with steps.transact"
+)
+
 
 class _OnLoop:
     """The base of the blocking classes. It runs each call on the event loop, while the handler's thread waits."""
@@ -33,8 +38,11 @@ class _OnLoop:
 
     def _await(self, work: Coroutine[Any, Any, T]) -> T:
         run = self._run
+        is_in_atomic = _django.is_in_atomic()
 
         async def counted() -> T:
+            if is_in_atomic:
+                run.misuse("", _IN_ATOMIC)
             if not guest.get():
                 run.misuse(
                     "", "steps cannot be called from a thread that you started; run parallel branches with steps.gather"
@@ -50,13 +58,6 @@ class _OnLoop:
             return on_loop(run.loop, counted())
         except Interrupted:
             work.close()  # It may not have begun.
-            if _django.is_in_atomic():
-                run.lease.log.error(
-                    "a run of %s was interrupted inside Django's atomic%s. This rolls back the writes of "
-                    "finished steps, which will not run again; remove atomic, and write with steps.transact",
-                    run.lease.id,
-                    users_line(),
-                )
             raise
 
 

@@ -20,6 +20,7 @@ from typing import Any, TypeVar
 from .. import _current
 from .._worker.threads import guest
 from .awaits import timers_of
+from .losers import BranchTask
 from .positions import BodyTasks, Position, body_task
 
 T = TypeVar("T")
@@ -51,10 +52,12 @@ class _Factory:
             context.run(body_task.set, branches.in_bodies[step.name, step.retry_count].add(work))
             options["context"] = context
 
-        task = self._earlier(loop, work, **options) if self._earlier else asyncio.Task(work, loop=loop, **options)
         # Tasks in a step's body are not branches, and neither are the calls of a handler's thread (a guest).
-        if branches and not context.get(current_body) and not context.get(guest):
-            branches.add(task)
+        owner = None if context.get(current_body) or context.get(guest) else branches
+        create = BranchTask if owner else asyncio.Task
+        task = self._earlier(loop, work, **options) if self._earlier else create(work, loop=loop, **options)
+        if owner:
+            owner.add(task)
         return task
 
 

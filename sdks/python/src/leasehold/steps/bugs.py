@@ -1,7 +1,8 @@
 """Decides which failures of steps park their execution under `on_bug="park"`, and what that park forgets.
 
-A handler may catch any failure, so the failure is stored and raised first. The journal marks it as a bug, which lets
-any worker park for it after a crash. The parking write forgets it, so the next run tries the step again.
+The failure is stored first. The journal marks it as a bug, which lets any worker park for it after a crash. The parking
+write forgets it, so the next run tries the step again. The bug of a body never reaches the handler, which might refund
+after any error. An undecodable message does, and parks only if the handler does not catch it.
 
 Here a park waits for a deploy that fixes the code, instead of failing the workflow and running its undos. A *bug* is an
 error such as `NameError` that only new code can fix. To *forget* a step is to append an entry that makes later runs
@@ -19,10 +20,13 @@ from .state import RunState
 
 PROGRAMMING_ERRORS = (NameError, AttributeError, ImportError, TypeError)
 
+VERDICTS: list[type[BaseException]] = []
+"""The errors with which a library ends work on purpose, such as a tripped guardrail. The agent adapters add them."""
+
 
 def is_deliberate(error: BaseException) -> bool:
-    """Returns true for a failure that the application or the SDK has chosen to raise."""
-    return isinstance(error, Permanent | Transient)
+    """Returns true for a failure that the application, the SDK or an agent's library has chosen to raise."""
+    return isinstance(error, (Permanent, Transient, *VERDICTS))
 
 
 def is_programming_error(error: BaseException) -> bool:
@@ -37,6 +41,14 @@ def marked_as_bug(reason: str, error: BaseException) -> str:
     """
     note: str = vars(decisive(error)).get(NOTE, "")
     return fitted(BUG_PREFIX + reason.removesuffix(note), REASON_BYTES_MAX - len(note)) + note
+
+
+def uncatchable_bugs(run: RunState) -> set[str]:
+    """Returns the bugs of bodies, except those that an earlier run has caught and followed with another step."""
+    records = run.journal.records
+    bugs = {name for name, record in records.items() if record.is_bug and record.kind == "failed"}
+    followed = run.fallbacks.last_inherited_step(without=bugs)
+    return {name for name in bugs if records[name].seq > followed}
 
 
 def is_uncaught_step_bug(run: RunState, error: BaseException) -> bool:
@@ -61,4 +73,4 @@ def resume_siblings(run: RunState, bug: StepBug) -> list[Entry]:
 def forget_bugs(run: RunState, bug: StepBug) -> list[Entry]:
     """Returns the entries that forget this run's bugs. Other failures stay, as does the timeout of a `receive`."""
     failed = run.fallbacks.without_handled({*bug.failed, *run.outcomes.undelivered()})
-    return forget_entries(filter(run.journal.has_bug, failed))
+    return forget_entries({*filter(run.journal.has_bug, failed), *uncatchable_bugs(run)})

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
-from functools import cache, partial
+from functools import partial
 from typing import Any, Generic, Unpack, overload
 
 from .. import _tracing
-from .._values import fitted, present
+from .._values import Json, fitted, present
 from ..actors.definition import A, Address, Args, MessageOptions, MethodOf, R
 from ..errors import StepFailed
 from ..task import ChildOptions, In, Out, Request, Task, as_task, child_options
@@ -125,6 +125,8 @@ class ChildSteps:
 
         An end of this execution without success cancels the child, unless it is `detached`. If the server refuses the
         child, awaiting it raises `StepFailed`. Otherwise this execution goes on, and `explain` and a finding name it.
+
+        Raises `ValueError` for an invalid payload or option.
         """
         task = as_task(task)
         build = partial(_child_request, task, payload, options)
@@ -156,28 +158,26 @@ class ChildSteps:
         if record and record.kind != "child" and isinstance(error := other_kind(full, record), Misuse):
             run.misuse(full, error)
         elif not record and not run.ending:
-            try:
-                request = build()
-                undo = build_undo and build_undo().body()
-                if (size := run.lease.codec._size(len(request.payload.data))) > VALUE_BYTES_MAX:
-                    raise ValueError(
-                        f"payload_too_large: the payload is {size} bytes, but the limit is {VALUE_BYTES_MAX}; "
-                        "store it elsewhere and pass a reference"
-                    )
-
-                child: dict[str, Any] = request.body() | ({"detached": True} if detached else {})
-                if trace := _tracing.current():
-                    child["policy"] = {"trace_context": trace, **child.get("policy", {})}
-                if not run.lease.has_steps_3 and request.options.keys() & {"group", "start_within", "start_by"}:
-                    run.lease.warn_once(None, _NEEDS_FORMAT_6)
-                # If this step was forgotten after it had created a child, name that child so that the server can reuse
-                # it.
-                former = run.journal.former_children.get(full) if run.lease.has_steps_2 else None
-                members = present(kind="spawn", name=full, child=child, of=former, undo=undo)
-                run.write(Entry(members, child_size=2 * size if undo else size, needs_now=request.needs_now))
-            except ValueError as fault:
-                run.write(run.refuse(full, fault))
+            run.write(self._entry(full, build(), build_undo and build_undo().body(), detached=detached))
         return Spawned(run, full, output)
+
+    def _entry(self, name: str, request: Request, undo: Json | None, *, detached: bool) -> Entry:
+        """Returns the `spawn` entry of a child, or the step's final error if the child is too large."""
+        run = self._run
+        if (size := run.lease.codec._size(len(request.payload.data))) > VALUE_BYTES_MAX:
+            fault = f"payload_too_large: the payload is {size} bytes, but the limit is {VALUE_BYTES_MAX}"
+            return run.refuse(name, f"{fault}; store it elsewhere and pass a reference")
+
+        child: Json = request.body() | ({"detached": True} if detached else {})
+        if trace := _tracing.current():
+            child["policy"] = {"trace_context": trace, **child.get("policy", {})}
+        if not run.lease.has_steps_3 and request.options.keys() & {"group", "start_within", "start_by"}:
+            run.lease.warn_once(None, _NEEDS_FORMAT_6)
+
+        # If this step was forgotten after it had created a child, name that child so that the server can reuse it.
+        former = run.journal.former_children.get(name) if run.lease.has_steps_2 else None
+        members = present(kind="spawn", name=name, child=child, of=former, undo=undo)
+        return Entry(members, child_size=2 * size if undo else size, needs_now=request.needs_now)
 
     async def call(
         self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[ChildOptions]
@@ -267,8 +267,7 @@ class ChildSteps:
                 "an ask with an idempotency_key cannot have an undo, because other callers may rely on its result; "
                 "pass undo=None"
             )
-        if self._run.actor.activation:
-            self._run.actor.activation.check_ask(to)
+        self._run.actor.check_order(self._full(name), to)
         build = partial(to._posted, self._run.lease.codec, arguments=arguments)
         output = to._call(method, arguments)[0].output
         undoing = None if undo is None else partial(build, undo, options=present(lane=options.get("lane")))
@@ -292,8 +291,5 @@ class ChildSteps:
     def tell(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, **options: Any) -> Spawned[Any]:  # type: ignore[misc]
         """Sends an actor a message exactly once, as a detached child. Awaiting it waits until that is stored."""
         self._run.actor.forbid("steps.tell would send the message even if the actor method later fails; use self.tell")
-        # Nobody may await the child, so a wrong argument is raised here.
-        build = cache(partial(to._posted, self._run.lease.codec, method, arguments, options))
-        if self._full(name) not in self._run.journal.records:
-            build()
+        build = partial(to._posted, self._run.lease.codec, method, arguments, options)
         return self._spawn(name, Any, build, detached=True, is_message=True)

@@ -21,6 +21,11 @@ from .entries import Entry, Misuse, Need, Source, other_kind
 from .journal import NAME_BYTES_MAX, Journal, Place
 from .state import RunState
 
+_LOOKS_LIKE_TIMEOUT = (
+    "a message without a value would look the same as the timeout; "
+    "pass receive a default for the timeout, or default=None to treat both alike"
+)
+
 
 class Won(NamedTuple):
     """The `name` of the branch that `Steps.first` has chosen. `value` is its message or result; a timer has `None`."""
@@ -43,6 +48,8 @@ class Branch:
     """The time as it is stored. Without it, `when` is read once the timer is new."""
     when: When = 0
     """The duration or the end of a timer."""
+    needs_value: bool = False
+    """True if the handler could not tell a message without a value from a timeout."""
 
 
 def timer(when: When) -> Branch:
@@ -172,11 +179,13 @@ class Choice:
         """Queues the choice. For a message, the entry's `of` is the message's position, which marks it as taken."""
         run = self._run
         entry = Entry({"kind": "result", "name": self._name}, encode(label))
-        if self._branches[label].kind == "message":
+        if (branch := self._branches[label]).kind == "message":
             entry.members["of"] = seq
             run.choices.add(seq)
             try:
-                decode(run.journal.messages[seq][1], self._branches[label].returns)
+                if decode(run.journal.messages[seq][1], branch.returns) is None and branch.needs_value:
+                    run.misuse(self._name, _LOOKS_LIKE_TIMEOUT)
+                    return
             except Misfit as error:
                 # A sender's mistake fails this step alone, and the next message can be taken.
                 entry.value = encode({"unreadable": f"the message does not match its type: {error}"})

@@ -18,8 +18,8 @@ from .state import RunState
 async def close(run: RunState, name: str, topic: str, returns: Any) -> list[bytes | None]:
     """Closes a topic, and takes each of its untaken messages as the step `name/seq`.
 
-    The step of an unreadable message takes nothing. It is still stored, so that later runs skip the message too. Under
-    `on_bug="park"`, the execution instead waits for code that can decode the message.
+    The step of an unreadable message takes nothing. It is still stored, so that later runs skip the message too. That
+    needs `on_bug="fail"`. By default, the execution waits for code that can decode the message.
     """
     journal = run.journal
 

@@ -17,7 +17,7 @@ from .._worker.outcome import GIVE_BACK, Report, failed, later
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from .bugs import forget_bugs, resume_siblings
 from .cache import catch_up, read
-from .ending import log_leftovers, log_other_path
+from .ending import log_other_path, log_unread_messages, unless_effect_is_left
 from .entries import Ending, Entry, Misuse, Parked, Restart, StepBug
 from .forget import forget_failures
 from .parking import Parking
@@ -44,7 +44,7 @@ async def drive(run: RunState) -> Ending:
     driver = _Driver(run)
     lease = run.lease
     try:
-        ending = await driver.advance()
+        ending = unless_effect_is_left(run, await driver.advance())
         if isinstance(ending, Misuse):
             cause = "has a failed step" if isinstance(ending, StepBug) else "misuses steps"
             lease.log.error("%s %s, so it is parked until you deploy a fix: %s", lease.id, cause, ending)
@@ -60,7 +60,7 @@ async def drive(run: RunState) -> Ending:
             log_other_path(run)
         elif isinstance(ending, Report) and ending.is_success:
             log_other_path(run)
-            log_leftovers(run)
+            log_unread_messages(run)
 
         if isinstance(ending, Parked):
             lease.interrupt("parked")

@@ -1,27 +1,38 @@
-"""Logs what a run leaves behind when it parks or completes.
+"""Checks what a run leaves behind when it parks or completes.
 
-These are warnings about likely mistakes that the SDK cannot fix: an effect that will not be undone, unread messages, or
-a run that took another path than an earlier one.
+An effect that nothing would undo parks the execution. Unread messages, and a run that took another path than an earlier
+one, are only logged.
 """
 
 from __future__ import annotations
 
-from .entries import DEFAULTS, INNER, SAVED_WAIT
+from .._worker.outcome import Report
+from .entries import DEFAULTS, INNER, SAVED_WAIT, Ending, Misuse, Restart
 from .state import RunState
 
 
-def log_leftovers(run: RunState) -> None:
-    """Warns if a handler completes with unread messages, or without an abandoned step that took effect after all."""
-    lease = run.lease
-    records = run.journal.records
-    for name in run.journal.given_up.keys() | run.abandoned.steps():
-        if name in records and records[name].has_undo:
-            fault = (
-                "which took effect after the handler stopped waiting for it; "
-                "its undo will not run, so reverse it yourself"
-            )
-            lease.log.warning("%s is completing without step %r, %s", lease.id, name, fault)
+def unless_effect_is_left(run: RunState, ending: Ending) -> Ending:
+    """Turns a completion or a restart into a park if an abandoned step took effect, and nothing has reversed it.
 
+    That is a step with an undo which the handler has cancelled, or which has lost a race. An open ask counts too,
+    because it is going to run. Call this when all entries of the run are stored.
+    """
+    if not (isinstance(ending, Restart) or (isinstance(ending, Report) and ending.is_success)):
+        return ending
+
+    records = run.journal.records
+    abandoned = run.journal.given_up.keys() | run.outcomes.unseen()
+    left = {name for name in abandoned if name in records and records[name].has_undo and not records[name].failure}
+    left -= {name for record in records.values() for name in record.reverses}
+    if not left:
+        return ending
+    remedy = "reverse it in a step with undoes, or cancel the execution to run its undos"
+    return Misuse(f'step "{min(left)}" took effect after the handler stopped waiting for it; {remedy}')
+
+
+def log_unread_messages(run: RunState) -> None:
+    """Warns if a handler completes with unread messages."""
+    lease = run.lease
     for topic, count in run.journal.untaken_counts().items():
         remedy = "call steps.close to receive them and reject later ones"
         lease.log.warning(

@@ -23,10 +23,13 @@ SAVED_WAIT = "leasehold.wait/"
 """The prefix under which a wait's outcome is saved if the run has not reached that wait. The step's key follows."""
 
 DEFAULTS = "leasehold.defaults"
-"""The name of the result that keeps the unstable defaults of an actor's state for later runs of a message."""
+"""Names the result that keeps the generated defaults of an actor's state, and begins the names of those of values."""
 
 INNER = "leasehold.inner/"
 """Begins the names of the results that an agent stores from the body of a step."""
+
+FAIL_ON_PURPOSE = "deploy a fix or cancel the execution, and raise Permanent to fail on purpose"
+"""The advice that comes with each park for a bug."""
 
 Source = tuple[str, str]
 """What can end a wait: `sleep`, `error` or `spawn` with the name of a step, or `message` with a topic."""
@@ -105,11 +108,37 @@ class Misuse(BaseException):
 
 
 class StepBug(Misuse):
-    """An uncaught bug of a step. `failed` has the failed steps that the handler has just seen."""
+    """The bug of a step. `failed` has the failed steps that the handler has just seen."""
 
-    def __init__(self, reason: str, failed: Sequence[str]) -> None:
-        super().__init__(f"a step needs a code fix: {reason}")
+    def __init__(self, reason: str, failed: Sequence[str] = ()) -> None:
+        super().__init__(f"a step needs a code fix; {FAIL_ON_PURPOSE}: {reason}")
         self.failed = frozenset(failed)
+
+
+class Unstored(Misuse):
+    """A body has run, and left no stored outcome. The park has no timer, because another run would repeat it."""
+
+    _REMEDY = "deploy a fix, then run `leasehold promote ID --now` to repeat the step with the same key"
+
+    @classmethod
+    def result(cls, step: str, reason: object) -> Unstored:
+        fault = f'step "{step}" has taken effect, but its result cannot be stored: {_shortened(reason)}'
+        return cls(f"{fault}; {cls._REMEDY}; cancelling will not undo the step")
+
+    @classmethod
+    def child(cls, reason: object) -> Unstored:
+        remedy = "deploy a fix, then run `leasehold promote ID --now` to repeat it"
+        return cls(f"the handler has run, but its result cannot be stored; {remedy}: {_shortened(reason)}")
+
+    @classmethod
+    def bug(cls, step: str, reason: str) -> Unstored:
+        fault = f'step "{step}" has a bug and allows no retry: {_shortened(reason)}'
+        return cls(f"{fault}; {cls._REMEDY}, or cancel the execution")
+
+
+def _shortened(reason: object) -> str:
+    """Leaves room for the step's name and the remedy in a stored error."""
+    return fitted(str(reason), REASON_BYTES_MAX - 512)
 
 
 @dataclass(frozen=True)
@@ -128,6 +157,13 @@ class Parked:
 
 
 Ending = Report | Misuse | Restart | Rerun | Parked
+
+
+class Halt(BaseException):
+    """Ends the run from within a try, and stores no error."""
+
+    def __init__(self, ending: Ending) -> None:
+        self.ending = ending
 
 
 def other_kind(name: str, record: Record) -> StepFailed | Misuse:

@@ -8,7 +8,7 @@ To *give up* a step is to stop awaiting it. An entry's `seq` is its position in 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from .._values import FALLBACK, decode, encode
@@ -40,6 +40,11 @@ class Fallbacks:
         self._last_marker: str | None = None
         self._inherited_step = run.journal.last_step
         """The `seq` of the last step that an earlier run has stored."""
+        self._reversals: dict[str, str] = {}
+        """The steps with `undoes` that this run has started, each with the step that it reverses."""
+
+    def note_reversal(self, name: str, undone: str) -> None:
+        self._reversals[name] = undone
 
     def note_call(self, name: str, failed: Sequence[str]) -> None:
         """Notes that the handler calls this step, which is a fallback after `failed` steps or a cancelled step."""
@@ -81,14 +86,25 @@ class Fallbacks:
         uncalled = (name for name in steps if name not in run.names)
         return max([self.last_uncalled_marker(), *(records[name].seq for name in uncalled)])
 
+    def last_inherited_step(self, *, without: Container[str]) -> int:
+        """Returns the `seq` of the last step that an earlier run has stored, or 0."""
+        stored = (record.seq for name, record in self._journal.records.items() if name not in without)
+        return max((seq for seq in stored if seq <= self._inherited_step), default=0)
+
     def without_handled(self, failed: set[str]) -> set[str]:
         """Removes the failures after which an earlier run has started a step that this run has not called."""
         fallback = self.last_uncalled_step()
         return {name for name in failed if not 0 < self._failed_at(name) < fallback}
 
     def without_compensated(self, failed: set[str]) -> set[str]:
-        """Removes the failures after which a step has reversed earlier work. The failed step may rely on that work."""
-        reversals = self._journal.reversals()
+        """Removes the failures after which a step has reversed earlier work. The failed step may rely on that work.
+
+        A reversal that has failed counts too, because it may only have lost its response.
+        """
+        records = self._journal.records
+        tried = [pair for pair in self._reversals.items() if all(name in records for name in pair)]
+        reversals = [range(records[undone].seq, records[name].seq) for name, undone in tried]
+        reversals += self._journal.reversals()
         return {name for name in failed if not any(self._failed_at(name) in entries for entries in reversals)}
 
     def was_followed(self, name: str) -> bool:

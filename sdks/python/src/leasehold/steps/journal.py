@@ -237,7 +237,7 @@ class Journal:
             case "sleep" if name:
                 self._store(name, Record("sleep", seq, 0, wake_at=entry["wake_at"]))
             case "spawn" if name and entry.get("undoes") is None:
-                self._store(name, Record("child", seq, 0, child_id=entry["child_id"]))
+                self._store(name, Record("child", seq, 0, child_id=entry["child_id"], has_undo="undo" in entry))
             case "spawn" if name in self.records and self.records[name].seq == entry.get("undoes"):
                 self._undone[entry["undoes"]] = self.records[name], self.generation(name)
                 self._forget(name)  # The step runs again, unless `kept` follows.

@@ -4,9 +4,9 @@ A branch whose outcome is known queues for a *turn*, the permission to return it
 the handler is *quiet*, meaning that none of its branches can move. Bodies start when no outcome is left and no final
 error is on its way. A handler without branches takes no turns.
 
-A failure waits for running bodies. A failure is *inherited* if an earlier attempt stored it, and that attempt's worker
+A failure waits for running bodies. An outcome is *inherited* if an earlier attempt stored it, and that attempt's worker
 may have died in the middle of a shielded body. So shielded bodies start first, and their undos get stored. Their
-results will follow the failure in the journal, so the failure still wins a race.
+results will follow the outcome in the journal, so the outcome still wins a race.
 
 A *branch* is one of the handler's asyncio tasks or threads. A body is *shielded* if it has an undo or a transaction, or
 reverses a step, so that its result must be stored. An outcome's *place* is its position in the journal.
@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .._values import FALLBACK
 from .awaits import awaited_by
-from .entries import INNER
+from .entries import DEFAULTS, INNER
 from .journal import Place
 
 if TYPE_CHECKING:
@@ -139,7 +139,7 @@ class Order:
                 if not turn or run.ending or self._storing:
                     return
 
-                is_inherited = turn.is_failure and turn.place[0] <= self._inherited
+                is_inherited = turn.place[0] <= self._inherited
                 if is_inherited and self._start_shielded():
                     continue
                 # Raising a failure beside a body could cut that sibling short.
@@ -152,7 +152,7 @@ class Order:
                     self._shielded.clear()
                     while self._earliest():
                         heapq.heappop(self._turns).served.set_result(None)
-                elif self._must_wait(turn, is_inherited=is_inherited):
+                elif self._must_wait(turn, is_inherited=is_inherited and turn.is_failure):
                     await asyncio.sleep(PAUSE)
                 else:
                     heapq.heappop(self._turns).served.set_result(None)
@@ -223,7 +223,7 @@ class Order:
     def _uncalled(self) -> list[tuple[int, str]]:
         """The stored steps that `_follows_a_busy_branch` has not checked yet, with the earliest one last."""
         records = self._run.journal.records.items()
-        steps = ((record.seq, name) for name, record in records if not name.startswith((INNER, FALLBACK)))
+        steps = ((record.seq, name) for name, record in records if not name.startswith((DEFAULTS, INNER, FALLBACK)))
         return sorted(steps, reverse=True)
 
     def _follows_a_busy_branch(self, turn: _Turn) -> bool:

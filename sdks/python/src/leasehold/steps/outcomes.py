@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, TypeVar
 from ..errors import StepFailed
 from .entries import Need
 from .journal import Place
+from .losers import Losers
 from .order import START
 
 if TYPE_CHECKING:
@@ -30,6 +31,11 @@ class Outcomes:
         self._journal = run.journal
         self._undelivered: dict[str, int] = {}
         """The awaited names, each with a ticket that gives the order of the calls. A cancelled call stays here."""
+        self._losers = Losers(run.branches)
+
+    def unseen(self) -> set[str]:
+        """Returns the steps whose outcome the handler has not received, or only in a branch that it ignores."""
+        return {*self._undelivered, *self._losers.steps()}
 
     def undelivered(self) -> Iterable[str]:
         return self._undelivered.keys()
@@ -64,6 +70,7 @@ class Outcomes:
             run.actor.note_step_returned()
 
         self._undelivered.pop(name, None)
+        self._losers.note_delivery(name)
         run.failures.note_success()
         return value
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from .._values import Json, present
 from ..errors import Refused
-from .entries import Entry, Misuse, error_entry
+from .entries import Entry, Misuse, Unstored, error_entry
 from .state import RunState
 
 AWAITED_MAX = 10
@@ -42,13 +42,19 @@ def next_write(run: RunState, *, is_quiet: bool) -> Write | None:
     return Write(entries, park) if entries or park or run.writes.is_journal_missing else None
 
 
+def misuse_pause_ms(earlier: int) -> int:
+    """Returns the pause after a misuse or a bug, which doubles with each `earlier` one in a row up to an hour."""
+    return min(1000 << min(earlier, 16), 3_600_000)
+
+
 def misuse_write(run: RunState, misuse: Misuse, forgets: list[Entry]) -> Write:
     """Returns the write that records a misuse and parks until new code may have been deployed.
 
-    No entry ends this park, only its time, which doubles with each misuse up to an hour.
+    No entry ends this park, only its time or an operator.
     """
     entry = error_entry(None, str(misuse), "step_misused")
-    entry.members["sleep_ms"] = min(1000 << min(run.journal.misuses, 16), 3_600_000)
+    if not isinstance(misuse, Unstored):
+        entry.members["sleep_ms"] = misuse_pause_ms(run.journal.misuses)
     return Write([*forgets, entry], {"until_length": 2**64 - 1, "waits_for": [{"kind": "error", "name": ""}]})
 
 
@@ -91,11 +97,13 @@ def wake_at(run: RunState) -> int | None:
 
 
 def refuse(run: RunState, entries: list[Entry], refusal: Refused) -> bool:
-    """Narrows a refused write down to one entry, and fails the step of that entry. Returns false if it has no step."""
+    """Narrows a refused write down to one entry, and fails or parks its step. Returns false if it has no step."""
     if len(entries) > 1:
         run.writes.retry_one_by_one(entries)
     elif not entries or entries[0].members["kind"] == "gave_up" or not (name := entries[0].members.get("name")):
         return False
+    elif entries[0].members["kind"] == "result" and "took_ms" in entries[0].members:
+        run.end(Unstored.result(name, refusal))
     elif entries[0].members.get("category") == "step_refused":
         run.end(Misuse(f'neither the result nor the error of step "{name}" can be stored: {refusal}'))
     else:

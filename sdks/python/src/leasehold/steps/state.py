@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, NoReturn, TypeVar
 
-from .._values import Json, Misfit, decode, fitted
+from .._values import Json, Misfit, fitted
 from .._worker.lease import Lease
 from .._worker.outcome import GIVE_BACK
 from .._worker.threads import in_thread, users_line
@@ -22,7 +22,8 @@ from .abandoned import Abandoned
 from .actor_run import ActorRun
 from .bodies import Bodies
 from .branches import Branches, current_body
-from .entries import CALM, Ending, Entry, Misuse, Need, error_entry
+from .defaults import Defaults
+from .entries import CALM, Ending, Entry, Misuse, Need, Unstored, error_entry
 from .failures import Failures
 from .fallbacks import Fallbacks
 from .journal import NAME_BYTES_MAX, Journal, Record
@@ -93,6 +94,7 @@ class RunState:
         self.fallbacks = Fallbacks(self)
         self.abandoned = Abandoned(self)
         self.actor = ActorRun(self)
+        self.defaults = Defaults(self)
 
     def start(self, handler: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Starts the handler in a new asyncio task, and connects the lease's callbacks to this run."""
@@ -105,8 +107,12 @@ class RunState:
         return task
 
     def end(self, ending: Ending) -> None:
-        """Ends the run once its bodies have ended and its entries are stored. The first cause counts."""
-        self.ending = self.ending or ending
+        """Ends the run once its bodies have ended and its entries are stored.
+
+        The first cause counts, except that an unstored result replaces the handler's outcome, which ignores the effect.
+        """
+        replaces = isinstance(ending, Unstored) and not self.is_over and self.ending is not GIVE_BACK
+        self.ending = ending if replaces else self.ending or ending
         self.changed.set()
 
     def close(self) -> None:
@@ -149,6 +155,7 @@ class RunState:
         self.fallbacks.note_call(name, self.failures.seen)
         self.failures.note_handled()
         self.actor.note_step_called()
+        self.defaults.queue()
 
         is_new = self.names.reserve(name)
         if not 1 <= (size := len(name.encode(errors="replace"))) <= NAME_BYTES_MAX or fitted(name, size) != name:
@@ -211,10 +218,12 @@ class RunState:
         """Waits until no body runs."""
         await self.until("", lambda: CALM if self.bodies else None)
 
-    async def decode(self, name: str, value: bytes | None, declared: Any, remedy: str) -> Any:
+    async def decode(self, name: str, value: bytes | None, declared: Any, remedy: str, index: int = 0) -> Any:
         """Reads a stored value. One that does not fit is misuse."""
         try:
-            return decode(value, declared)
+            return self.defaults.read(value, declared, name, index)
+        except Misuse as misuse:
+            self.misuse(name, misuse)
         except Misfit as error:
             self.misuse(name, f"the stored value does not match its type ({error}); {remedy}")
         return await self.halt(GIVE_BACK)

@@ -23,9 +23,10 @@ from .._worker.outcome import GIVE_BACK, later
 from .._worker.threads import invoke
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..wait import Resumed, Wait, Waitpoint, outcome_of
-from .entries import SAVED_WAIT, Entry, Need, Parked
+from .entries import SAVED_WAIT, Entry, Halt, Need, Parked
+from .results import result_of
 from .state import RunState
-from .tries import Halt, Step, Tries, step_of, storable
+from .tries import Step, Tries, step_of
 
 PENDING_MS = 3_600_000
 """The life of a waitpoint that is made before its suspension."""
@@ -48,6 +49,20 @@ async def _read_last(lease: Lease) -> Json | None:
         if refusal.status != 404:
             raise
         return None
+
+
+async def has_begun(run: RunState, name: str) -> bool:
+    """Returns true if an earlier run has suspended the execution for the wait `name`."""
+    pointer = step_of(run, name).key()
+    if name in run.journal.records or SAVED_WAIT + pointer in run.journal.records:
+        return True
+
+    lease = run.lease
+    try:
+        last = lease.task["suspension"] if "suspension" in lease.task else await _read_last(lease)
+    except LeaseholdError as error:
+        await run.halt(later(lease, f"cannot read the execution's suspension: {error}"))
+    return (last or {}).get("continuation_metadata_pointer") == pointer
 
 
 def _save_outcome(run: RunState, suspension: Json) -> None:
@@ -133,7 +148,7 @@ class Suspension:
             raise kind(str(refusal), category="wait_refused") from None
         if outcome is None:
             raise Transient("the signals that ended the wait are no longer stored", category="wait_refused")
-        return storable(outcome, Any, self._lease.codec)
+        return result_of(outcome, Any, self._lease, self._name)
 
     async def _suspend(self, pointer: str) -> Json | None:
         """Ends the run. If signals end the wait first, returns its suspension instead."""

@@ -21,10 +21,11 @@ from .._values import Encoded
 from .._worker.outcome import GIVE_BACK
 from .._worker.threads import in_thread, invoke, is_called_from_thread
 from ..errors import Delay, Permanent
-from .entries import Misuse
+from .entries import Halt, Misuse
 from .proof import NoTransaction, PostgresProof, Proof, SqliteProof
+from .results import result_of
 from .state import RunState
-from .tries import Halt, Step, Tries, result_of
+from .tries import Step, Tries
 
 T = TypeVar("T")
 
@@ -46,6 +47,10 @@ def _states(error: BaseException) -> set[str | None]:
 def _ended_by_body() -> Permanent:
     """Returns a final error, because a retry would repeat what such a body has committed."""
     return Permanent("the body of transact must not commit or roll back", category="step_refused")
+
+
+def _rolled_back(step: str, reason: object) -> Misuse:
+    return Misuse(f'step "{step}": the transaction was rolled back, because its result cannot be stored: {reason}')
 
 
 class Transaction:
@@ -111,7 +116,7 @@ class Transaction:
         async with transaction(self._database) as sql:
             proof = self._proof(sql, step)
             if not (value := await self._fence(proof, step)):
-                value = result_of(await self._call_body(proof), self._returns, self._lease, step.name)
+                value = result_of(await self._call_body(proof), self._returns, self._lease, step.name, _rolled_back)
                 await proof.store(value.data.decode())
                 # The body has outlasted its grace period, or the worker is shutting down. The undos or the next try may
                 # have begun, so roll back.

@@ -25,18 +25,28 @@ from typing import Any, NamedTuple
 
 from .. import _current, _tracing
 from .._options import retried_as
-from .._values import Duration, Encoded, Misfit, decode, encode, ms
+from .._values import Duration, Encoded, decode, ms
 from .._worker.frames import Output, output
-from .._worker.lease import Lease, is_for_content
+from .._worker.lease import is_for_content
 from .._worker.outcome import GIVE_BACK, decisive, failed_under, later, leaves
 from .._worker.threads import invoke, users_line
-from ..codec.envelope import Codec
 from ..errors import Delay, LeaseholdError, Permanent, Transient
 from ..task import STEP_RETRIES, Backoff, Child, StepDefaults, check_step_options
 from .body import Body, Outcome
 from .branches import current_body
-from .bugs import is_programming_error, marked_as_bug
-from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Need, Rerun, error_entry, other_kind
+from .bugs import is_programming_error, marked_as_bug, uncatchable_bugs
+from .entries import (
+    CALM,
+    Entry,
+    Halt,
+    Misuse,
+    Need,
+    Rerun,
+    StepBug,
+    Unstored,
+    error_entry,
+    other_kind,
+)
 from .journal import TIMED_OUT
 from .keys import KeySeed, key_of
 from .parking import hold_max, spare_time
@@ -79,38 +89,6 @@ class StepOptions(StepDefaults, total=False):
     """Makes the child that reverses the step's result if the execution ends without success."""
     undoes: str | tuple[object, ...]
     """The name of an earlier step that this one reverses. Its undo is dropped together with storing this result."""
-
-
-class Halt(BaseException):
-    """Ends the run from within a try, and stores no error."""
-
-    def __init__(self, ending: Ending) -> None:
-        self.ending = ending
-
-
-def storable(value: Any, declared: Any, codec: Codec) -> Encoded:
-    """Encodes a value that every run can read. Raises the final error of any other."""
-    try:
-        encoded = encode(value, declared)
-        if not encoded.is_json and declared is not bytes:
-            raise Misfit("the step returned bytes, but is not declared to return them; pass returns=bytes to the step")
-        if (size := codec._size(len(encoded.data))) > VALUE_BYTES_MAX:
-            remedy = "store it elsewhere and pass a reference"
-            raise Misfit(f"payload_too_large: it is {size} bytes, but the limit is {VALUE_BYTES_MAX}; {remedy}")
-        decode(encoded.data, declared)
-    except Misfit as error:
-        raise Permanent(f"the value cannot be stored: {error}", category="step_refused") from None
-    return encoded
-
-
-def result_of(value: Any, returns: Any, lease: Lease, name: str) -> Encoded:
-    """Encodes the result of a body, and warns if it will lose its class."""
-    encoded = storable(value, returns, lease.codec)
-    sample = value[0] if isinstance(value, list | tuple) and value else value
-    if returns is Any and not isinstance(sample, dict | list | tuple | str | int | float | None):
-        text = "%s gets the %s of step %r back as plain JSON; pass its type as returns="
-        lease.warn_once(type(sample), text, type(sample).__name__, name)
-    return encoded
 
 
 def step_of(run: RunState, name: str, retry_count: int = 0) -> Step:
@@ -166,6 +144,8 @@ class Tries:
         """Returns the stored result. `prepare` comes before each try, and may wait."""
         run = self._run
         name = self._name
+        if undone := self._options.get("undoes"):
+            run.fallbacks.note_reversal(name, undone)
         found = await run.outcomes.deliver(name, lambda: self._stored(body, prepare), lambda: run.journal.place(name))
         # The test kit can run the handler again after each new step, to expose code that differs between runs.
         if self._queued and run.settings.reruns:
@@ -182,10 +162,8 @@ class Tries:
                 if fault := self._fault_of_undoes():
                     run.misuse(self._name, fault)
                     await run.halt(GIVE_BACK)
-                if run.actor.activation:
-                    # Store the generated defaults of the actor's state, such as a random id, before a body can use
-                    # them.
-                    await run.until(self._name, run.actor.activation.unstored_defaults)
+                if run.defaults.unstored():
+                    await run.until(self._name, run.defaults.unstored)
 
                 if prepare:
                     run.fallbacks.mark()  # A wait may suspend only when no write is left.
@@ -228,6 +206,9 @@ class Tries:
         # `of` is set if the result took a message, so that it belongs to another kind of step.
         if record and record.kind == "result" and record.of is None:
             return record.value
+        if record and record.is_bug and record.failure and run.parks_on_bug and name in uncatchable_bugs(run):
+            run.end(StepBug(f'step "{name}": {record.failure[0]}'))
+            return CALM
         if record and record.kind != "backoff":
             raise other_kind(name, record)
         # The final entry exists, but is not stored yet.
@@ -396,8 +377,7 @@ class Tries:
                 entry.members["undo"] = request.body()
                 entry.child_size = len(request.payload.data)
             except Exception as error:
-                # Another try would repeat the effect, and fail here again.
-                raise Permanent(f"undo must return a valid Child: {error!r}", category="step_refused") from error
+                raise Halt(Unstored.result(self._name, f"undo must return a Child, but raised {error!r}")) from error
         return entry
 
     def _error(self, step: Step, error: BaseException) -> Outcome:
@@ -423,7 +403,12 @@ class Tries:
         entry = error_entry(step.name, report.arguments["failure_reason"], category)
 
         may_retry = report.arguments["failure_class"] == "transient"
-        if may_retry and not retried_as(decisive(error), category, options.get("retry_on", ())):
+        is_listed = retried_as(decisive(error), category, options.get("retry_on", ()))
+        is_bug = run.parks_on_bug and is_programming_error(error)
+        if is_bug and not (is_listed and options.get("retries", STEP_RETRIES)):
+            return Unstored.bug(step.name, entry.members["reason"])
+
+        if may_retry and not is_listed:
             run.lease.warn_once(
                 category,
                 "%s does not retry step %r, because retry_on does not include the error category %r",
@@ -432,16 +417,15 @@ class Tries:
             )
             may_retry = False
         if may_retry:
-            self._plan_next_try(step, error, entry)
+            self._plan_next_try(step, error, entry, is_bug=is_bug)
         return entry
 
-    def _plan_next_try(self, step: Step, error: BaseException, entry: Entry) -> None:
-        """Gives the entry a backoff while retries are left, or marks it as a bug for which the execution may park."""
+    def _plan_next_try(self, step: Step, error: BaseException, entry: Entry, *, is_bug: bool) -> None:
+        """Gives the entry a backoff while retries are left, or marks it as a bug for which the execution parks."""
         parked_steps = self._run.journal.parked_steps
         retries = self._options.get("retries", STEP_RETRIES)
         # Code that has fixed a bug gets all retries again.
         retries_used = step.retry_count - parked_steps.get(step.name, 0)
-        is_bug = self._run.parks_on_bug and retries > 0 and is_programming_error(error)
 
         # A step that has parked the execution before is marked at once, because its retries have already failed.
         if is_bug and (retries_used >= retries or step.name in parked_steps):

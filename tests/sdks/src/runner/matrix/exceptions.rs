@@ -7,7 +7,6 @@ use clap::ValueEnum;
 pub enum Treatment {
     Omit,
     AddRetries,
-    ParkOnBug,
 }
 
 /// An empty list matches every value of its dimension.
@@ -40,13 +39,6 @@ const EXCEPTIONS: &[Exception] = &[
         options: &[],
         treatment: Treatment::Omit,
         reason: "A handler without steps cannot receive a message. A new argument for an actor is a new payload.",
-    },
-    Exception {
-        events: &[Event::RolloutNewMessage],
-        works: &[],
-        options: &[],
-        treatment: Treatment::ParkOnBug,
-        reason: "By default, a message that does not decode fails its step. Only on_bug=park waits for new code.",
     },
     Exception {
         events: &[Event::RolloutNewPayload],

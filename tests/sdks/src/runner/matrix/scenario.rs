@@ -85,9 +85,6 @@ fn worker(cell: Cell) -> Value {
     if cell.work == Work::Actor {
         worker["actors"] = true.into();
     }
-    if exceptions::applies(Treatment::ParkOnBug, cell) {
-        worker["on_bug"] = "park".into();
-    }
     worker
 }
 

@@ -253,9 +253,11 @@ impl<'a> Courier<'a> {
                 continue;
             }
             let explain = self.node.about(&execution, "/explain").await?;
-            let warns = items(&explain["warnings"]).iter().any(|warning| warning["cause"] == "step_refused");
-            if warns && self.findings("step_refused").await?.iter().any(|found| found["kind"] == KIND) {
-                self.evidence.reports.push(Report { execution, explain: explain.to_string() });
+            for (list, cause) in [("warnings", "step_refused"), ("blockers", "step_unstored")] {
+                let is_shown = items(&explain[list]).iter().any(|one| one["cause"] == cause);
+                if is_shown && self.findings(cause).await?.iter().any(|found| found["kind"] == KIND) {
+                    self.evidence.reports.push(Report { execution: execution.clone(), explain: explain.to_string() });
+                }
             }
         }
         Ok(())

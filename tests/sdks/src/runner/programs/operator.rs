@@ -65,7 +65,8 @@ impl Operator<'_> {
         while let Some(id) = ids.pop() {
             let explain = match self.0.about(&id, "/explain").await {
                 // A child in another partition is unknown until its post has landed.
-                Err(fault) if fault.contains("not_found") && !takes_open => return Ok(None),
+                Err(fault) if fault.contains("not_found") && takes_open => continue,
+                Err(fault) if fault.contains("not_found") => return Ok(None),
                 answer => answer?,
             };
             if !is_settled(&explain) && !takes_open {
@@ -92,12 +93,13 @@ impl Operator<'_> {
         Ok(ids)
     }
 
-    /// Replays an execution as `explain` advises.
+    /// Replays an execution from the step that `explain` names. Without one, it forces a plain replay, whose
+    /// warnings then name the steps that may build on reversed work.
     pub async fn replay(self, id: &str, end: &End, at: u64) -> Verdict<Replay> {
         let from = end.explain["replay_from"]["seq"].as_u64();
         let answer = match from {
             Some(from) => self.post(id, "steps/replay", json!({"from": from})).await?,
-            None => self.post(id, "replay", json!({})).await?["Replayed"].take(),
+            None => self.post(id, "replay", json!({"force": true})).await?["Replayed"].take(),
         };
         let is_repeated = |entry: &&Value| {
             let is_step = matches!(entry["kind"].as_str(), Some("result" | "spawn")) && entry["undoes"].is_null();

@@ -2,9 +2,9 @@
 
 use super::operator::{Operator, text};
 use super::site::{Question, Site};
-use crate::proof::ledger::Call;
+use crate::proof::ledger::{Call, End};
 use crate::proof::program::{Body, CODE, Cue, Fault, Line, Program, SUCCESSOR, UNDONE, body, handler, is_send};
-use crate::proof::{Findings, Ledger, judge};
+use crate::proof::{Findings, Ledger, is_park_for_abandoned_step, judge};
 use crate::runner::server::items;
 use crate::runner::{Language, Verdict, brief};
 use serde_json::{Value, json};
@@ -150,11 +150,30 @@ impl<'a> Trial<'a> {
             {
                 self.ledger.ends = ends;
                 return self.judge().await;
+            } else if self.cancel_if_parked().await? {
+                active = Instant::now();
             } else if active.elapsed() > patience && self.questions.is_empty() {
                 return Err(format!("nothing has happened for {patience:?}"));
             }
         }
         Err("it runs in a circle".to_owned())
+    }
+
+    /// Cancels a program that has parked for an abandoned step, as its error advises. Returns true if it has.
+    async fn cancel_if_parked(&mut self) -> Verdict<bool> {
+        let ends = self.operator.ends(self.roots(), true).await?.unwrap_or_default();
+        let is_parked = |end: &End| {
+            let waits = items(&end.explain["blockers"]).iter().any(|blocker| blocker["cause"] == "step_misused");
+            waits && end.journal.iter().any(|entry| is_park_for_abandoned_step(&self.program.lines, entry))
+        };
+        let Some((parked, _)) = ends.iter().find(|(_, end)| is_parked(end)) else { return Ok(false) };
+
+        for id in [&self.ledger.root, parked] {
+            self.operator.try_to(id, "cancel", json!({})).await?;
+        }
+        self.ledger.is_cancelled = true;
+        self.findings.seen.insert("abandoned step");
+        Ok(true)
     }
 
     async fn judge(&mut self) -> Verdict {
@@ -168,7 +187,7 @@ impl<'a> Trial<'a> {
         if driver.driver.language == Language::Rust {
             let drops = driver.log.lines_with("dropped");
             for call in &mut ledger.calls {
-                let names = |line: &String| line.split([' ', '"', '=', '`']).any(|word| word == call.step);
+                let names = |line: &String| line.split([' ', '"', '=', '`', '\\']).any(|word| word == call.step);
                 call.is_dropped = drops.iter().any(|line| line.contains(uuid(&call.execution)) && names(line));
             }
         }

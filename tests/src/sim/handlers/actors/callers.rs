@@ -9,6 +9,7 @@ use leasehold_contract::{
     ActorMessage, EngineError, EngineResult, Executions, JsonText, PauseMailbox, PoisonChoice, PutActor, ReadActor,
     ReplayKeepingSteps, ResumeMailbox, Retention, SendToActor, Streams, TrimRetention, WatchActor,
 };
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_generators::Dice;
 use leasehold_sdk::DurableActor;
@@ -75,7 +76,14 @@ async fn cancel(bank: Arc<Bank>, engine: EngineHandle) -> EngineResult<()> {
 async fn replay(bank: Arc<Bank>, engine: EngineHandle) -> EngineResult<()> {
     bank.ledger.work(600).await;
     let Some(id) = bank.history().any_lost() else { return Ok(()) };
-    engine.replay_keeping_steps(ReplayKeepingSteps::new(id)).await.map(drop)
+    engine.replay_keeping_steps(forced(id)).await.map(drop)
+}
+
+/// Returns a replay that also repeats undone work, because the ledger must balance after that too.
+const fn forced(id: ExecutionId) -> ReplayKeepingSteps {
+    let mut replay = ReplayKeepingSteps::new(id);
+    replay.force = true;
+    replay
 }
 
 /// Adds a number to the edits of a wallet, under the hands of its worker.
@@ -122,7 +130,7 @@ async fn operate(bank: Arc<Bank>, engine: EngineHandle) -> EngineResult<()> {
         let paused = bank.history().paused();
         for (key, poison) in paused {
             if let Some(id) = poison.filter(|id| key != SKIPPING && !bank.history().asks_itself(*id)) {
-                engine.replay_keeping_steps(ReplayKeepingSteps::new(id)).await?;
+                engine.replay_keeping_steps(forced(id)).await?;
             } else {
                 let mut resume = ResumeMailbox::new(Wallet::NAME, key.to_string());
                 resume.poison = poison.map(|_| PoisonChoice::Skip);

@@ -82,7 +82,7 @@ async fn why_names_a_buried_node_and_points_at_the_store_once_all_leases_have_la
     let nodes = balanced(&store, 2).await;
     let end_lease = |label: &str| {
         let node = nodes.iter().find(|node| node["label"] == label).unwrap()["node"].as_str().unwrap();
-        server.command(&["HSET", "leasehold:{s}:leases7", node, "1 0"]).unwrap();
+        server.command(&["HSET", "leasehold:{s}:leases8", node, "1 0"]).unwrap();
     };
     let says = |why: &serde_json::Value, kind: &str, words: &str| {
         let mut reasons = why["reasons"].as_array().unwrap().iter();

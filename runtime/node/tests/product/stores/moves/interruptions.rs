@@ -74,7 +74,9 @@ async fn assert_closed(site: &Site, reason: &str) {
     serve.arg("serve").env_clear().envs(site.configured().variables).current_dir("/").kill_on_drop(true);
     let output = tokio::time::timeout(PATIENCE, serve.output()).await.unwrap().unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(1) && error.contains(reason), "{error}");
+    // A move also upgrades its source, so the last release may name the format instead.
+    let is_refused = [reason, "newer version", "does not admit this one"].iter().any(|cause| error.contains(cause));
+    assert!(output.status.code() == Some(1) && is_refused, "{error}");
 }
 
 /// Checks the target against the responses that the fixture has recorded for the source.

@@ -6,14 +6,13 @@ mod replicas;
 mod tags;
 mod work;
 
+use crate::stores::Configured;
 use crate::stores::fixtures::Site;
-use crate::stores::{Configured, assert_found};
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use leasehold::store_move::{Counts, Move, Progress};
 use leasehold::{PostgresOptions, RedisOptions, SqliteOptions};
 use leasehold_backend::transfer::Transfer;
-use leasehold_backend::upgrade::FORMAT;
 use leasehold_backend::{LoggedEvent, PAGE_MAX, StoreResult, SystemClock};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::record::RecordKind;
@@ -163,13 +162,13 @@ async fn round_trip(first: Site) -> (Site, Site) {
 
 #[tokio::test]
 async fn every_row_survives_a_move_through_all_stores() {
-    let fixture = format!("format-{FORMAT}");
-    let first = filled(Site::sqlite(), &fixture);
+    let fixture = "format-7";
+    let first = filled(Site::sqlite(), fixture);
     work::add(&first, 0).await;
 
     let (first, last) = round_trip(first).await;
     assert_same_rows(&first, &last).await;
-    last.check(&fixture, last.serve_with_keys().await).await;
+    last.check(fixture, last.serve_with_keys().await).await;
 
     at_full_size(vec![
         stores_of_older_formats_move_and_finish_their_work().boxed_local(),
@@ -205,20 +204,4 @@ fn the_copy_knows_every_kind_of_kept_record() {
     let mut all: Vec<_> = (0..=u8::MAX.into()).filter_map(variant).collect();
     all.sort();
     assert_eq!((0..=u8::MAX).filter_map(RecordKind::from_byte).collect::<Vec<_>>(), all);
-}
-
-#[tokio::test]
-async fn a_store_url_without_its_kind_causes_a_warning() {
-    // The folder is no file, so the server stops right after its warning.
-    let folder = tempfile::tempdir().unwrap();
-    let plain = Configured::on("sqlite", &[("STORE__PATH", folder.path().to_str().unwrap())]);
-    assert!(!plain.run(&["serve"]).await.notes.contains("not used"));
-
-    for kind in ["postgres", "redis"] {
-        let store = plain.with(&format!("STORE__{}__URL", kind.to_uppercase()), &format!("{kind}://unused.invalid"));
-        let warning = format!("store.{kind}.url is set but not used");
-        fails(&store, &["serve"], &warning).await;
-        fails(&store, &["migrate"], &warning).await;
-        assert_found(&store.diagnosis("config", &[]).await, "warning", &warning);
-    }
 }

@@ -190,14 +190,11 @@ async fn a_database_that_cannot_hold_all_text_is_rejected_before_the_freeze() {
 }
 
 #[tokio::test]
-async fn a_move_to_a_server_without_persistence_warns_first() {
-    let (source, target) = (Site::sqlite(), Site::valkey());
+async fn a_move_to_a_server_without_an_append_only_file_is_rejected() {
+    let settings = vec![("appendonly".to_owned(), "no".to_owned())];
+    let target = leasehold_services::Redis::start(&leasehold_services::RedisConfig { settings, ..Default::default() });
+    let (source, target) = (Site::sqlite(), target.unwrap());
     source.configured().done(&["migrate"]).await;
 
-    let ended = source.configured().run(&["migrate", "--to", &url(&target)]).await;
-    let first = ended.notes.lines().next().unwrap();
-    assert!(
-        ended.code == Some(0) && first.starts_with("warning: ") && first.contains("no append-only file"),
-        "{ended:?}"
-    );
+    rejected(&source, &target.url(), "no append-only file").await;
 }

@@ -52,10 +52,16 @@ async fn churn(address: &str, engine: &HttpEngine, entropy: &SeededEntropy, know
             continue;
         }
         if *has_ended {
-            engine.replay_execution(ReplayExecution { execution_id, requested_by: None, reason: None }).await.unwrap();
+            engine.replay_execution(ReplayExecution::new(execution_id)).await.unwrap();
         } else {
             let source = CommandSource::OperatorOverride;
-            let cancel = CancelExecution { execution_id, reason: "over".to_owned(), source, fence: FenceTriple::NONE };
+            let cancel = CancelExecution {
+                execution_id,
+                reason: "over".to_owned(),
+                source,
+                fence: FenceTriple::NONE,
+                if_replays: None,
+            };
             engine.cancel_execution(cancel).await.unwrap();
         }
         *has_ended = !*has_ended;

@@ -5,7 +5,7 @@ use super::{MARK, codec, vectors};
 use crate::engine::durable::{ACT, Done, List, PUSH, REJECTS, push};
 use crate::engine::rig::Rig;
 use crate::engine::steps::{Ended, ok};
-use leasehold_contract::{ActorSnapshot, JsonText, PutActor, ReadActor, Reads, Streams};
+use leasehold_contract::{ActorSnapshot, Controls, GetSchedule, JsonText, PutActor, ReadActor, Reads, Streams};
 use leasehold_sdk::codec::{Codec, Encryption, Reencrypted, Store};
 use leasehold_sdk::{
     AskError, Client, Data, DurableActor, Frames, HandlerError, Issued, Json, Me, Remind, Schedule, Steps, Wait,
@@ -145,4 +145,27 @@ async fn each_value_of_an_execution_counts_for_its_key() {
     let usage = rig.client.codec_usage().await.unwrap();
     assert_eq!(names.map(|name| usage.keys[name]), [2, 1, 5]);
     assert_eq!(usage.places["worker"].len(), 2);
+}
+
+#[tokio::test]
+async fn reencrypt_skips_a_schedule_that_is_edited_or_deleted_meanwhile() {
+    for edited in [None, Some("0 0 1 1 *")] {
+        let rig = Rig::start().await;
+        let shelf = Shelf::new(&rig);
+        let [old, new] = ["old", "new"].map(|key| rig.client.clone().codec(codec(key).store(shelf.clone())));
+        old.put_schedule(Schedule::cron("report", "0 0 29 2 *").submit("t", &"x".repeat(40_000))).await.unwrap();
+
+        // The payload's object is read after the schedule.
+        shelf.interrupt_after(0, async move {
+            match edited {
+                Some(cron) => old.put_schedule(Schedule::cron("report", cron).submit("t", &1)).await.unwrap(),
+                None => old.schedule("report").delete().await.unwrap(),
+            };
+        });
+        let done = new.reencrypt().await.unwrap();
+        assert_eq!((done.schedules, done.skipped), (0, vec!["schedule default/report".to_owned()]));
+
+        let stored = rig.engine.get_schedule(GetSchedule::new("report")).await.unwrap().schedule;
+        assert_eq!(stored.and_then(|view| view.cron).as_deref(), edited);
+    }
 }

@@ -4,7 +4,6 @@ use super::shelf::Shelf;
 use super::{codec, vectors};
 use crate::engine::rig::Rig;
 use leasehold_contract::{Operator, Reads};
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_sdk::codec::{Codec, Encryption, Layer};
 use serde_json::{Value, json};
@@ -81,9 +80,8 @@ async fn a_flow_keeps_the_digest_that_format_5_has_stored() {
         create.input_payload = payload.into();
         create.payload_encoding = None;
         create.policy_json = None;
-        assert_eq!(spec.digests(Format::FIVE)[0], released, "{payload}");
-        assert!(spec.digests(Format::NEWEST).contains(&released), "{payload}");
+        assert!(spec.digests().contains(&released), "{payload}");
         // A newer SDK adds a digest to the envelope, and must still find this flow.
-        assert!(!payload.ends_with("}}") || spec.digests(Format::NEWEST)[0] == released, "{payload}");
+        assert!(!payload.ends_with("}}") || spec.digests()[0] == released, "{payload}");
     }
 }

@@ -4,6 +4,7 @@ use super::shelf::Shelf;
 use crate::engine::durable::{List, PUSH, push};
 use crate::engine::rig::Rig;
 use leasehold_contract::{JsonText, PutActor, ReadActor, Streams};
+use leasehold_core::envelope::owner_id;
 use leasehold_memory::MemoryStore;
 use leasehold_sdk::codec::Codec;
 use leasehold_sdk::{Client, DurableActor, Schedule};
@@ -54,6 +55,24 @@ async fn another_engine_removes_nothing_that_this_one_has_written() {
     }
     rig.client.schedule("monthly").delete().await.unwrap();
     assert_eq!([next_month(&rig.client, &shelf).await, next_month(&rig.client, &shelf).await], [0, 1]);
+}
+
+#[tokio::test]
+async fn a_copy_of_the_store_removes_the_objects_of_the_original_only_after_it_has_adopted_them() {
+    let shelf = Shelf::new(&Rig::start().await);
+    let at = async |location| {
+        let rig = Rig::of(MemoryStore::with_identity(owner_id(uuid::Uuid::max(), location))).await;
+        (rig.client.clone().codec(Codec::new().store(shelf.clone())), rig)
+    };
+    let ((original, _first), (copy, _second)) = (at("production").await, at("staging").await);
+    write(&original).await;
+    abandon(&copy).await;
+    for _ in 0..3 {
+        assert_eq!(next_month(&copy, &shelf).await, 0);
+    }
+
+    assert_eq!(copy.adopt_objects().await, Ok(1));
+    assert_eq!([next_month(&copy, &shelf).await, next_month(&copy, &shelf).await], [0, 1]);
 }
 
 #[tokio::test]

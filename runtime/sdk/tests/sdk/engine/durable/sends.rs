@@ -4,8 +4,8 @@ use super::{ACT, Done, FAILS, List, PUSH, REJECTS, failure, push};
 use crate::engine::log::Log;
 use crate::engine::races::World;
 use crate::engine::rig::Rig;
-use crate::engine::steps::Ended;
-use leasehold_contract::{ActorMessage, JsonText, SendToActor, Streams};
+use crate::engine::steps::{Ended, entries, misuse};
+use leasehold_contract::{ActorMessage, EntryKind, JsonText, SendToActor, Streams};
 use leasehold_sdk::{Child, Data, DurableActor, HandlerError, Json, Me, Payload, Remind, Steps, TaskInfo};
 use std::time::Duration;
 
@@ -85,18 +85,21 @@ async fn the_ask_of_a_told_method_outlasts_five_failures_and_other_messages_pass
 }
 
 #[tokio::test]
-async fn an_ask_that_overtakes_a_tell_is_logged_once() {
+async fn an_ask_that_would_overtake_a_tell_parks_before_it_is_sent() {
     async fn act(me: &mut Me<List>, _: i32, steps: Steps) -> Done {
         steps.ask("before", List::at("b"), PUSH, 0).no_undo().await?;
         me.tell(List::at("b"), PUSH, 1);
         steps.ask("other", List::at("c"), PUSH, 2).no_undo().await?;
         Ok(steps.ask("after", List::at("b"), PUSH, 3).no_undo().await.map(drop)?)
     }
-    let (log, rig) = (Log::start(), Rig::start().await);
+    let rig = Rig::start().await;
     rig.worker().pure_method(PUSH, push).method_with_steps(ACT, act).start().await.unwrap();
-    rig.until(rig.list("a").ask(ACT, 0)).await.unwrap();
-    log.has(1, &["before an earlier tell"]);
-    log.has(1, &["step=\"after\""]);
+    let id = rig.list("a").tell(ACT, 0).await.unwrap();
+    rig.pass(Duration::from_millis(100)).await;
+
+    let reason = misuse(&rig, id).await;
+    assert!(reason.starts_with("step \"after\"") && reason.contains("before an earlier tell"), "{reason}");
+    assert_eq!(entries(&rig, id, EntryKind::Spawn).await.len(), 2);
 }
 
 #[tokio::test]

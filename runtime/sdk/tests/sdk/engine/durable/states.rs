@@ -73,7 +73,7 @@ async fn a_state_that_this_code_would_damage_parks_its_message() {
     rig.worker().pure_method(ADD, add).start().await.unwrap();
     for (key, schema, state, cause) in [
         ("newer", 3, json!({}), "deploy the newer code"),
-        ("type", 2, json!({"notes": {"a": {"text": 7}}}), "notes.a.text: invalid type"),
+        ("type", 2, json!({"notes": {"a": {"text": 7}}}), "expected a string, at `notes.a.text`"),
         ("deep", 2, json!({"notes": {"a": {"by": "ann"}}}), "lose the stored field /notes/a/by"),
         ("error", 1, json!({}), "no items"),
         ("panic", 1, json!({"items": ["x"]}), "a number"),
@@ -106,7 +106,7 @@ async fn a_state_that_cannot_be_stored_fails_its_message_and_the_old_one_stays()
     rig.worker().pure_method(ADD, add).start().await.unwrap();
     let total = rig.client.durable(Total::at("a"));
     rig.until(total.ask(ADD, 0)).await.unwrap();
-    for (item, cause) in [(-1, "sum: invalid type: null"), (1_000_000, "payload_too_large")] {
+    for (item, cause) in [(-1, "sum: NaN cannot be represented"), (1_000_000, "payload_too_large")] {
         let told = failure(rig.until(total.ask(ADD, item)).await);
         assert!(told.starts_with("handler_result") && told.contains(cause), "{told}");
     }

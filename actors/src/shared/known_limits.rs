@@ -1,0 +1,38 @@
+//! Remembers the budgets and quota policies that exist, so that a submit normally needs no read to check its limits.
+//!
+//! A node never remembers that a limit is missing, so a limit can be used as soon as it is created. If another node
+//! deletes a limit, this one may accept submits for a short while. They run like those that came just before.
+
+use super::meters::lock;
+use leasehold_core::record::limits::LimitId;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The time after which a limit is read again.
+const TRUSTED_FOR: Duration = Duration::from_secs(30);
+
+/// With more limits than this, the node forgets them all.
+const KNOWN_MAX: usize = 1 << 16;
+
+/// The limits that this node has found, each with the monotonic time of that read.
+#[derive(Clone, Default)]
+pub(crate) struct KnownLimits(Arc<Mutex<BTreeMap<LimitId, Duration>>>);
+
+impl KnownLimits {
+    pub fn contains(&self, limit: LimitId, now: Duration) -> bool {
+        lock(&self.0).get(&limit).is_some_and(|found_at| now < *found_at + TRUSTED_FOR)
+    }
+
+    pub fn insert(&self, limit: LimitId, now: Duration) {
+        let mut known = lock(&self.0);
+        if known.len() >= KNOWN_MAX {
+            known.clear();
+        }
+        known.insert(limit, now);
+    }
+
+    pub fn remove(&self, limit: LimitId) {
+        lock(&self.0).remove(&limit);
+    }
+}
