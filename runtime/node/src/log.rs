@@ -8,43 +8,6 @@ use tracing_subscriber::filter::LevelFilter;
 /// Crates whose name alone is a filter, and could be taken for a level.
 const TARGETS: [&str; 9] = ["leasehold", "axum", "hyper", "ractor", "redis", "rustls", "sqlx", "tokio", "tower"];
 
-/// Modules of `leasehold_actors` that release 0.1.0 logged under another path. A filter may still name that path.
-const MOVED: [(&str, &str); 11] = [
-    ("admission", "services::limits"),
-    ("committer", "write::committer"),
-    ("delivery", "write::delivery"),
-    ("dispatcher", "write::dispatcher"),
-    ("engine", "services"),
-    ("inbox", "services::inbox::actor"),
-    ("journal", "env::failure_log"),
-    ("keyed", "apps::keyed"),
-    ("partition", "write::partition"),
-    ("time", "env::time"),
-    ("trouble", "env::store_health"),
-];
-
-/// Modules that an earlier release logged under another name: the parent's path, the old name and the new name.
-const RENAMED: [(&str, &str, &str); 18] = [
-    ("leasehold_", "backend::background", "platform::background"),
-    ("leasehold_actors::apps::", "keyed", "live"),
-    ("leasehold_actors::cluster::", "demand", "remote_claims"),
-    ("leasehold_actors::cluster::", "news", "peer_status"),
-    ("leasehold_actors::cluster::", "steward", "rebalancer"),
-    ("leasehold_actors::node::", "life", "incarnation"),
-    ("leasehold_actors::write::partition::", "commit::ending", "commit::outcome"),
-    ("leasehold_actors::write::partition::", "lifecycle::head", "lifecycle::initial_load"),
-    ("leasehold_actors::write::partition::", "reconcilers::turns", "reconcilers::jobs"),
-    ("leasehold_actors::write::partition::", "scanners::head", "lifecycle::initial_load"),
-    ("leasehold_actors::write::partition::", "scanners::recovery", "lifecycle::recovery"),
-    ("leasehold_fleet::", "places", "capacity"),
-    ("leasehold_fleet::", "presence", "registration"),
-    ("leasehold_fleet::", "repeat", "retry"),
-    ("leasehold_postgres::", "wire", "connection"),
-    ("leasehold_redis::", "wire::survey", "connection::discovery"),
-    ("leasehold_redis::", "wire", "connection"),
-    ("leasehold_sdk::waits::", "door", "calls"),
-];
-
 /// The warning of a build with cargo's profile `dev`, which a person may mistake for the real server.
 pub const UNOPTIMISED: Option<&str> = if cfg!(debug_assertions) {
     Some("this server is unoptimised and several times slower; `cargo build --release` builds the optimised one")
@@ -71,24 +34,8 @@ pub fn init(log: &Log) -> Result<(), String> {
 /// Reads `log.filter`.
 pub fn filter(text: &str) -> Result<EnvFilter, String> {
     let directives: Vec<_> = text.split(',').map(str::trim).map(directive).collect::<Result<_, _>>()?;
-    let directives: Vec<_> =
-        directives.into_iter().flat_map(|given| [moved(&given), renamed(&given), Some(given)]).flatten().collect();
     let builder = EnvFilter::builder().with_default_directive(LevelFilter::INFO.into());
     builder.parse(directives.join(",")).map_err(|error| format!("log.filter: {error}"))
-}
-
-/// Returns the same directive for the present path of a module that has moved.
-fn moved(directive: &str) -> Option<String> {
-    let path = directive.strip_prefix("leasehold_actors::")?;
-    MOVED.iter().find_map(|(old, new)| Some(format!("leasehold_actors::{new}{}", path.strip_prefix(old)?)))
-}
-
-/// Returns the same directive for the present name of a module that was renamed.
-fn renamed(directive: &str) -> Option<String> {
-    RENAMED.iter().find_map(|(parent, old, new)| {
-        let rest = directive.strip_prefix(parent)?.strip_prefix(old)?;
-        Some(format!("{parent}{new}{rest}"))
-    })
 }
 
 /// Refuses a word that is no level: as a target it would silence the whole log.
@@ -126,9 +73,6 @@ mod tests {
             ("WARNING", "warn"),
             ("info, sqlx = Warning,", "sqlx=warn,info"),
             ("leasehold_actors", "leasehold_actors=trace"),
-            ("leasehold_actors::journal=off", "leasehold_actors::env::failure_log=off,leasehold_actors::journal=off"),
-            ("leasehold_fleet::places=off", "leasehold_fleet::capacity=off,leasehold_fleet::places=off"),
-            ("leasehold_redis::wire=off", "leasehold_redis::connection=off,leasehold_redis::wire=off"),
             ("", "info"),
         ] {
             assert_eq!(filter(given).unwrap().to_string(), meant);
