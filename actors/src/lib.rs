@@ -71,7 +71,7 @@ pub use shared::hub::{Received, Subscription};
 pub use env::observer as sighting;
 #[doc(hidden)]
 pub use {
-    apps::{fleet, fleet_control, keyed, live},
+    apps::{fleet, fleet_control, live},
     env::time,
     node::{identity, lease},
     services::inbox::actor as inbox,

@@ -43,7 +43,7 @@ const PRODUCT: Program = (
     "product",
     &[
         "stores::",
-        "keyed_actors_respond_while_a_backlog",
+        "live_actors_respond_while_a_backlog",
         "each_alert_fires",
         "the_commands_of_the_page_on_access",
         "an_open_demo_serves_a_shop",

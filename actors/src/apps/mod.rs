@@ -7,7 +7,6 @@
 mod flag;
 pub mod fleet;
 pub mod fleet_control;
-pub mod keyed;
 pub mod live;
 pub(crate) mod ownership_term;
 pub(crate) mod shutdown;

@@ -63,7 +63,7 @@ roles! {
     Admission "partition/worker/admission"
     /// A leased execution, wherever its worker runs.
     Attempt "partition/worker/attempt"
-    KeyedActor "partition/worker/keyed_actor"
+    LiveActor "partition/worker/keyed_actor"
     Cluster "duty/cluster"
     Census "duty/census"
     Findings "duty/findings"
@@ -98,7 +98,7 @@ impl Role {
             self,
             Self::Bulk | Self::Ageing | Self::LaneOrders | Self::WorkerSweep | Self::TagIndex | Self::Retention
         );
-        let serves_callers = matches!(self, Self::Census | Self::Findings | Self::Request | Self::KeyedActor);
+        let serves_callers = matches!(self, Self::Census | Self::Findings | Self::Request | Self::LiveActor);
         !is_upkeep && !serves_callers
     }
 }

@@ -97,7 +97,7 @@ impl Scope {
         let _entered = self.0.background.application().map(Handle::enter);
         let scope = self.clone();
         tokio::spawn(AssertUnwindSafe(work).catch_unwind().map(move |ended| {
-            drop(ended.map_err(|panic| scope.record(Role::KeyedActor, &*panic)));
+            drop(ended.map_err(|panic| scope.record(Role::LiveActor, &*panic)));
         }));
     }
 

@@ -1,6 +1,6 @@
 //! Keeps handlers that block their thread from queueing in front of other work.
 //!
-//! Tokio runs ready tasks in order. Behind 64 handlers that each block for a second, a keyed actor or a web request
+//! Tokio runs ready tasks in order. Behind 64 handlers that each block for a second, a live actor or a web request
 //! would wait for all of them. So after each slow `Future::poll`, the handlers of the task kinds that have blocked are
 //! paused until the runtime has run its other ready tasks. Those then wait for one blocking call, not for the backlog.
 //!

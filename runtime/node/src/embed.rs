@@ -12,8 +12,6 @@ pub use leasehold_memory::MemoryStore;
 pub use leasehold_postgres::inbox as postgres_inbox;
 #[cfg(feature = "redis")]
 pub use leasehold_redis::Durability;
-#[doc(hidden)]
-pub use leasehold_sdk::Actors;
 pub use leasehold_sdk::live::{Gap, LiveActorBuilder, LiveAsk, LiveMethodFn, LiveValue, Subscriber};
 pub use leasehold_sdk::{ActorOptions, Received, Subscription};
 #[cfg(feature = "sqlite")]
@@ -432,12 +430,6 @@ impl Node {
     /// Begins to register a [`LiveActor`](crate::LiveActor). Add its methods, and then call `start`.
     pub fn live_actor<A: crate::LiveActor>(&self) -> LiveActorBuilder<A> {
         LiveActorBuilder::new(self.engine.clone())
-    }
-
-    /// Returns the registry of the deprecated `KeyedActor`s.
-    #[doc(hidden)]
-    pub fn actors(&self) -> leasehold_sdk::Actors {
-        leasehold_sdk::Actors::new(self.engine.clone())
     }
 
     /// Tells the node that a transaction with a submit has committed, so that the task starts immediately. Without this

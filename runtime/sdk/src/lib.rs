@@ -49,8 +49,6 @@ pub mod client;
 pub mod codec;
 mod decoding;
 pub mod durable;
-#[cfg(any(feature = "engine", feature = "remote"))]
-mod fair;
 mod hook;
 mod json;
 #[cfg(feature = "engine")]
@@ -103,10 +101,6 @@ pub use leasehold_actors::events::{Received, Subscription};
 pub use leasehold_actors::fleet::HandlerContext;
 #[cfg(feature = "engine")]
 pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
-#[cfg(feature = "engine")]
-#[doc(hidden)]
-#[expect(deprecated, reason = "released programs import it")]
-pub use leasehold_actors::keyed::{ActorAddress, ActorContext, ActorMessage, Actors, KeyedActor};
 #[cfg(feature = "engine")]
 pub use leasehold_actors::live::{ActorOptions, HookError};
 pub use leasehold_contract as contract;

@@ -29,8 +29,6 @@ def actors():
 
 def start_worker(start):
     lanes = start.get("lanes")
-    if fair := start.get("fair_lanes"):
-        lanes = [f"{fair['lane']}.{number}" for number in range(fair["count"])]
     times = {"lease": span(start["lease_ms"]), "grace": span(start["grace_ms"])}
     sizes = {"slots": start["slots"], "prefetch": start.get("prefetch")}
     handling = {name: start[name] for name in ("step_defaults", "on_bug") if name in start}
@@ -98,8 +96,6 @@ def submission(given):
     if "debounce" in given:
         debounce = dict(given["debounce"])
         options["debounce"] = Debounce(debounce.pop("key"), span(debounce.pop("ms")), **debounce)
-    if "fair_by" in given:
-        options |= {"fair_by": given["fair_by"]["key"], "fair_lanes": given["fair_by"]["lanes"]}
     return given["kind"], base64.b64decode(given["bytes"]) if "bytes" in given else given.get("payload"), options
 
 

@@ -24,7 +24,7 @@ export type { Flow, FlowRun, Member, MemberOptions } from "./client/flow.js";
 export type { FollowItem, FollowOptions } from "./client/follow.js";
 export type { CancelAllOptions } from "./client/groups.js";
 export { type Schedule, schedule, type ScheduleOptions } from "./client/schedule.js";
-export { type CreateOptions, fairLanes } from "./client/submit.js";
+export type { CreateOptions } from "./client/submit.js";
 export { Transcript } from "./client/transcript.js";
 export { codecUsage, type CodecUsage } from "./codec/census.js";
 export { encryption } from "./codec/encryption.js";

@@ -1,9 +1,8 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
-import { Client, fairLanes, schedule, StillRunning, task, Unreachable } from "leasehold";
+import { Client, schedule, StillRunning, task, Unreachable } from "leasehold";
 import { expect, onTestFinished, test } from "vitest";
-import { fairLane } from "../src/client/submit.js";
 import { encodeRow, type InboxCreate, partitionOf } from "../src/database/inbox.js";
 import { stepKey } from "../src/steps/keys.js";
 import { mayBePrefetched } from "../src/worker/earned.js";
@@ -160,9 +159,8 @@ test("a quota limits each key alone, and a debounce runs the last payload", asyn
   const quota = crypto.randomUUID();
   const seen: unknown[] = [];
   await e.client.createQuota(quota, { rate: { limit: 1, per: { hours: 1 } } });
-  await e.start(worker({ lanes: ["default", ...fairLanes("default", 4)] }).on("note", (payload) => seen.push(payload)));
-  for (const key of ["a", "a", "b"])
-    await e.client.submit("note", key, { quota, quotaKey: key, fairBy: { key, lanes: 4 } });
+  await e.start(worker().on("note", (payload) => seen.push(payload)));
+  for (const key of ["a", "a", "b"]) await e.client.submit("note", key, { quota, quotaKey: key });
   for (const draft of [1, 2]) await e.client.submit("note", draft, { debounce: { key: "doc", wait: { minutes: 10 } } });
   await e.advance({ minutes: 5 });
   expect(seen.splice(0).sort()).toEqual(["a", "b"]);
@@ -170,7 +168,7 @@ test("a quota limits each key alone, and a debounce runs the last payload", asyn
   expect(seen).toEqual([2, "a"]);
 });
 
-test("keys, lanes, partitions and rows equal those of the other SDKs", async () => {
+test("keys, lanes, partitions and rows equal those of the other SDKs", () => {
   const read = <T>(name: string) => {
     const vectors = JSON.parse(
       readFileSync(new URL(`../../../tests/sdks/vectors/${name}.json`, import.meta.url), "utf8"),
@@ -183,9 +181,6 @@ test("keys, lanes, partitions and rows equal those of the other SDKs", async () 
     "step_keys",
   )) {
     expect(stepKey(v.execution_id, v.created_at, v.generation, v.name)).toBe(v.key);
-  }
-  for (const v of read<Texts<"lane" | "key" | "chosen"> & { count: number }>("fair_lanes")) {
-    expect(await fairLane(v.lane, v.key, v.count)).toBe(v.chosen);
   }
   for (const v of read<{ task: object; may_wait: boolean }>("prefetch")) {
     const assignment = { tags: {}, lease_reclaim_count: 0, ...v.task } as Assignment;

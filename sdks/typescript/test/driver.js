@@ -7,7 +7,7 @@ import * as leasehold from "leasehold";
 import { z } from "zod";
 import { at, callActor, methodOf, registerActor, registerOlderActor } from "./driver-actor.js";
 
-const { bytes, child, Client, fairLanes, Permanent, schedule, StepFailed, task, Transient, Wait, Worker } = leasehold;
+const { bytes, child, Client, Permanent, schedule, StepFailed, task, Transient, Wait, Worker } = leasehold;
 
 const KIND = "scenario";
 const Count = z.object({ count: z.int() });
@@ -319,10 +319,10 @@ function optionsOf(given) {
 }
 
 async function submit(client, given) {
-  const { idempotency_key, singleton, replacing, debounce, fair_by } = given;
+  const { idempotency_key, singleton, replacing, debounce } = given;
   const run = await client.submit(given.kind, payloadOf(given), {
     ...optionsOf(given),
-    ...{ idempotencyKey: idempotency_key, singleton, replacing, fairBy: fair_by },
+    ...{ idempotencyKey: idempotency_key, singleton, replacing },
     debounce: debounce && { key: debounce.key, wait: ms(debounce.ms), ...option("afterEnd", debounce.after_end) },
     ...option("keepKey", given.keep_key),
   });
@@ -333,8 +333,7 @@ const workers = new Map();
 
 const CALLS = {
   async start_worker(call) {
-    const { url, slots, prefetch, lease_ms, grace_ms, fair_lanes, schedules } = call;
-    const lanes = fair_lanes ? [...(call.lanes ?? []), ...fairLanes(fair_lanes.lane, fair_lanes.count)] : call.lanes;
+    const { url, slots, prefetch, lease_ms, grace_ms, lanes, schedules } = call;
     const worker = new Worker(call.worker, {
       url,
       slots,

@@ -148,7 +148,7 @@ test("the options of one submit do not reach the next of its task", async () => 
   const { client, net } = await rig();
   const job = task("t", { retries: 1 });
   await client.submit(job, 1, { replacing: "k" });
-  await client.submit(job, 2, { delay: { seconds: 1 }, fairBy: { key: "k", lanes: 2 } });
+  await client.submit(job, 2, { delay: { seconds: 1 }, lane: "other" });
   await client.submit(job, 3);
   const { idempotency_key, ...last } = net.creates[2]!;
   const policy = { dedup_window_ms: 600_000, retry_policy: { max_retries: 1 } };

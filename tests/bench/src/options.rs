@@ -17,7 +17,7 @@ pub struct Options {
 pub(super) enum Command {
     /// Submit, then drain with many workers, beside raw writes.
     Throughput(Throughput),
-    /// A drain and asks of keyed actors, with the engine on its own threads.
+    /// A drain and asks of live actors, with the engine on its own threads.
     Embedded(super::embedded::Args),
     /// Drain with a worker over HTTP, beside a fleet in the node.
     Remote(Remote),

@@ -1,8 +1,7 @@
 //! Defines an application's actor without its types, so that the code that runs it is compiled only once.
 //!
-//! The SDK implements these traits for each typed actor. A *kind* is a registered type of live actor. A *keyed actor*
-//! is a live actor of the older, deprecated API. An actor's *inputs* are its timers and streams. A *tell* is a message
-//! whose sender waits for no reply.
+//! The SDK implements these traits for each typed actor. A *kind* is a registered type of live actor. An actor's
+//! *inputs* are its timers and streams.
 
 use super::HookError;
 use super::inputs::Inputs;
@@ -16,12 +15,7 @@ pub trait Definition: Send + Sync {
     fn prepare(&self, message: &mut Message) -> EngineResult<()>;
 
     /// Builds an instance, which includes its start hook.
-    fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, StartFailure>>;
-
-    /// Returns false for a keyed actor, which has neither named methods nor inputs.
-    fn is_live(&self) -> bool {
-        false
-    }
+    fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, HookError>>;
 }
 
 /// The state of one key, from its start hook to its stop hook.
@@ -33,7 +27,7 @@ pub trait Instance: Send {
     fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>>;
 
     /// Returns its timers, streams and topics.
-    fn inputs(&mut self) -> Option<&mut Inputs>;
+    fn inputs(&mut self) -> &mut Inputs;
 }
 
 /// The result of a method.
@@ -42,15 +36,6 @@ pub enum Reply {
     Now(Result<Payload, HookError>),
     /// A task of its own produces the result, while the actor continues.
     Later(BoxFuture<'static, Result<Payload, HookError>>),
-}
-
-/// The reason why an instance did not start.
-#[derive(Debug)]
-pub enum StartFailure {
-    /// The constructor of a keyed actor has panicked with this text. That fails the first message, even a tell.
-    Constructor(String),
-    /// The start hook has returned an error.
-    Hook(HookError),
 }
 
 /// Returns the message of an error, followed by those of its sources that it does not already end with.

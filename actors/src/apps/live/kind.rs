@@ -5,7 +5,7 @@
 
 use super::ActorOptions;
 use super::activity::{Activity, Counters, Registration};
-use super::delivery::{KEYED_REJECTION, is_missing_code};
+use super::delivery::is_missing_code;
 use super::instance::Definition;
 use super::mailbox::Mailbox;
 use super::payload::Message;
@@ -135,8 +135,7 @@ impl Kind {
                 return error;
             }
             let name = &self.name;
-            let subject = if self.definition.is_live() { "argument: the live actor" } else { KEYED_REJECTION };
-            EngineError::invalid_input(format!("{subject} {name:?} cannot decode it ({error})"))
+            EngineError::invalid_input(format!("argument: the live actor {name:?} cannot decode it ({error})"))
         })
     }
 

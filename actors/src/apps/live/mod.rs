@@ -1,6 +1,6 @@
 //! Runs the application's in-memory actors: one for each kind and key, on the node that owns the key's partition.
 //!
-//! This module has no types of the application. The SDK's `LiveActor` and [`KeyedActor`](super::keyed) add those.
+//! This module has no types of the application. The SDK's `LiveActor` adds those.
 //!
 //! # Model
 //!
@@ -53,16 +53,15 @@ pub(crate) use delivery::{answer, check_message, stream_topic};
 pub(crate) use departure::{begin_leaving, postpones_move};
 pub(crate) use handover::await_actors;
 pub use inputs::Inputs;
-pub use instance::{Definition, Instance, Reply, StartFailure};
+pub use instance::{Definition, Instance, Reply};
 pub(crate) use kind::Kinds;
 pub(crate) use observe::{HUNG_AFTER, hung_actors, write_metrics};
 pub use observe::{Outlook, outlook};
-pub use payload::{Item, Message, Payload, check_encoding, convert, read_item, take, unpack};
+pub use payload::{Item, Message, Payload, check_encoding, convert, enable_encoding_checks, read_item, take, unpack};
 pub use route::Route;
 pub(crate) use shutdown::{Shutdown, finish_messages};
 pub use subscription::Receiver;
 
-use crate::apps::ownership_term::OwnershipTerm;
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult};
 use std::sync::Arc;
@@ -78,12 +77,11 @@ const IDLE_MAX: Duration = Duration::from_hours(24 * 365);
 /// The error of an in-memory actor's hook or method. `?` converts other errors to it, including `anyhow::Error`.
 pub type HookError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The key of an actor and its right to act for it.
-#[derive(Clone)]
+/// The key of an actor and its fence.
+#[derive(Clone, Debug)]
 pub struct ActorContext {
     key: Arc<str>,
     fence: u64,
-    term: OwnershipTerm,
 }
 
 impl ActorContext {
@@ -95,25 +93,6 @@ impl ActorContext {
     /// Returns a number that is higher for each later owner of the key.
     pub const fn fence(&self) -> u64 {
         self.fence
-    }
-
-    /// Returns true if no actor of this key can have a higher fence now. That may change at any moment.
-    pub fn is_current(&self) -> bool {
-        self.term.holds()
-    }
-
-    /// Waits until the actor's partition moves to another node.
-    ///
-    /// To stop early when another node takes over, a long-running `handle` can check `context.is_current()` or await
-    /// `context.superseded()`. You still need the fence, because the takeover can happen right after your check.
-    pub async fn superseded(&self) {
-        self.term.ended.wait().await;
-    }
-}
-
-impl std::fmt::Debug for ActorContext {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ActorContext").field("key", &self.key).field("fence", &self.fence()).finish_non_exhaustive()
     }
 }
 

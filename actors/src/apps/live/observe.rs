@@ -105,8 +105,7 @@ pub struct Outlook {
     pub is_unused: bool,
 }
 
-/// Returns the outlook of a test node, whose clock skips idle time. It leaves out the actors of the older `KeyedActor`
-/// API, because no released test kit has waited for them.
+/// Returns the outlook of a test node, whose clock skips idle time.
 pub fn outlook(engine: &EngineHandle) -> Outlook {
     let now = engine.env.clock.monotonic();
     let activity = &engine.node.kinds.activity;
@@ -116,7 +115,7 @@ pub fn outlook(engine: &EngineHandle) -> Outlook {
     // This text stands in for the name of an actor that must always run and has not started yet.
     let busy = is_starting.then(|| "that always runs".to_owned());
     let mut outlook = Outlook { busy, next_timer: None, is_unused: activity.lock().kinds.is_empty() };
-    for mailbox in mailboxes.iter().filter(|mailbox| mailbox.kind.definition.is_live()) {
+    for mailbox in &mailboxes {
         mailbox.inspect(|status, has_messages| match *status {
             // An actor whose start hook keeps failing must not keep the clock from advancing.
             Status::Retrying => {}

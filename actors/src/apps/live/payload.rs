@@ -1,7 +1,7 @@
 //! Carries a message, a reply or a published item of any type, and encodes it only for another node.
 //!
-//! A message to an actor on the same node is passed as a boxed value, which costs no serialisation. A *keyed actor* is
-//! a live actor of the older, deprecated API. A *definition* is the code of one kind of actors.
+//! A message to an actor on the same node is passed as a boxed value, which costs no serialisation.
+//! A *definition* is the code of one kind of actors.
 
 use crate::engine::EngineHandle;
 use bytes::Bytes;
@@ -43,7 +43,7 @@ impl Content for Encoded {
 
 /// The content of an envelope.
 pub enum Message {
-    /// The message of a keyed actor, or any message as it arrives from another node.
+    /// A message as it arrives from another node.
     Plain(Payload),
     /// A call of a live actor's method.
     Call {
@@ -122,6 +122,11 @@ pub fn read_item<T: DeserializeOwned + Clone + 'static>(item: &Item) -> EngineRe
         Some(value) => Ok(value.clone()),
         None => wire::decode_answer(&item.encode()?),
     }
+}
+
+/// Makes [`check_encoding`] warn on this node.
+pub fn enable_encoding_checks(engine: &EngineHandle) {
+    engine.node.kinds.checks_encoding.store(true, Ordering::Relaxed);
 }
 
 /// On a test node, warns if a value could not travel between nodes.

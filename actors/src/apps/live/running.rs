@@ -12,7 +12,7 @@
 use super::HookError;
 use super::delivery::{METHOD_FAILED, Upstream};
 use super::envelope::{Delivery, Envelope, MessagePermit, Receipt};
-use super::inputs::{Input, Inputs};
+use super::inputs::Input;
 use super::instance::{Instance, Reply, describe};
 use super::mailbox::{Mailbox, Popped, Status};
 use super::payload::{Message, Payload};
@@ -76,9 +76,7 @@ pub(super) struct Running {
 
 impl Running {
     pub fn new(mut instance: Box<dyn Instance>, now: Duration) -> Self {
-        if let Some(inputs) = instance.inputs() {
-            inputs.begin(now);
-        }
+        instance.inputs().begin(now);
         Self { instance, active_at: None, is_inputs_turn: false, batch: None, alarm: None }
     }
 
@@ -93,12 +91,12 @@ impl Running {
             };
 
             let method = message.method();
-            let reply = match (message, self.instance.inputs()) {
-                (Message::Subscribe(topic), Some(inputs)) => {
-                    let upstream = Upstream::Local(inputs.topics.subscribe(topic), mailbox.keep());
+            let reply = match message {
+                Message::Subscribe(topic) => {
+                    let upstream = Upstream::Local(self.instance.inputs().topics.subscribe(topic), mailbox.keep());
                     Ok(Reply::Now(Ok(Box::new(upstream))))
                 }
-                (message, _) => guarded(span.clone(), async { self.instance.call(message).await }).await,
+                message => guarded(span.clone(), async { self.instance.call(message).await }).await,
             };
             match reply {
                 Ok(Reply::Now(result)) => respond(mailbox, &method, result, receipt),
@@ -108,7 +106,7 @@ impl Running {
                 Err(panic) => return Served::Panicked(panic, receipt),
             }
 
-            if self.instance.inputs().is_some_and(|inputs| inputs.wants_stop) {
+            if self.instance.inputs().wants_stop {
                 return Served::Stop;
             }
         }
@@ -131,7 +129,7 @@ impl Running {
         };
 
         // Inputs take turns with messages. They end early in a shutdown, which they must not prolong.
-        let has_sources = self.instance.inputs().is_some_and(Inputs::has_sources);
+        let has_sources = self.instance.inputs().has_sources();
         let takes_inputs = has_sources && may_start && !phases.closed.is_set();
         let is_inputs_turn = std::mem::take(&mut self.is_inputs_turn);
         if takes_inputs
@@ -170,7 +168,7 @@ impl Running {
         }
 
         let idle_at = (!is_kept && !self.is_kept_by_inputs()).then_some(idle_at);
-        let timer = self.instance.inputs().filter(|_| takes_inputs).and_then(Inputs::next_timer);
+        let timer = if takes_inputs { self.instance.inputs().next_timer() } else { None };
         // Nothing announces that a paused ownership term holds again.
         let retry_at = (!may_start && (is_blocked || has_sources)).then(|| now + LOOK_EVERY);
         let wake_at = [idle_at, timer, retry_at].into_iter().flatten().min();
@@ -194,7 +192,7 @@ impl Running {
     }
 
     fn is_kept_by_inputs(&mut self) -> bool {
-        self.instance.inputs().is_some_and(Inputs::prevents_idle_stop)
+        self.instance.inputs().prevents_idle_stop()
     }
 
     /// Takes the next envelope that somebody still wants.
@@ -210,7 +208,7 @@ impl Running {
 
     /// Returns the call of a due timer or of a stream item, if there is one.
     fn poll_input(&mut self, context: &mut Context<'_>, mailbox: &Mailbox, now: Duration) -> Option<Work> {
-        let inputs = self.instance.inputs()?;
+        let inputs = self.instance.inputs();
         let Input { mut message, is_activity } = match catch_unwind(AssertUnwindSafe(|| inputs.poll(context, now))) {
             Ok(input) => input?,
             Err(panic) => return Some(Work::End(Served::Panicked(panic_message(&*panic), None))),
@@ -306,7 +304,7 @@ pub(super) fn report_panic(engine: &EngineHandle, mailbox: &Mailbox, panic: &str
     mailbox.kind.counters.panics.fetch_add(1, Ordering::Relaxed);
 
     let cause = format!("the actor {kind:?} with the key {key:?} panicked: {panic}");
-    engine.env.tree.fail(Role::KeyedActor, Some(mailbox.term.partition), &cause);
+    engine.env.tree.fail(Role::LiveActor, Some(mailbox.term.partition), &cause);
     if let Some(receipt) = receipt {
         receipt.respond(Err(EngineError::bug(BugKind::Panic, cause)));
     }

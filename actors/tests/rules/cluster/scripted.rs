@@ -1,15 +1,13 @@
 //! A node meets a scripted peer, which sends and answers what a sound one would not.
 
-#![expect(deprecated, reason = "released programs use keyed actors")]
-
 use super::{ALL, Cluster, LEASE_MS, SETTLE_MS};
 use crate::fixture::{cancellation, settle, spawn};
 use bytes::Bytes;
-use futures::future::{pending, ready};
+use futures::future::{BoxFuture, pending, ready};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, stream};
 use leasehold_actors::cluster::{NodeInfo, shared_secret};
-use leasehold_actors::keyed::{ActorAddress, ActorMessage, Actors, KeyedActor};
+use leasehold_actors::live::{self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Reply, Route};
 use leasehold_backend::{Clock, Lifecycle, Membership, Ownership};
 use leasehold_contract::{EngineError, EngineResult, Executions, PollTasks, Reads, Work};
 use leasehold_core::command::Operation;
@@ -35,7 +33,7 @@ struct Peer {
     requests: Arc<Mutex<Vec<(String, Duration)>>>,
     /// True if offers get no answer at all.
     ignores_offers: Arc<AtomicBool>,
-    /// The messages that it has accepted for keyed actors. It rejects item 2 until it has item 3.
+    /// The messages that it has accepted for live actors. It rejects item 2 until it has item 3.
     told: Arc<Mutex<Vec<u32>>>,
 }
 
@@ -315,21 +313,32 @@ async fn a_relay_sends_at_most_256_entries_in_one_message() {
     assert_eq!(sizes.iter().max(), Some(&256), "{sizes:?}");
 }
 
-#[derive(Serialize, Deserialize)]
-struct Item(u32);
-
-impl ActorMessage for Item {
-    type Reply = ();
-}
-
-/// Never finishes its first message.
+/// Defines an actor that never finishes its first message.
 struct Stuck;
 
-impl KeyedActor for Stuck {
-    type Message = Item;
+impl Definition for Stuck {
+    fn prepare(&self, _: &mut Message) -> EngineResult<()> {
+        Ok(())
+    }
 
-    async fn handle(&mut self, _: Item) {
-        pending::<()>().await;
+    fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, HookError>> {
+        ready(Ok(Box::new(StuckInstance(inputs)) as Box<dyn Instance>)).boxed()
+    }
+}
+
+struct StuckInstance(Inputs);
+
+impl Instance for StuckInstance {
+    fn call(&mut self, _: Message) -> BoxFuture<'_, Reply> {
+        pending().boxed()
+    }
+
+    fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>> {
+        ready(Ok(())).boxed()
+    }
+
+    fn inputs(&mut self) -> &mut Inputs {
+        &mut self.0
     }
 }
 
@@ -337,14 +346,14 @@ impl KeyedActor for Stuck {
 async fn a_forwarded_tell_that_is_rejected_lets_later_ones_pass_and_is_sent_again() {
     let cluster = Cluster::of(1).await;
     let peer = Peer::join(&cluster, json!([])).await;
-    Actors::new(cluster.engine(0)).on("stuck", |_| Stuck).unwrap();
+    live::register(&cluster.engine(0), "stuck", ActorOptions::default(), Box::new(Stuck), &[]).unwrap();
     for partition in cluster.partitions.flows() {
         let is_in_it =
             |key: &String| cluster.partitions.partition_of(PartitionFamily::Flow, key.as_bytes()) == partition;
         let key = (0..1000).map(|key| key.to_string()).find(is_in_it).unwrap();
-        let address = ActorAddress::new(cluster.engine(0), "stuck", &key);
-        for item in 0..4 {
-            cluster.time(address.tell(Item(item))).await.0.unwrap();
+        let address = Route::new(&cluster.engine(0), "stuck", &key);
+        for item in 0..4_u32 {
+            cluster.time(address.tell(Message::Plain(Box::new(item)))).await.0.unwrap();
         }
     }
     settle().await;

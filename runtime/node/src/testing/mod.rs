@@ -179,7 +179,7 @@ impl TestNode {
         let clock = Arc::new(SkippingClock::new(time, runs));
         builder.keeps_all = true;
         let node = builder.options(options).clock(clock.clone()).open().await?;
-        node.actors().check_encoding();
+        leasehold_actors::live::enable_encoding_checks(node.engine());
         let skipper = Skipper::new(node.engine().clone(), clock);
         Ok(Self { node, skipper, patience: PATIENCE, allows_poison: false, codec: Codec::new(), _closer: None })
     }

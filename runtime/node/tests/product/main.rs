@@ -3,7 +3,6 @@
 mod cli;
 mod demo;
 mod embed;
-mod released_paths;
 mod serve;
 mod shop;
 mod stores;

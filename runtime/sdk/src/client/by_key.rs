@@ -6,11 +6,7 @@ use super::keys::UniqueKey;
 use crate::queueing::{Queueing, queueing_options};
 use leasehold_contract::EngineError;
 use leasehold_input::KeyMode;
-use std::num::NonZeroU8;
 use std::time::Duration;
-
-/// The most lanes of one worker.
-const LANES_MAX: u8 = 64;
 
 impl<T> Submission<T> {
     /// Applies the limits of its [quota policy](Self::quota) to this key alone, such as a customer.
@@ -77,20 +73,6 @@ impl<T> Submission<T> {
 
     fn queueing(&mut self) -> &mut Queueing {
         self.draft.keys.queueing.get_or_insert_default()
-    }
-
-    /// Puts it into one of 1 to 64 lanes by a hash of the key: for 16 and the lane `mail`, `mail.0` to `mail.15`.
-    ///
-    /// Workers poll them all with `fair_lanes`. A flood of one key then holds up only the keys of its lane.
-    /// [`Self::fair_key`] needs no further lanes, and holds up no other key.
-    #[doc(hidden)]
-    pub fn fair_by(mut self, key: impl Into<String>, lanes: u8) -> Self {
-        let Some(count) = NonZeroU8::new(lanes).filter(|_| lanes <= LANES_MAX) else {
-            return self
-                .refuse(EngineError::invalid_input(format!("fair_by: lanes must be 1 to {LANES_MAX}, got {lanes}")));
-        };
-        self.draft.keys.fair = Some((key.into(), count));
-        self
     }
 
     /// Sets the key of `singleton`, `replacing` or `debounce`. `method` is the option's name, for the error if two of

@@ -157,7 +157,6 @@ impl Draft {
             args.policy_json = Some(policy.to_string().into());
         }
 
-        self.keys.spread(&mut args.lane_id)?;
         let after = |time: Duration| now.plus(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
         if let Some(delay) = self.delay {
             args.delay_until = Some(after(delay));

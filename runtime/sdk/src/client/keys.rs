@@ -1,13 +1,11 @@
-//! Holds the keys of a submission, and turns them into its policy, its idempotency key and its lane.
+//! Holds the keys of a submission, and turns them into its policy and its idempotency key.
 //!
 //! These are the keys of options such as `quota_key`, `singleton` and `debounce`, and not API keys.
 
 use crate::queueing::Queueing;
 use leasehold_contract::{CreateExecution, EngineError, EngineResult};
-use leasehold_core::ids::LaneId;
 use leasehold_input::KeyMode;
 use serde_json::Value;
-use std::num::NonZeroU8;
 use std::time::Duration;
 
 /// The keys that the builder has collected.
@@ -23,8 +21,6 @@ pub(super) struct Keys {
     pub keep_key: bool,
     /// Identifies one call, so that the server recognises its repeat.
     pub token: Option<uuid::Uuid>,
-    /// The key and the number of lanes of `fair_by`.
-    pub fair: Option<(String, NonZeroU8)>,
     pub queueing: Option<Box<Queueing>>,
 }
 
@@ -77,14 +73,6 @@ impl Keys {
         let key = mode.attach(policy, &args.execution_kind, key);
         args.idempotency_key =
             Some(key.map_err(|error| EngineError::invalid_input(format!("{method}: {error}")))?.into());
-        Ok(())
-    }
-
-    /// Applies `fair_by`: replaces the lane with the numbered lane that the key hashes to.
-    pub fn spread(&self, lane: &mut LaneId) -> EngineResult<()> {
-        if let Some((key, count)) = &self.fair {
-            *lane = LaneId::try_new(crate::fair::lane_of(lane.as_str(), key, *count))?;
-        }
         Ok(())
     }
 }

@@ -18,7 +18,6 @@ use leasehold_contract::{
     CreateExecution, CreateOutcome, DeliverSignal, Engine, EngineError, EngineResult, Executions, FlowNodeSpec,
     FlowSpec, Flows, SignalOutcome, SubmitFlowOutcome, Suspension,
 };
-use leasehold_core::command::Operation;
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
 use std::future::poll_fn;
@@ -147,20 +146,6 @@ impl Client {
     /// Returns the engine, which has every operation of the contract.
     pub fn engine(&self) -> &EngineHandle {
         &self.target.engine
-    }
-
-    /// Sends an engine command, not an actor message, and waits until it is committed or rejected.
-    #[deprecated(note = "use the methods of `client.engine()`, or for actors `client.durable` or `client.live`")]
-    pub async fn ask<O: Operation>(&self, operation: O) -> EngineResult<O::Outcome> {
-        self.engine().router().submit(operation).await
-    }
-
-    /// Sends an engine command, not an actor message. It runs at most once, and you do not learn its outcome.
-    ///
-    /// It fails with `resource_exhausted` or `partition_unavailable` if the command could not be sent.
-    #[deprecated(note = "use the methods of `client.engine()`, or for actors `client.durable` or `client.live`")]
-    pub async fn tell<O: Operation>(&self, operation: O) -> EngineResult<()> {
-        self.engine().router().tell(operation.into_command()).await
     }
 
     /// Returns the events that are committed from now on. A subscriber that is too slow is told how many it has missed.

@@ -18,8 +18,6 @@ macro_rules! both_clients {
     };
 }
 
-#[cfg(feature = "engine")]
-mod actors;
 mod asked;
 mod by_key;
 mod codec;
@@ -27,6 +25,8 @@ mod draft;
 mod durable;
 #[cfg(feature = "engine")]
 mod events;
+#[cfg(feature = "engine")]
+mod fleets;
 mod flow;
 mod follow;
 mod groups;

@@ -5,9 +5,7 @@ use crate::Method;
 use crate::worker::DataMap;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::EngineHandle;
-use leasehold_actors::live::{
-    self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply, StartFailure,
-};
+use leasehold_actors::live::{self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply};
 use leasehold_contract::{EngineError, EngineResult};
 use std::borrow::Cow;
 use std::fmt::{self, Debug, Formatter};
@@ -137,18 +135,13 @@ impl<A: LiveActor> Definition for Code<A> {
         (self.methods[*index].convert)(argument)
     }
 
-    fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, StartFailure>> {
+    fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, HookError>> {
         async move {
             let mut context = LiveContext::new(inputs, self.data.clone());
-            let state = A::start(&mut context).await.map_err(StartFailure::Hook)?;
+            let state = A::start(&mut context).await?;
             Ok(Box::new(Running { me: Live { state, context }, methods: self.methods.clone() }) as Box<dyn Instance>)
         }
         .boxed()
-    }
-
-    /// Returns true, which tells a live actor from one of the deprecated keyed actors.
-    fn is_live(&self) -> bool {
-        true
     }
 }
 
@@ -168,7 +161,7 @@ impl<A: LiveActor> Instance for Running<A> {
         A::on_stop(&mut self.me).boxed()
     }
 
-    fn inputs(&mut self) -> Option<&mut Inputs> {
-        Some(&mut self.me.context.inputs)
+    fn inputs(&mut self) -> &mut Inputs {
+        &mut self.me.context.inputs
     }
 }

@@ -5,13 +5,6 @@
 /// Expands in a builder with the method `lanes` and the fields `handlers`, `schedules`, `version` and `prefetch`.
 macro_rules! builder_methods {
     () => {
-        /// Takes work from all `count` lanes over which `fair_by` spreads `lane`, in place of other lanes.
-        #[doc(hidden)]
-        #[must_use]
-        pub fn fair_lanes(self, lane: impl AsRef<str>, count: u8) -> Self {
-            self.lanes($crate::fair::lanes(lane.as_ref(), count))
-        }
-
         /// Sets the version of the program, which the list of workers shows.
         #[must_use]
         pub fn version(mut self, version: impl Into<String>) -> Self {

@@ -96,20 +96,16 @@ fn own_lane(options: &TaskOptions) -> Option<&'static str> {
     options.definition.as_ref()?.lane
 }
 
-/// Returns the polled lanes in which a task is expected: its own lane, and the numbered lanes (`LANE.0` and so on) of
-/// `fair_lanes`. If it has no lane, or the worker does not poll it, returns all polled lanes.
+/// Returns the lanes in which a task is expected: its own lane if the worker polls it, and otherwise all polled lanes.
 fn served_lanes(kind: &str, options: &TaskOptions, polled: &[LaneId]) -> Vec<LaneId> {
     let Some(lane) = own_lane(options) else { return polled.to_vec() };
-    let is_fair_lane =
-        |name: &str| name.rsplit_once('.').is_some_and(|(base, number)| base == lane && number.parse::<u8>().is_ok());
-
-    let own: Vec<_> = polled.iter().filter(|one| one.as_str() == lane || is_fair_lane(one.as_str())).cloned().collect();
-    if own.is_empty() {
-        let remedy = "add the lane to the worker's `lanes`, or leave `lanes` unset";
-        tracing::warn!(kind, lane, remedy, "the worker has a handler for a task, but does not poll the task's lane");
-        return polled.to_vec();
+    if let Some(own) = polled.iter().find(|one| one.as_str() == lane) {
+        return vec![own.clone()];
     }
-    own
+
+    let remedy = "add the lane to the worker's `lanes`, or leave `lanes` unset";
+    tracing::warn!(kind, lane, remedy, "the worker has a handler for a task, but does not poll the task's lane");
+    polled.to_vec()
 }
 
 /// Describes a handler for the catalogue of tasks.

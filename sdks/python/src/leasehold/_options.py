@@ -6,7 +6,6 @@ reports a mistake at the call, under the name that the user wrote.
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -156,8 +155,6 @@ def own_policy(options: Mapping[str, Any]) -> Json:
                 policy[name] = True
             case "requires":
                 policy["routing_requirements"] = {"required_capabilities": listed(given)}
-            case "fair_lanes" if not 1 <= given <= 64:
-                raise ValueError(f"fair_lanes must be from 1 to 64, got {given}")
 
     for name, members in ("retry_policy", retry), ("timeout_policy", limits):
         if members:
@@ -165,17 +162,6 @@ def own_policy(options: Mapping[str, Any]) -> Json:
     return policy | _start_policy(options)
 
 
-def lanes_of(options: Mapping[str, Any]) -> list[str]:
-    """Returns the lanes in which a worker finds a task."""
-    lane = options.get("lane") or "default"
-    return [lane, *(f"{lane}.{number}" for number in range(options.get("fair_lanes") or 0))]
-
-
-def lane_of(options: Mapping[str, Any]) -> str | None:
-    """Returns the lane for a submit. With `fair_by`, a hash of that value picks one of the numbered fair lanes."""
-    if "fair_by" not in options:
-        return options.get("lane")
-    if "fair_lanes" not in options:
-        raise ValueError("fair_by needs the number of lanes; set fair_lanes on the task")
-    digest = hashlib.sha1(str(options["fair_by"]).encode(), usedforsecurity=False).digest()
-    return f"{options.get('lane', 'default')}.{int.from_bytes(digest[:4]) % options['fair_lanes']}"
+def lane_of(options: Mapping[str, Any]) -> str:
+    """Returns the lane in which a worker finds a task."""
+    return options.get("lane") or "default"

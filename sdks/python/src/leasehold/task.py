@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypedDict, TypeVar, Unp
 from uuid import UUID
 
 from ._options import Backoff as Backoff
-from ._options import check_options, lane_of, own_policy, refuse_start_by
+from ._options import check_options, own_policy, refuse_start_by
 from ._values import Duration, Encoded, Json, Misfit, When, decode, encode, instant, is_negative, ms, present
 from .errors import Delay, Permanent, Transient
 
@@ -107,10 +107,6 @@ class Options(TypedDict, total=False):
     """Applies the quota to this key alone, such as a customer."""
     requires: Sequence[str]
     """The capabilities that a worker must offer."""
-    fair_lanes: int
-    """The number of lanes over which `fair_by` spreads the lane."""
-    fair_by: str | int | UUID
-    """Chooses one of the `fair_lanes` by a hash of this key. Prefer `fair_key`."""
     fair_key: str | int | UUID
     """Makes the lane fair: its keys take turns, however much each has queued."""
     ordered_by: str | int | UUID
@@ -326,7 +322,7 @@ class Request:
         return present(
             execution_kind=self.task.kind,
             namespace=options.get("namespace"),
-            lane_id=lane_of(options),
+            lane_id=options.get("lane"),
             priority=options.get("priority"),
             tags=dict(options["tags"]) if "tags" in options else None,
             idempotency_key=key,

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from typing import Any, TypeVar
 
 from ._io import AsyncIo
-from ._options import lanes_of, listed
+from ._options import lane_of, listed
 from ._transport import Transport
 from ._values import Duration, ms
 from ._worker.handler import Handler, Middleware
@@ -155,7 +155,7 @@ class Worker:
         handlers = [handler for handler in self._handlers.values() if bool(handler.actor) == actors]
         if not actors and self._lanes is not None and (handlers or not self._handlers):
             return self._lanes
-        return sorted({lane for handler in handlers for lane in lanes_of(handler.options)}) or None
+        return sorted({lane_of(handler.options) for handler in handlers}) or None
 
     def _offered(self, *, actors: bool) -> list[str]:
         """Returns the capabilities for a poll: the user's, support for steps, and one for each actor that it serves."""

@@ -1,7 +1,7 @@
 // Turns the arguments of `client.submit` into a *create*, the request that creates an execution. The options
 // `singleton`, `replacing` and `debounce` all become an idempotency key with a policy for duplicates.
 import type { Codec } from "../codec/envelope.js";
-import { type Encoded, utf8 } from "../core/codec.js";
+import type { Encoded } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { encodePayload, head, type Policy, type Request, type Task, type TaskLike, toTask } from "../core/task.js";
@@ -29,8 +29,6 @@ export interface CreateOptions extends Policy {
     /** Starts a further execution only once the earlier one has ended, so that the last payload also writes last. */
     afterEnd?: boolean;
   };
-  /** Puts it into one of several lanes by a hash of the key. Its workers poll `fairLanes(lane, lanes)`. */
-  fairBy?: { key: string; lanes: number };
 }
 
 export interface Create extends Request {
@@ -41,27 +39,14 @@ export interface Create extends Request {
 }
 
 /**
- * A create that may be incomplete. Its start time needs the server's clock, and its fair lane needs an asynchronous
- * hash. Both are set when `ready` resolves. Its key is known at once, so that submits can keep their order.
+ * A create that may be incomplete. Its start time needs the server's clock, and is set when `ready` resolves. Its key
+ * is known at once, so that submits can keep their order.
  */
 export interface Draft {
   /** All but the payload, which stays in its stored form. */
   create: Create;
   payload: Encoded;
   ready: Promise<void>;
-}
-
-/** Returns the lanes among which `fairBy` chooses: for `mail` and 16, `mail.0` to `mail.15`. */
-export function fairLanes(lane: string, count: number): string[] {
-  if (!Number.isInteger(count) || count < 1 || count > 64)
-    throw new RangeError(`The number of fair lanes must be an integer from 1 to 64, got ${count}`);
-  return Array.from({ length: count }, (_, number) => `${lane}.${number}`);
-}
-
-/** Returns the lane of a key for `fairBy`, which is the same for each submit with that key. */
-export async function fairLane(lane: string, key: string, count: number): Promise<string> {
-  const digest = new DataView(await crypto.subtle.digest("SHA-1", utf8(key)));
-  return fairLanes(lane, count)[digest.getUint32(0) % count]!;
 }
 
 /**
@@ -116,8 +101,7 @@ export function toDraft(
   now: () => Promise<number>,
   codec: Codec,
 ): Draft {
-  const { delay, idempotencyKey, keepKey, refuseDifferent, singleton, replacing, debounce, fairBy, ...policy } =
-    options;
+  const { delay, idempotencyKey, keepKey, refuseDifferent, singleton, replacing, debounce, ...policy } = options;
   const create: Create = headOf(task, policy);
   const payload = encodePayload(value, codec);
 
@@ -147,11 +131,10 @@ export function toDraft(
     if (afterEnd) create.policy.debounce_waits = true;
   }
 
-  if (!debounce && delay === undefined && !fairBy) return { create, payload, ready: READY };
+  if (!debounce && delay === undefined) return { create, payload, ready: READY };
   const finish = async () => {
     if (debounce) create.delay_until = await timeOf(debounce.wait ?? {}, "debounce.wait", now);
     if (delay !== undefined) create.delay_until = await timeOf(delay, "delay", now);
-    if (fairBy) create.lane_id = await fairLane(create.lane_id ?? "default", fairBy.key, fairBy.lanes);
   };
   return { create, payload, ready: optional(finish()) };
 }

@@ -1,10 +1,9 @@
 //! The loads of `bench embedded`.
 //!
-//! This file uses only the public API of 0.4.0 and nothing else of the bench, so it also compiles against that release.
+//! This file uses only the public API of 0.6.0 and nothing else of the bench, so it also compiles against that release.
 
-#![expect(deprecated, reason = "older releases have only keyed actors")]
-
-use leasehold::{ActorMessage, HandlerError, KeyedActor, Node, PayloadBytes};
+use leasehold::{HandlerError, Live, LiveActor, LiveContext, Method, Node, PayloadBytes};
+use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -28,7 +27,7 @@ pub async fn measure(node: &Node, tasks: usize, asks: usize) -> Outcome<Vec<(&'s
     }
 
     if asks > 0 {
-        node.actors().on("counter", |_| Counter(0))?;
+        node.live_actor().method(ADD, add).start()?;
         ask(node, "warm", CALLERS, asks.div_ceil(4)).await?;
         rates.push(("asks_of_one_key_per_s", ask(node, "one", 1, asks).await?));
         rates.push(("asks_of_16_keys_per_s", ask(node, "many", CALLERS, asks).await?));
@@ -55,7 +54,7 @@ async fn drain(node: &Node, count: usize) -> Outcome<f64> {
             if started.fetch_add(1, Ordering::Relaxed) + 1 == count {
                 all_started.notify_one();
             }
-            std::future::ready(Ok::<_, HandlerError>(()))
+            ready(Ok::<_, HandlerError>(()))
         }
     };
 
@@ -72,22 +71,21 @@ async fn drain(node: &Node, count: usize) -> Outcome<f64> {
     Ok(rate)
 }
 
-#[derive(serde::Serialize, serde::Deserialize)]
-struct Add;
-
-impl ActorMessage for Add {
-    type Reply = usize;
-}
-
 struct Counter(usize);
 
-impl KeyedActor for Counter {
-    type Message = Add;
+const ADD: Method<Counter, (), usize> = Method::new("add");
 
-    async fn handle(&mut self, _: Add) -> usize {
-        self.0 += 1;
-        self.0
+impl LiveActor for Counter {
+    const NAME: &str = "counter";
+
+    fn start(_: &mut LiveContext<Self>) -> impl Future<Output = Outcome<Self>> {
+        ready(Ok(Self(0)))
     }
+}
+
+fn add(me: &mut Live<Counter>, (): ()) -> Ready<Outcome<usize>> {
+    me.0 += 1;
+    ready(Ok(me.0))
 }
 
 /// Each caller asks its own key, one message at a time.
@@ -96,10 +94,10 @@ async fn ask(node: &Node, key_prefix: &str, callers: usize, count: usize) -> Out
     let began = Instant::now();
     let mut running = JoinSet::new();
     for caller in 0..callers {
-        let counter = node.client().actor::<Add>("counter", &format!("{key_prefix}-{caller}"));
+        let counter = node.client().live(Counter::at(format!("{key_prefix}-{caller}")));
         running.spawn(async move {
             for expected in 1..=each {
-                let reply = counter.ask(Add, TIMEOUT).await?;
+                let reply = counter.ask(ADD, ()).timeout(TIMEOUT).await?;
                 if reply != expected {
                     return Err(format!("a counter replied {reply} to ask number {expected}").into());
                 }

@@ -1,4 +1,4 @@
-//! `bench embedded`: a drain and asks of keyed actors, in a node that is opened as an application opens it.
+//! `bench embedded`: a drain and asks of live actors, in a node that is opened as an application opens it.
 //!
 //! The engine then has its own threads, so each task crosses to the application's runtime and back.
 
@@ -15,7 +15,7 @@ pub(super) struct Args {
     /// Tasks of the drain. 0 skips it.
     #[arg(long, default_value_t = 16_000)]
     executions: usize,
-    /// Asks of keyed actors, from one caller and then from 16. 0 skips them.
+    /// Asks of live actors, from one caller and then from 16. 0 skips them.
     #[arg(long, default_value_t = 300_000)]
     asks: usize,
 }

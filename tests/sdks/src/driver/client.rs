@@ -135,7 +135,6 @@ fn submission(client: &RemoteClient, members: &Value) -> Submission {
                     submission.debounce(member::<String>(value, "key"), Duration::from_millis(member(value, "ms")));
                 if value["after_end"] == true { debounced.after_end() } else { debounced }
             }
-            "fair_by" => submission.fair_by(member::<String>(value, "key"), member(value, "lanes")),
             _ => submission,
         }
     })

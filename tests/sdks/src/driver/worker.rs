@@ -44,9 +44,6 @@ impl Workers {
         if let Some(lanes) = member::<Option<Vec<String>>>(call, "lanes") {
             worker = worker.lanes(lanes);
         }
-        if let Some(fair) = call.get("fair_lanes") {
-            worker = worker.fair_lanes(member::<String>(fair, "lane"), member(fair, "count"));
-        }
         if let Some(defaults) = call.get("step_defaults") {
             worker = worker.step_defaults(StepDefaults::new().retries(member(defaults, "retries")));
         }

@@ -87,16 +87,6 @@ fn keys_choose_these_partitions() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn keys_choose_these_lanes() {
-    let stage = Stage::at(TimestampMs(0)).await;
-    for row in rows("fair_lanes") {
-        let submission = stage.client.submit("send", "").lane(cell::<String>(&row, "lane"));
-        let create = submission.fair_by(cell::<String>(&row, "key"), cell(&row, "count")).into_create().unwrap();
-        assert_eq!(create.lane_id.as_str(), row["chosen"], "{row}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn these_tasks_may_wait_in_an_earned_prefetch() {
     let stage = Stage::at(TimestampMs(0)).await;
     stage.client.submit("send", "").await.unwrap();

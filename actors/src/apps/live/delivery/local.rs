@@ -4,8 +4,7 @@
 //! for those, so that each sender's messages keep their order.
 //!
 //! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. An *ownership term* is the period in
-//! which this node is a partition's only owner. A mailbox's *supervisor* is the task that runs its actor. A *keyed
-//! actor* is a live actor of the older, deprecated API.
+//! which this node is a partition's only owner. A mailbox's *supervisor* is the task that runs its actor.
 
 use super::{ASK, Mode, Target, is_inside_actor, not_registered, supervisor};
 use crate::apps::live::envelope::{Delivery, Envelope, MessagePermit, Receipt};
@@ -48,7 +47,7 @@ impl Target {
                 }
                 handover::wait(engine, &term, Some((&self.kind, &self.key)), until).await;
             }
-            if engine.env.terms.node_ended.is_set() || self.is_closed(engine, kind.as_deref(), mode) {
+            if engine.env.terms.node_ended.is_set() || self.is_closed(engine, mode) {
                 return Err(unserved(partition));
             }
             // The partition has moved meanwhile. The next call of `term` fails, unless it has come back.
@@ -65,17 +64,14 @@ impl Target {
     }
 
     /// Returns true if a shutdown rejects the message. Work that has been accepted may still send messages.
-    fn is_closed(&self, engine: &EngineHandle, kind: Option<&Kind>, mode: Mode) -> bool {
+    fn is_closed(&self, engine: &EngineHandle, mode: Mode) -> bool {
         let activity = &engine.node.kinds.activity;
         let continues_work = || match mode {
             Mode::Forward(_) => true,
             // A stop hook may ask from a spawned task or through another node.
             Mode::Ask => is_inside_actor() || activity.lock().awaited_stop_hooks > 0,
-            // An actor that keeps telling itself would use the whole grace period. Only keyed actors may still do
-            // that, because released programs can rely on it.
-            Mode::Tell => {
-                is_inside_actor() && !(self.is_caller() && kind.is_some_and(|kind| kind.definition.is_live()))
-            }
+            // An actor that keeps telling itself would use the whole grace period.
+            Mode::Tell => is_inside_actor() && !self.is_caller(),
             Mode::Subscribe => false,
         };
         activity.phases.closed.is_set() && (activity.phases.expired.is_set() || !continues_work())

@@ -4,8 +4,7 @@
 //! finds the owner, and retries for as long as the message has certainly not started.
 //!
 //! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. When a key moves to another node, its
-//! queued tells are *forwarded* there. A *kind* is a registered type of live actor. A *keyed actor* is a live actor of
-//! the older, deprecated API.
+//! queued tells are *forwarded* there. A *kind* is a registered type of live actor.
 //!
 //! | File | Job |
 //! |---|---|
@@ -55,14 +54,8 @@ pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
 /// The longest pause between two tries of a message.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// Identifies the error for a kind or a method that the owner lacks. All releases send these words.
+/// Identifies the error for a kind or a method that the owner lacks.
 const NOT_REGISTERED: &str = "kind: the node that owns this key has not registered";
-
-/// Begins the error of a keyed actor for a message that it cannot decode. All releases send these words.
-pub(super) const KEYED_REJECTION: &str = "message: actors of the kind";
-
-/// Identifies the error of a 0.5.0 node for a subscription.
-const NO_SUBSCRIPTIONS: &str = "route \"subscribe\": not supported";
 
 tokio::task_local! {
     /// The mailbox of the actor whose code this task runs.
@@ -92,13 +85,7 @@ pub fn lacks_method(kind: &str, method: &str) -> EngineError {
 /// Returns true if the owner's program lacks the code for a message, as it may during a deploy.
 pub(super) fn is_missing_code(error: &EngineError) -> bool {
     let EngineError::Validation { detail, .. } = error else { return false };
-    detail.contains(NOT_REGISTERED) || detail.contains(NO_SUBSCRIPTIONS)
-}
-
-/// Returns true if the owner still runs a keyed actor under the name of the live actor that the message is for.
-fn is_for_newer_actor(error: &EngineError, message: Option<&Message>) -> bool {
-    let EngineError::Validation { detail, .. } = error else { return false };
-    matches!(message, Some(Message::Call { .. } | Message::Subscribe(_))) && detail.contains(KEYED_REJECTION)
+    detail.contains(NOT_REGISTERED)
 }
 
 pub(super) const fn timed_out(mode: Mode, timeout: Duration) -> EngineError {
@@ -301,7 +288,7 @@ impl Target {
             EngineError::ResourceExhausted { .. } => is_forwarded,
             EngineError::PartitionUnavailable { .. } => is_forwarded || !is_stopping,
             // If this node has the code, the owner is probably starting, or about to be replaced in a rollout.
-            _ if is_missing_code(error) || is_for_newer_actor(error, message.as_deref()) => {
+            _ if is_missing_code(error) => {
                 let known = engine.node.kinds.get(&self.kind).zip(message);
                 known.is_some_and(|(kind, message)| kind.definition.prepare(message).is_ok())
             }

@@ -50,7 +50,7 @@ struct Supervisor {
 /// Starts the supervisor of a new mailbox.
 pub(super) fn start(engine: &EngineHandle, mailbox: Arc<Mailbox>, opened: Opened) {
     let Opened { registration, actor_permit } = opened;
-    let running = engine.env.tree.enter(Role::KeyedActor, 1);
+    let running = engine.env.tree.enter(Role::LiveActor, 1);
     let supervisor =
         Supervisor { engine: shared(engine), mailbox, registration, is_extended: false, _running: running };
     engine.env.tasks.spawn_application(supervisor.run(actor_permit).boxed());

@@ -1,13 +1,12 @@
 //! Embedded nodes in real time, with handlers that block their threads or hang.
 
-#![expect(deprecated, reason = "released programs use keyed actors")]
-
 use leasehold::ids::ExecutionId;
 use leasehold::state::PublicState;
-use leasehold::{ActorMessage, Cancel, Data, EngineOptions, KeyedActor, Node, Payload, PostgresOptions, cluster};
+use leasehold::{Cancel, Data, EngineOptions, Node, Payload, PostgresOptions, cluster};
+use leasehold::{HookError, Live, LiveActor, LiveContext, Method};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_services::{Postgres, PostgresConfig};
-use serde::{Deserialize, Serialize};
+use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -171,20 +170,21 @@ fn a_node_stops_with_the_runtime_that_opened_it() {
     assert!(application("second").block_on(node.engine().status()).is_none());
 }
 
-/// An actor that responds with the name of its thread, and also its message.
-#[derive(Serialize, Deserialize)]
+/// An actor that responds with the name of its thread.
 struct Locate;
 
-impl ActorMessage for Locate {
-    type Reply = String;
+const THREAD: Method<Locate, (), String> = Method::new("thread");
+
+impl LiveActor for Locate {
+    const NAME: &str = "locate";
+
+    fn start(_: &mut LiveContext<Self>) -> impl Future<Output = Result<Self, HookError>> {
+        ready(Ok(Self))
+    }
 }
 
-impl KeyedActor for Locate {
-    type Message = Self;
-
-    async fn handle(&mut self, _: Self) -> String {
-        std::thread::current().name().unwrap().to_owned()
-    }
+fn thread(_: &mut Live<Locate>, (): ()) -> Ready<Result<String, HookError>> {
+    ready(Ok(std::thread::current().name().unwrap().to_owned()))
 }
 
 async fn join(url: String) -> Node {
@@ -192,7 +192,7 @@ async fn join(url: String) -> Node {
     cluster.settle = SECOND / 5;
     let builder = Node::builder().postgres(PostgresOptions::new(url)).options(options()).cluster(cluster);
     let node = builder.open().await.unwrap();
-    node.actors().on("locate", |_| Locate).unwrap();
+    node.live_actor().method(THREAD, thread).start().unwrap();
     node
 }
 
@@ -208,7 +208,7 @@ async fn until_balanced(nodes: [&Node; 3]) {
     }
 }
 
-/// Gives one node of three a backlog of blocking tasks, and asks keyed actors through the other two meanwhile.
+/// Gives one node of three a backlog of blocking tasks, and asks live actors through the other two meanwhile.
 fn ask_beside_blocking_tasks(kind: &'static str, count: usize, time: Duration, lease: Duration, deadline: Duration) {
     let postgres = Postgres::start(&PostgresConfig::default()).unwrap();
     let blocked_application = application("blocked");
@@ -229,9 +229,9 @@ fn ask_beside_blocking_tasks(kind: &'static str, count: usize, time: Duration, l
         let mut asks = tokio::time::interval(time / 10);
         while runs.load(Ordering::SeqCst) < count {
             asks.tick().await;
-            let actor = others[threads.len() % 2].client().actor::<Locate>("locate", &threads.len().to_string());
+            let actor = others[threads.len() % 2].client().live(Locate::at(threads.len().to_string()));
             let began = tokio::time::Instant::now();
-            threads.push(actor.ask(Locate, deadline).await.unwrap());
+            threads.push(actor.ask(THREAD, ()).timeout(deadline).await.unwrap());
             slowest = slowest.max(began.elapsed());
         }
         for task in tasks {
@@ -249,6 +249,6 @@ fn ask_beside_blocking_tasks(kind: &'static str, count: usize, time: Duration, l
 }
 
 #[test]
-fn keyed_actors_respond_while_a_backlog_blocks_their_node() {
+fn live_actors_respond_while_a_backlog_blocks_their_node() {
     ask_beside_blocking_tasks("block_later", 60, SECOND / 5, LEASE, SECOND * 3);
 }

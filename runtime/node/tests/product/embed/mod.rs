@@ -2,9 +2,9 @@
 
 mod blocking;
 pub mod http_api;
-mod keyed;
 pub mod older_sqlite;
 mod shared_file;
+mod stop_hook;
 mod twin;
 
 use leasehold::{Client, Node, Payload, TaskInfo};

@@ -1,7 +1,6 @@
 //! The client: submitting, waiting, messages and events.
 
 use crate::engine::rig::{Rig, plain};
-use leasehold_contract::{CancelExecution, ChangePriority, CommandSource, FenceTriple};
 use leasehold_core::event::Fact;
 use leasehold_core::state::PublicState;
 use leasehold_sdk::{Received, forward_events};
@@ -77,24 +76,6 @@ async fn delays_deadlines_and_cancellations_are_seen_by_who_waits() {
     assert_eq!(rig.outcome(waits).await.public_state, PublicState::Cancelled);
     rig.client.replay(waits, "after all").await.unwrap();
     assert_eq!(rig.client.inspect(waits).await.unwrap().unwrap().public_state, PublicState::Waiting);
-}
-
-#[tokio::test]
-#[expect(deprecated, reason = "released programs call `ask` and `tell`")]
-async fn asking_waits_for_the_commit_and_telling_does_not() {
-    let rig = Rig::start().await;
-    let id = rig.submit("any", &plain()).await;
-    let change = ChangePriority { execution_id: id, new_priority: 7 };
-    rig.client.ask(change).await.unwrap();
-    let cancel = CancelExecution {
-        execution_id: id,
-        reason: "told".to_owned(),
-        source: CommandSource::OperatorOverride,
-        fence: FenceTriple::NONE,
-        if_replays: None,
-    };
-    rig.client.tell(cancel).await.unwrap();
-    assert_eq!(rig.outcome(id).await.public_state, PublicState::Cancelled);
 }
 
 /// An actor that passes on what it hears.

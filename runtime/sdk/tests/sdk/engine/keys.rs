@@ -10,37 +10,6 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[tokio::test]
-async fn fair_by_chooses_the_lanes_that_every_sdk_must_choose() {
-    let rig = Rig::start().await;
-    for (key, of_16, of_10) in [("acme", 11, 3), ("globex", 4, 0), ("customer-42", 9, 7), ("größe", 12, 0), ("", 14, 6)]
-    {
-        for (count, number) in [(16, of_16), (10, of_10)] {
-            let create = rig.client.submit("send", "").fair_by(key, count).lane("mail").into_create().unwrap();
-            assert_eq!(create.lane_id.as_str(), format!("mail.{number}"));
-        }
-    }
-}
-
-#[tokio::test]
-async fn a_flood_in_one_fair_lane_lets_another_key_through() {
-    let (rig, (sender, mut served)) = (Rig::start().await, tokio::sync::mpsc::unbounded_channel());
-    for key in ["acme"; 20].into_iter().chain(["globex"]) {
-        rig.client.submit_json("send", &key).lane("mail").fair_by(key, 16).await.unwrap();
-        rig.clock.advance(1);
-    }
-    let send = move |Payload(key): Payload<String>| {
-        sender.send(key).unwrap();
-        std::future::ready(())
-    };
-    let _worker = rig.worker().fair_lanes("mail", 16).slots(1).on("send", send).start().await.unwrap();
-    let mut order = Vec::new();
-    for _ in 0..21 {
-        order.push(rig.until(served.recv()).await.unwrap());
-    }
-    assert!(order[..10].contains(&"globex".to_owned()), "{order:?}");
-}
-
-#[tokio::test]
 async fn a_debounced_handler_runs_with_the_last_payload_by_its_latest_time() {
     let rig = Rig::start().await;
     let echo = |Payload(number): Payload<u32>| async move { Json(number) };
@@ -78,8 +47,6 @@ async fn a_wrong_key_is_refused_with_its_remedy() {
         (submit().replacing("a").idempotency_key("b"), "replacing and idempotency_key cannot be combined"),
         (submit().debounce_max(SECOND), "needs on_duplicate `debounce`"),
         (submit().quota_key("a"), "needs a quota policy"),
-        (submit().fair_by("a", 0), "must be 1 to 64"),
-        (submit().fair_by("a", 65), "must be 1 to 64"),
     ] {
         let error = submission.await.unwrap_err();
         assert!(error.code() == "invalid_input" && error.to_string().contains(remedy), "{error}");

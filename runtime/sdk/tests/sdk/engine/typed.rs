@@ -169,7 +169,6 @@ async fn a_worker_polls_the_lanes_of_its_tasks_unless_it_names_others() {
     for (worker, lanes, warnings) in [
         (worker(), vec!["mail"], 0),
         (worker().on("plain", async || ()), vec!["default", "mail"], 0),
-        (worker().fair_lanes("mail", 2), vec!["mail.0", "mail.1"], 0),
         (worker().lanes(["default"]), vec!["default"], 1),
     ] {
         assert_eq!(json!(worker.start().await.unwrap().fleet().options().lanes), json!(lanes));

@@ -1,10 +1,8 @@
 //! The actor of the tests, and the record of all that it does.
 
-#![expect(deprecated, reason = "released programs use keyed actors")]
-
-use crate::nodes::rig::{Node, PATIENCE, Rig, until};
-use leasehold_contract::EngineResult;
-use leasehold_sdk::{ActorContext, ActorMessage, ActorOptions, Actors, KeyedActor};
+use crate::nodes::rig::{Cause, Node, PATIENCE, Rig, until};
+use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext, LiveError, LiveHandle};
+use leasehold_sdk::{ActorOptions, HookError, Method};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -27,12 +25,9 @@ pub struct Seen {
     pub items: Vec<u32>,
     pub node: usize,
     pub fence: u64,
-    pub is_current: bool,
 }
 
-impl ActorMessage for CartMsg {
-    type Reply = Seen;
-}
+pub const HANDLE: Method<Cart, CartMsg, Seen> = Method::new("handle");
 
 #[derive(Default)]
 pub struct Shop {
@@ -43,17 +38,12 @@ pub struct Shop {
 }
 
 impl Shop {
-    /// Registers the kind `cart` on all nodes. The constructor panics for the key `bad`.
+    /// Registers the kind `cart` on all nodes. Its start hook panics for the key `bad`.
     pub fn open(rig: &Rig, options: ActorOptions) -> Arc<Self> {
         let shop = Arc::new(Self::default());
         for (node, Node { engine, .. }) in rig.nodes.iter().enumerate() {
-            let shop = shop.clone();
-            let start = move |context: ActorContext| {
-                assert_ne!(context.key(), "bad");
-                shop.living.fetch_add(1, Ordering::SeqCst);
-                Cart { shop: shop.clone(), context, node, items: Vec::new() }
-            };
-            Actors::new(engine.clone()).on_with("cart", options, start).unwrap();
+            let builder = LiveActorBuilder::new(engine.clone()).options(options).data((shop.clone(), node));
+            builder.method(HANDLE, handle).start().unwrap();
         }
         shop
     }
@@ -81,7 +71,7 @@ impl Shop {
 }
 
 /// An ask under way.
-pub struct Asked(JoinHandle<EngineResult<Seen>>);
+pub struct Asked(JoinHandle<Result<Seen, LiveError>>);
 
 impl Asked {
     pub async fn seen(self) -> Seen {
@@ -90,41 +80,53 @@ impl Asked {
 
     /// Returns the text of its error.
     pub async fn failed(self) -> String {
-        self.0.await.unwrap().unwrap_err().to_string()
+        match self.0.await.unwrap().unwrap_err() {
+            LiveError::Panicked(text) => text,
+            error => error.cause().to_string(),
+        }
     }
 }
 
 pub fn ask(node: &Node, key: &str, message: CartMsg) -> Asked {
-    let cart = node.client.actor::<CartMsg>("cart", key);
-    Asked(tokio::spawn(async move { cart.ask(message, PATIENCE).await }))
+    let cart = cart(node, key);
+    Asked(tokio::spawn(async move { cart.ask(HANDLE, message).timeout(PATIENCE).await }))
 }
 
-struct Cart {
+pub fn cart(node: &Node, key: &str) -> LiveHandle<Cart> {
+    node.client.live(Cart::at(key))
+}
+
+pub struct Cart {
     shop: Arc<Shop>,
-    context: ActorContext,
     node: usize,
     items: Vec<u32>,
 }
 
-impl KeyedActor for Cart {
-    type Message = CartMsg;
+impl LiveActor for Cart {
+    const NAME: &str = "cart";
 
-    async fn handle(&mut self, message: CartMsg) -> Seen {
-        match message {
-            CartMsg::Add(item) => {
-                self.items.push(item);
-                self.shop.added.lock().unwrap().push(item);
-            }
-            CartMsg::Hold => {
-                self.shop.holds.fetch_add(1, Ordering::SeqCst);
-                self.shop.gate.cancelled().await;
-            }
-            CartMsg::Panic => panic!("asked to"),
-            CartMsg::Local => {}
-        }
-        let (fence, is_current) = (self.context.fence(), self.context.is_current());
-        Seen { items: self.items.clone(), node: self.node, fence, is_current }
+    fn start(context: &mut LiveContext<Self>) -> impl Future<Output = Result<Self, HookError>> {
+        assert_ne!(context.key(), "bad");
+        let (shop, node) = (*context.data::<(Arc<Shop>, usize)>().unwrap()).clone();
+        shop.living.fetch_add(1, Ordering::SeqCst);
+        std::future::ready(Ok(Self { shop, node, items: Vec::new() }))
     }
+}
+
+async fn handle(me: &mut Live<Cart>, message: CartMsg) -> Result<Seen, HookError> {
+    match message {
+        CartMsg::Add(item) => {
+            me.items.push(item);
+            me.shop.added.lock().unwrap().push(item);
+        }
+        CartMsg::Hold => {
+            me.shop.holds.fetch_add(1, Ordering::SeqCst);
+            me.shop.gate.clone().cancelled().await;
+        }
+        CartMsg::Panic => panic!("asked to"),
+        CartMsg::Local => {}
+    }
+    Ok(Seen { items: me.items.clone(), node: me.node, fence: me.fence() })
 }
 
 impl Drop for Cart {

@@ -1,13 +1,12 @@
-//! The hooks of keyed actors, their handover, and the graceful shutdown of a node.
-
-#![expect(deprecated, reason = "released programs use keyed actors")]
+//! The hooks of live actors, their handover, and the graceful shutdown of a node.
 
 use crate::engine::log::Log;
-use crate::nodes::rig::{Node, PATIENCE, Rig, partition_of, pass, until};
+use crate::nodes::rig::{Cause, Node, PATIENCE, Rig, partition_of, pass, until};
 use futures::future::join_all;
 use leasehold_actors::ShutdownReport;
 use leasehold_actors::partition::PartitionMsg;
-use leasehold_sdk::{ActorAddress, ActorMessage, ActorOptions, Actors, Client, HookError, KeyedActor, WorkerRuntime};
+use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext, LiveHandle};
+use leasehold_sdk::{ActorOptions, HookError, Method, WorkerRuntime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,9 +30,7 @@ pub enum Message {
 }
 use Message::{ExpectSpans, Push, Read, Relay};
 
-impl ActorMessage for Message {
-    type Reply = Vec<u32>;
-}
+pub const HANDLE: Method<List, Message, Vec<u32>> = Method::new("handle");
 
 #[derive(Default)]
 pub struct Database {
@@ -58,15 +55,8 @@ impl Database {
     }
 
     fn register_with(self: &Arc<Self>, node: &Node, options: ActorOptions) {
-        let database = self.clone();
-        let client = node.client.clone();
-        let construct = move |context: leasehold_sdk::ActorContext| List {
-            database: database.clone(),
-            client: client.clone(),
-            key: context.key().to_owned(),
-            items: Vec::new(),
-        };
-        Actors::new(node.engine.clone()).on_with("list", options, construct).unwrap();
+        let builder = LiveActorBuilder::new(node.engine.clone()).options(options).data(self.clone());
+        builder.method(HANDLE, handle).start().unwrap();
     }
 
     pub fn row(&self, key: &str) -> Vec<u32> {
@@ -83,65 +73,65 @@ impl Database {
 }
 
 /// Loads at once and saves slowly, so a start hook that does not wait for the stop hook loses items.
-struct List {
+pub struct List {
     database: Arc<Database>,
-    client: Client,
-    key: String,
     items: Vec<u32>,
 }
 
-impl KeyedActor for List {
-    type Message = Message;
+impl LiveActor for List {
+    const NAME: &str = "list";
 
-    async fn on_start(&mut self) -> Result<(), HookError> {
-        self.database.connect().await?;
-        self.items = self.database.row(&self.key);
-        Ok(())
+    async fn start(context: &mut LiveContext<Self>) -> Result<Self, HookError> {
+        let database = Arc::clone(&*context.data::<Arc<Database>>()?);
+        database.connect().await?;
+        Ok(Self { items: database.row(context.key()), database })
     }
 
-    async fn handle(&mut self, message: Message) -> Vec<u32> {
-        match message {
-            Push(item) => {
-                pass(SECOND).await;
-                self.items.push(item);
-            }
-            Relay(seconds, key) => {
-                pass(seconds * SECOND).await;
-                self.client.actor("list", &key).tell(Push(seconds)).await.unwrap();
-            }
-            Read => {}
-            ExpectSpans(expected) => {
-                let names = tracing::Span::current().with_subscriber(|(id, dispatch)| {
-                    let span = dispatch.downcast_ref::<Registry>().unwrap().span(id).unwrap();
-                    span.scope().map(|span| format!("{}{}", span.name(), span.fields())).collect::<Vec<_>>()
-                });
-                assert_eq!(names, Some(expected));
-            }
-        }
-        self.items.clone()
-    }
-
-    async fn on_stop(&mut self) -> Result<(), HookError> {
-        self.database.connect().await?;
-        let seconds = if self.database.saves_slowly.load(Ordering::SeqCst) { 28 } else { 2 };
+    async fn on_stop(me: &mut Live<Self>) -> Result<(), HookError> {
+        let database = me.database.clone();
+        database.connect().await?;
+        let seconds = if database.saves_slowly.load(Ordering::SeqCst) { 28 } else { 2 };
         pass(seconds * SECOND).await;
-        self.database.rows.lock().unwrap().insert(self.key.clone(), self.items.clone());
+        database.rows.lock().unwrap().insert(me.key().to_owned(), me.items.clone());
         Ok(())
     }
 }
 
-pub fn list(node: &Node, key: &str) -> ActorAddress<Message> {
-    node.client.actor("list", key)
+async fn handle(me: &mut Live<List>, message: Message) -> Result<Vec<u32>, HookError> {
+    match message {
+        Push(item) => {
+            pass(SECOND).await;
+            me.items.push(item);
+        }
+        Relay(seconds, key) => {
+            pass(seconds * SECOND).await;
+            let other = me.client().live(List::at(key));
+            other.tell(HANDLE, Push(seconds)).await.unwrap();
+        }
+        Read => {}
+        ExpectSpans(expected) => {
+            let names = tracing::Span::current().with_subscriber(|(id, dispatch)| {
+                let span = dispatch.downcast_ref::<Registry>().unwrap().span(id).unwrap();
+                span.scope().map(|span| format!("{}{}", span.name(), span.fields())).collect::<Vec<_>>()
+            });
+            assert_eq!(names, Some(expected));
+        }
+    }
+    Ok(me.items.clone())
+}
+
+pub fn list(node: &Node, key: &str) -> LiveHandle<List> {
+    node.client.live(List::at(key))
 }
 
 pub async fn push(node: &Node, key: &str, items: std::ops::Range<u32>) {
     for item in items {
-        list(node, key).tell(Push(item)).await.unwrap();
+        list(node, key).tell(HANDLE, Push(item)).await.unwrap();
     }
 }
 
 async fn read(node: &Node, key: &str) -> Vec<u32> {
-    list(node, key).ask(Read, 10 * PATIENCE).await.unwrap()
+    list(node, key).ask(HANDLE, Read).timeout(10 * PATIENCE).await.unwrap()
 }
 
 fn keys() -> Vec<String> {
@@ -161,7 +151,7 @@ async fn a_message_during_an_idle_stop_waits_for_the_stop_hook_and_a_reload_runs
     let rig = Rig::start(1).await;
     let node = &rig.nodes[0];
     let database = Database::serve(&rig.nodes);
-    list(node, "a").ask(Push(0), PATIENCE).await.unwrap();
+    list(node, "a").ask(HANDLE, Push(0)).timeout(PATIENCE).await.unwrap();
     pass(ActorOptions::default().idle + SECOND).await;
     assert!(database.row("a").is_empty());
     assert_eq!(read(node, "a").await, [0]);
@@ -183,10 +173,10 @@ async fn a_rolling_restart_keeps_every_message_and_its_order() {
         let address = list(&rig.nodes[0], &key);
         tokio::spawn(async move {
             for item in 0..40 {
-                address.tell(Push(item)).await.unwrap();
+                address.tell(HANDLE, Push(item)).await.unwrap();
                 pass(SECOND / 2).await;
             }
-            address.ask(Read, 10 * PATIENCE).await.unwrap()
+            address.ask(HANDLE, Read).timeout(10 * PATIENCE).await.unwrap()
         })
     });
     let senders: Vec<_> = senders.collect();
@@ -251,7 +241,8 @@ async fn a_long_message_gets_the_whole_grace_period_and_can_tell_its_own_key() {
     let key = rig.nodes[1].key();
     push(&rig.nodes[0], &key, 0..1).await;
     let address = list(&rig.nodes[0], &key);
-    let (reply, ()) = tokio::join!(address.ask(Relay(20, key.clone()), PATIENCE), shut_down(&rig.nodes[1]));
+    let (reply, ()) =
+        tokio::join!(address.ask(HANDLE, Relay(20, key.clone())).timeout(PATIENCE), shut_down(&rig.nodes[1]));
     assert_eq!(reply.unwrap(), [0]);
     assert_eq!(read(&rig.nodes[0], &key).await, [0, 20]);
 }
@@ -266,7 +257,7 @@ async fn a_last_node_accepts_messages_from_its_handlers_and_actors_but_no_new_on
         let address = address.clone();
         async move {
             pass(10 * SECOND).await;
-            address.tell(Relay(7, "b".into())).await.unwrap();
+            address.tell(HANDLE, Relay(7, "b".into())).await.unwrap();
         }
     };
     let worker = WorkerRuntime::builder(node.engine.clone()).on("relay", handler).start().await.unwrap();
@@ -275,9 +266,9 @@ async fn a_last_node_accepts_messages_from_its_handlers_and_actors_but_no_new_on
 
     let late = async {
         pass(12 * SECOND).await;
-        list(node, "b").tell(Push(1)).await.unwrap_err()
+        list(node, "b").tell(HANDLE, Push(1)).await.unwrap_err()
     };
-    assert_eq!(tokio::join!(late, shut_down(node)).0.code(), "partition_unavailable");
+    assert_eq!(tokio::join!(late, shut_down(node)).0.cause().code(), "partition_unavailable");
     assert_eq!(database.row("b"), [7]);
 }
 
@@ -289,7 +280,7 @@ async fn a_short_grace_period_logs_the_dropped_messages_and_still_saves() {
     let database = Database::serve(&rig.nodes);
     push(node, "a", 0..20).await;
     push(node, "b", 0..1).await;
-    list(node, "b").tell(Relay(1000, "a".into())).await.unwrap();
+    list(node, "b").tell(HANDLE, Relay(1000, "a".into())).await.unwrap();
 
     let report = node.engine.shutdown_gracefully(Duration::from_millis(3500)).await;
     assert_eq!((database.row("a"), database.row("b")), (up_to(4), up_to(1)));
@@ -305,7 +296,7 @@ async fn a_drain_waits_for_messages_and_an_immediate_shutdown_logs_the_rest() {
     Database::serve(&rig.nodes);
     push(node, "a", 0..20).await;
     node.engine.drain_node(GRACE).await.unwrap();
-    assert_eq!(list(node, "a").ask(Read, SECOND).await.unwrap(), up_to(20));
+    assert_eq!(list(node, "a").ask(HANDLE, Read).timeout(SECOND).await.unwrap(), up_to(20));
 
     push(node, "a", 0..3).await;
     node.engine.shutdown().await;
@@ -319,8 +310,8 @@ async fn a_failed_start_fails_an_ask_and_is_retried_for_a_tell() {
     let database = Database::serve(&rig.nodes);
     let key = rig.nodes[1].key();
     database.is_down.store(true, Ordering::SeqCst);
-    let error = list(&rig.nodes[0], &key).ask(Push(9), PATIENCE).await.unwrap_err();
-    assert!(error.code() == "transport" && error.to_string().contains("the database is down"), "{error}");
+    let error = list(&rig.nodes[0], &key).ask(HANDLE, Push(9)).timeout(PATIENCE).await.unwrap_err();
+    assert!(error.cause().code() == "transport" && error.to_string().contains("the database is down"), "{error}");
 
     push(&rig.nodes[0], &key, 0..3).await;
     pass(PATIENCE).await;
@@ -344,7 +335,10 @@ async fn tells_outlast_a_long_outage_of_the_start_hook_and_a_move_during_it() {
         fault.store(true, Ordering::SeqCst);
         push(&rig.nodes[0], &key, 0..3).await;
         pass(4 * options.idle).await;
-        assert_eq!(list(&rig.nodes[0], &key).tell(Push(9)).await.unwrap_err().code(), "resource_exhausted");
+        assert_eq!(
+            list(&rig.nodes[0], &key).tell(HANDLE, Push(9)).await.unwrap_err().cause().code(),
+            "resource_exhausted"
+        );
         shut_down(&rig.nodes[1]).await;
         pass(4 * options.idle).await;
 
@@ -381,20 +375,20 @@ async fn a_kind_that_only_the_owner_lacks_is_retried_until_the_deadline() {
     let database = Database::serve(&rig.nodes[..1]);
     assert_eq!(rig.nodes[0].engine.cluster_report().unwrap().actor_kinds.unwrap(), ["list"]);
     let address = list(&rig.nodes[0], &rig.nodes[1].key());
-    let error = address.ask(Push(9), SECOND).await.unwrap_err();
-    assert!(error.code() == "invalid_input" && error.to_string().contains("weight = 0"), "{error}");
+    let error = address.ask(HANDLE, Push(9)).timeout(SECOND).await.unwrap_err();
+    assert!(error.cause().code() == "invalid_input" && error.to_string().contains("weight = 0"), "{error}");
 
     rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 400);
     for seconds in 10..14 {
-        let error = address.ask(Push(9), seconds * SECOND).await.unwrap_err();
-        assert_eq!(error.code(), "invalid_input", "a slow last try must not turn into a timeout");
+        let error = address.ask(HANDLE, Push(9)).timeout(seconds * SECOND).await.unwrap_err();
+        assert_eq!(error.cause().code(), "invalid_input", "a slow last try must not turn into a timeout");
     }
 
     let rollout = async {
         pass(10 * SECOND).await;
         database.register(&rig.nodes[1]);
     };
-    assert_eq!(tokio::join!(address.ask(Push(0), PATIENCE), rollout).0.unwrap(), [0]);
+    assert_eq!(tokio::join!(address.ask(HANDLE, Push(0)).timeout(PATIENCE), rollout).0.unwrap(), [0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -403,7 +397,8 @@ async fn a_message_runs_in_a_span_with_its_kind_and_key_below_the_callers() {
     let rig = Rig::start(1).await;
     Database::serve(&rig.nodes);
     let message = ExpectSpans(vec!["keyed_actor{kind, key}".into(), "request{}".into()]);
-    list(&rig.nodes[0], "a").ask(message, PATIENCE).instrument(tracing::info_span!("request")).await.unwrap();
+    let asked = async { list(&rig.nodes[0], "a").ask(HANDLE, message).await };
+    asked.instrument(tracing::info_span!("request")).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -413,7 +408,7 @@ async fn the_next_owner_waits_for_a_long_message_and_then_a_long_stop_hook() {
     database.saves_slowly.store(true, Ordering::SeqCst);
     let key = rig.nodes[1].key();
     push(&rig.nodes[0], &key, 0..1).await;
-    list(&rig.nodes[0], &key).tell(Relay(28, key.clone())).await.unwrap();
+    list(&rig.nodes[0], &key).tell(HANDLE, Relay(28, key.clone())).await.unwrap();
     pass(2 * SECOND).await;
 
     rig.leave(1).await;

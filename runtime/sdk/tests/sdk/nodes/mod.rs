@@ -1,13 +1,13 @@
-//! Live and keyed actors, fleets and events on nodes that share a memory store and are joined by pipes.
+//! Live actors, fleets and events on nodes that share a memory store and are joined by pipes.
 
 mod actor_handler;
 mod cart;
 mod events;
 mod fleets;
-mod keyed;
-mod keyed_alone;
 mod lifecycle;
 mod live;
+mod moves;
+mod one_node;
 mod rig;
 mod rollback;
 mod stop_hooks;

@@ -9,6 +9,7 @@ use leasehold_core::time::TimestampMs;
 use leasehold_link::Pipes;
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use leasehold_sdk::Client;
+use leasehold_sdk::live::LiveError;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -156,4 +157,18 @@ pub async fn until(what: &str, condition: impl Fn() -> bool) {
 /// Fails the test if a signal does not come.
 pub async fn soon<T>(signal: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, signal).await.expect("the signal comes")
+}
+
+pub trait Cause {
+    /// Returns the engine's error for a call that has not reached its method's end.
+    fn cause(&self) -> &leasehold_sdk::EngineError;
+}
+
+impl Cause for LiveError {
+    fn cause(&self) -> &leasehold_sdk::EngineError {
+        match self {
+            Self::NotRun(cause) | Self::Unknown(cause) => cause,
+            other => panic!("the method has run: {other}"),
+        }
+    }
 }

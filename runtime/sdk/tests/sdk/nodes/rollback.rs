@@ -1,12 +1,13 @@
 //! Keys that move to a node with older code.
 
-#![expect(deprecated, reason = "released programs use keyed actors")]
-
 use crate::nodes::lifecycle::Message::{Push, Relay};
-use crate::nodes::lifecycle::{Database, SECOND, list, push, shut_down, up_to};
+use crate::nodes::lifecycle::{Database, HANDLE, SECOND, list, push, shut_down, up_to};
 use crate::nodes::rig::{PATIENCE, Rig, pass, until};
-use leasehold_sdk::{ActorContext, ActorMessage, Actors, KeyedActor};
+use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext};
+use leasehold_sdk::{HookError, Method};
 use serde::{Deserialize, Serialize};
+use std::future::{Ready, ready};
+use std::sync::Arc;
 
 #[tokio::test(start_paused = true)]
 async fn accepted_tells_run_on_the_stopping_node_if_the_next_owner_lacks_their_kind() {
@@ -23,36 +24,36 @@ enum OlderMessage {
     Push(u32),
 }
 
-impl ActorMessage for OlderMessage {
-    type Reply = Vec<u32>;
-}
-
 struct OlderList(Vec<u32>);
 
-impl KeyedActor for OlderList {
-    type Message = OlderMessage;
+impl LiveActor for OlderList {
+    const NAME: &str = "list";
 
-    async fn handle(&mut self, OlderMessage::Push(item): OlderMessage) -> Vec<u32> {
-        self.0.push(item);
-        self.0.clone()
+    fn start(context: &mut LiveContext<Self>) -> impl Future<Output = Result<Self, HookError>> {
+        ready(Ok(Self(context.data::<Arc<Database>>().unwrap().row(context.key()))))
     }
+}
+
+fn older_push(me: &mut Live<OlderList>, OlderMessage::Push(item): OlderMessage) -> Ready<Result<Vec<u32>, HookError>> {
+    me.0.push(item);
+    ready(Ok(me.0.clone()))
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_tell_that_the_next_owner_cannot_decode_runs_in_its_order_before_the_next_actor_starts() {
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes[1..]);
-    let load = move |context: ActorContext| OlderList(database.row(context.key()));
-    Actors::new(rig.nodes[0].engine.clone()).on("list", load).unwrap();
+    let older = LiveActorBuilder::new(rig.nodes[0].engine.clone()).data(database);
+    older.method(Method::<_, _, Vec<u32>>::new("handle"), older_push).start().unwrap();
     let key = rig.nodes[1].key();
     let address = list(&rig.nodes[1], &key);
     push(&rig.nodes[1], &key, 0..3).await;
-    address.tell(Relay(6, key.clone())).await.unwrap();
+    address.tell(HANDLE, Relay(6, key.clone())).await.unwrap();
     push(&rig.nodes[1], &key, 3..5).await;
 
     rig.leave(1).await;
-    assert_eq!(address.ask(Push(5), PATIENCE).await.unwrap(), up_to(6));
-    assert_eq!(address.ask(Push(7), PATIENCE).await.unwrap(), up_to(8));
+    assert_eq!(address.ask(HANDLE, Push(5)).timeout(PATIENCE).await.unwrap(), up_to(6));
+    assert_eq!(address.ask(HANDLE, Push(7)).timeout(PATIENCE).await.unwrap(), up_to(8));
 }
 
 #[tokio::test(start_paused = true)]

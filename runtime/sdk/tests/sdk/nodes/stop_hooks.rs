@@ -1,11 +1,11 @@
-//! Stop hooks that need another keyed actor.
-
-#![expect(deprecated, reason = "released programs use keyed actors")]
+//! Stop hooks that need another live actor.
 
 use crate::nodes::lifecycle::Message::{self, Push, Read};
-use crate::nodes::lifecycle::{Database, SECOND, list, shut_down, up_to};
+use crate::nodes::lifecycle::{Database, HANDLE, List, SECOND, list, shut_down, up_to};
 use crate::nodes::rig::{Node, PATIENCE, Rig, pass};
-use leasehold_sdk::{ActorAddress, Actors, HookError, KeyedActor};
+use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext, LiveHandle};
+use leasehold_sdk::{HookError, Method};
+use std::future::{Ready, ready};
 
 #[derive(Clone, Copy, Debug)]
 enum Call {
@@ -16,27 +16,36 @@ enum Call {
 
 /// Passes its messages on to a list when it stops.
 struct Buffer {
-    list: ActorAddress<Message>,
+    list: LiveHandle<List>,
     call: Call,
     messages: Vec<Message>,
 }
 
-impl KeyedActor for Buffer {
-    type Message = Message;
+const KEEP: Method<Buffer, Message> = Method::new("keep");
 
-    async fn handle(&mut self, message: Message) -> Vec<u32> {
-        self.messages.push(message);
-        Vec::new()
+fn keep(me: &mut Live<Buffer>, message: Message) -> Ready<Result<(), HookError>> {
+    me.messages.push(message);
+    ready(Ok(()))
+}
+
+impl LiveActor for Buffer {
+    const NAME: &str = "buffer";
+
+    fn start(context: &mut LiveContext<Self>) -> impl Future<Output = Result<Self, HookError>> {
+        let (list, call) = (*context.data::<(LiveHandle<List>, Call)>().unwrap()).clone();
+        ready(Ok(Self { list, call, messages: Vec::new() }))
     }
 
-    async fn on_stop(&mut self) -> Result<(), HookError> {
+    async fn on_stop(me: &mut Live<Self>) -> Result<(), HookError> {
         pass(SECOND).await;
-        for message in self.messages.drain(..) {
-            let list = self.list.clone();
-            match self.call {
-                Call::Tell => list.tell(message).await?,
-                Call::Ask => drop(list.ask(message, 10 * SECOND).await?),
-                Call::SpawnedAsk => drop(tokio::spawn(async move { list.ask(message, 10 * SECOND).await }).await??),
+        for message in std::mem::take(&mut me.messages) {
+            let list = me.list.clone();
+            match me.call {
+                Call::Tell => list.tell(HANDLE, message).await?,
+                Call::Ask => drop(list.ask(HANDLE, message).timeout(10 * SECOND).await?),
+                Call::SpawnedAsk => {
+                    drop(tokio::spawn(async move { list.ask(HANDLE, message).timeout(10 * SECOND).await }).await??);
+                }
             }
         }
         Ok(())
@@ -44,11 +53,10 @@ impl KeyedActor for Buffer {
 }
 
 /// Pushes 0 to the list, and leaves 1 in a buffer on `node`.
-async fn fill_buffer(node: &Node, list: ActorAddress<Message>, call: Call) {
-    list.ask(Push(0), PATIENCE).await.unwrap();
-    let buffer = move |_| Buffer { list: list.clone(), call, messages: Vec::new() };
-    Actors::new(node.engine.clone()).on("buffer", buffer).unwrap();
-    node.client.actor("buffer", &node.key()).ask(Push(1), PATIENCE).await.unwrap();
+async fn fill_buffer(node: &Node, list: LiveHandle<List>, call: Call) {
+    list.ask(HANDLE, Push(0)).timeout(PATIENCE).await.unwrap();
+    LiveActorBuilder::new(node.engine.clone()).data((list, call)).method(KEEP, keep).start().unwrap();
+    node.client.live(Buffer::at(node.key())).ask(KEEP, Push(1)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -61,7 +69,7 @@ async fn a_stop_hook_reaches_an_actor_of_its_partition_after_a_move() {
 
         rig.leave(1).await;
         pass(10 * SECOND).await;
-        let items = list(&rig.nodes[0], &key).ask(Read, PATIENCE).await.unwrap();
+        let items = list(&rig.nodes[0], &key).ask(HANDLE, Read).timeout(PATIENCE).await.unwrap();
         assert_eq!(items, up_to(2), "{call:?} through {through}");
     }
 }

@@ -121,9 +121,9 @@ async fn a_key_with_any_characters_is_the_same_in_a_submission_and_in_a_path() {
     let mut own = SetQuotaKey::new(quota, key);
     own.max_requests_per_window = Some(5);
     remote.engine().set_quota_key(own).await.unwrap();
-    let worker = rig.worker().fair_lanes("mail", 4).on("send", || async {});
+    let worker = rig.worker().on("send", || async {});
     tokio::spawn(worker.run(CancellationToken::new()));
-    let submission = remote.submit("send", "").quota(quota).quota_key(key).lane("mail").fair_by(key, 4);
+    let submission = remote.submit("send", "").quota(quota).quota_key(key);
     remote.wait(submission.await.unwrap().execution_id, PATIENCE).await.unwrap();
     let status = remote.engine().read_quota_key(ReadQuotaKey::new(quota, key)).await.unwrap();
     assert_eq!((&*status.key, status.in_window), (key, 1));

@@ -16,7 +16,7 @@ from typing import Any
 
 from .._django import unknown_kind_hint
 from .._once import Once
-from .._options import lanes_of
+from .._options import lane_of
 from .._transport import PATIENCE, Transport, is_outage
 from .._values import Json, json_schema, present
 from ..errors import LeaseholdError, Refused, Transient
@@ -57,8 +57,8 @@ def _declarations(handler: Handler, polled: list[str], log: logging.Logger) -> l
         policy=policy_of(handler.options),
         payload_schema=schema,
     )
-    own = [lane for lane in lanes_of(handler.options) if lane in polled or handler.actor]
-    return [declaration | {"lane_id": lane} for lane in own or polled]
+    own = lane_of(handler.options)
+    return [declaration | {"lane_id": lane} for lane in ([own] if own in polled or handler.actor else polled)]
 
 
 async def _declare(transport: Transport, tasks: list[Json], actors: dict[str, int]) -> Json:

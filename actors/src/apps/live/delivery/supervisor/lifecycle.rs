@@ -11,7 +11,7 @@ use crate::apps::live::delivery::successor::{is_alone, overlapped};
 use crate::apps::live::envelope::Receipt;
 use crate::apps::live::handover::{self, STOP_HOOK_MAX, Until};
 use crate::apps::live::inputs::Inputs;
-use crate::apps::live::instance::{StartFailure, describe};
+use crate::apps::live::instance::describe;
 use crate::apps::live::mailbox::{FirstMessage, Mailbox, Status};
 use crate::apps::live::running::{Running, Served, guarded, report_panic};
 use crate::apps::ownership_term::LOOK_EVERY;
@@ -141,32 +141,26 @@ impl Supervisor {
     /// A failed start hook fails an ask. A tell has no caller who could retry it, so it waits for another start.
     async fn start(&self, first_message: FirstMessage, failing_since: &mut Option<Duration>) -> Option<Running> {
         let mailbox @ Mailbox { target, term, kind, .. } = &*self.mailbox;
-        let context = ActorContext { key: target.key.clone(), fence: term.epoch, term: term.clone() };
+        let context = ActorContext { key: target.key.clone(), fence: term.epoch };
         let inputs = Inputs::new(self.engine.clone(), context);
         mailbox.set_status(Status::running("start".into()));
         let started = guarded(target.span(None), async { kind.definition.start(inputs).await }).await;
 
-        let take_receipt = || mailbox.take_first().map(|envelope| envelope.receipt);
         let error = match started {
             Ok(Ok(instance)) => {
                 *failing_since = None;
                 return Some(Running::new(instance, self.clock().monotonic()));
             }
-            Ok(Err(StartFailure::Hook(error))) => describe(&error),
-            Err(panic) if first_message == FirstMessage::Tell || kind.definition.is_live() => {
+            Ok(Err(error)) => describe(&error),
+            Err(panic) => {
                 kind.counters.panics.fetch_add(1, Ordering::Relaxed);
                 format!("it panicked: {panic}")
-            }
-            // Only a keyed actor, of the older API, gets here. Its panic fails the first message.
-            Err(panic) | Ok(Err(StartFailure::Constructor(panic))) => {
-                report_panic(&self.engine, mailbox, &panic, take_receipt());
-                return None;
             }
         };
 
         mailbox.set_status(Status::Retrying);
-        let receipt = if first_message == FirstMessage::Ask { take_receipt() } else { None };
-        self.report_failed_start(&error, failing_since.is_none(), receipt);
+        let ask = if first_message == FirstMessage::Ask { mailbox.take_first() } else { None };
+        self.report_failed_start(&error, failing_since.is_none(), ask.map(|envelope| envelope.receipt));
 
         let now = self.clock().monotonic();
         let pause = now.saturating_sub(*failing_since.get_or_insert(now)).clamp(LOOK_EVERY, START_PAUSE_MAX);
@@ -187,7 +181,7 @@ impl Supervisor {
                 error,
                 "the start hook of a live actor failed; the actor handles no messages until a later start succeeds"
             );
-            self.engine.env.tree.fail(Role::KeyedActor, Some(self.mailbox.term.partition), &message);
+            self.engine.env.tree.fail(Role::LiveActor, Some(self.mailbox.term.partition), &message);
         }
         if let Some(receipt) = receipt {
             receipt.respond(Err(EngineError::Transport { backend: "actor", kind: BackendErrorKind::Other, message }));
@@ -204,7 +198,7 @@ impl Supervisor {
         self.mailbox.set_status(Status::running("on_stop".into()));
 
         let hook = async {
-            running.instance.inputs().map(Inputs::clear).unwrap_or_default();
+            running.instance.inputs().clear();
             running.instance.stop().await.map_err(|error| describe(&error))
         };
         let result = tokio::select! {

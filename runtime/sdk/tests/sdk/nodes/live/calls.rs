@@ -4,7 +4,7 @@ use super::{
     ACT, Done, FAIL, LATE, NOTE, PANIC, PUSH, Probe, SECOND, STOP, WORK, builder, done, probe, serve, serve_with,
 };
 use crate::engine::log::Log;
-use crate::nodes::lifecycle::{Database, shut_down};
+use crate::nodes::lifecycle::shut_down;
 use crate::nodes::rig::{LEASE, Rig, pass};
 use leasehold_contract::{ListFindings, Stats};
 use leasehold_sdk::live::{Live, LiveError};
@@ -141,29 +141,6 @@ async fn an_old_owner_accepts_an_unused_optional_field_and_a_new_method_waits_fo
         shut_down(&rig.nodes[1]).await;
     };
     assert_eq!(tokio::join!(probe.ask(ACT, 0), deploy).0, Ok(()));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_call_waits_while_the_owner_still_has_a_keyed_actor_of_that_name() {
-    use leasehold_sdk::live::{LiveActor, LiveActorBuilder, LiveContext};
-    struct List;
-    impl LiveActor for List {
-        const NAME: &str = "list";
-        fn start(_: &mut LiveContext<Self>) -> impl Future<Output = Result<Self, HookError>> {
-            done(Self)
-        }
-    }
-    const READ: Method<List, (), u32> = Method::new("read");
-    let rig = Rig::start(2).await;
-    Database::serve(&rig.nodes[1..]);
-    LiveActorBuilder::new(rig.nodes[0].engine.clone()).method(READ, |_: &mut Live<List>, ()| done(2)).start().unwrap();
-    let list = rig.nodes[0].client.live(List::at(rig.nodes[1].key()));
-
-    let deploy = async {
-        pass(10 * SECOND).await;
-        shut_down(&rig.nodes[1]).await;
-    };
-    assert_eq!(tokio::join!(list.ask(READ, ()), deploy).0, Ok(2));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,14 +1,12 @@
-//! Keyed actors on a node without a cluster.
+//! Live actors on a node without a cluster.
 
-#![expect(deprecated, reason = "released programs use keyed actors")]
-
-use crate::nodes::cart::CartMsg::{self, Add, Local, Panic};
-use crate::nodes::cart::{Shop, ask};
-use crate::nodes::rig::{PATIENCE, Rig, partition_of, pass, until};
+use crate::nodes::cart::CartMsg::{Add, Local, Panic};
+use crate::nodes::cart::{Cart, HANDLE, Shop, ask, cart};
+use crate::nodes::rig::{Cause, Rig, partition_of, pass, until};
 use leasehold_actors::partition::PartitionMsg;
 use leasehold_contract::{DescribeSupervision, Stats};
-use leasehold_sdk::{ActorMessage, ActorOptions, Actors, KeyedActor};
-use serde::{Deserialize, Serialize};
+use leasehold_sdk::live::LiveActorBuilder;
+use leasehold_sdk::{ActorOptions, Method};
 use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
@@ -39,7 +37,7 @@ async fn a_panic_fails_its_message_and_those_behind_it_get_a_new_actor() {
     let row = tree.items.into_iter().find(|row| row.kind == "partition/worker/keyed_actor").unwrap();
     assert_eq!((row.running, row.restarts), (1, 1));
     assert!(row.last_failure.unwrap().contains(&partition_of("a").to_string()));
-    assert!(ask(node, "bad", Add(3)).failed().await.starts_with("panic"));
+    assert!(ask(node, "bad", Add(3)).failed().await.contains("it panicked"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -47,8 +45,8 @@ async fn an_ask_that_times_out_in_the_mailbox_never_starts() {
     let rig = Rig::start(1).await;
     let (shop, node) = (Shop::open(&rig, ActorOptions::default()), &rig.nodes[0]);
     shop.hold(node, "a").await;
-    let late = node.client.actor::<CartMsg>("cart", "a").ask(Add(1), Duration::from_secs(1)).await;
-    assert_eq!(late.unwrap_err().code(), "timeout");
+    let late = cart(node, "a").ask(HANDLE, Add(1)).timeout(Duration::from_secs(1)).await;
+    assert_eq!(late.unwrap_err().cause().code(), "timeout");
     shop.gate.cancel();
     assert_eq!(ask(node, "a", Add(2)).seen().await.items, [2]);
 }
@@ -58,7 +56,7 @@ async fn each_bound_has_its_refusal_and_frees_its_room_again() {
     let (rig, mut options) = (Rig::start(1).await, ActorOptions::default());
     (options.mailbox, options.messages_max, options.actors_max) = (1, 4, 2);
     let (shop, node) = (Shop::open(&rig, options), &rig.nodes[0]);
-    let tell = async |key, item| node.client.actor::<CartMsg>("cart", key).tell(Add(item)).await;
+    let tell = async |key, item| cart(node, key).tell(HANDLE, Add(item)).await;
     shop.hold(node, "a").await;
     shop.hold(node, "b").await;
     tell("a", 1).await.unwrap();
@@ -85,39 +83,27 @@ async fn a_new_epoch_on_the_same_node_keeps_the_actor_and_its_fence() {
     }
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-struct Ping;
-
-impl ActorMessage for Ping {
-    type Reply = ();
-}
-
-struct Pong;
-
-impl KeyedActor for Pong {
-    type Message = Ping;
-
-    async fn handle(&mut self, _: Ping) {}
-}
-
 #[tokio::test(start_paused = true)]
 async fn mistakes_are_refused_by_name() {
-    let (rig, mut options) = (Rig::start(1).await, ActorOptions::default());
-    let (shop, node) = (Shop::open(&rig, options), &rig.nodes[0]);
+    const MISTYPED: Method<Cart, bool> = Method::new("handle");
+    let rig = Rig::start(1).await;
+    let node = &rig.nodes[0];
+    let register = |options| LiveActorBuilder::<Cart>::new(node.engine.clone()).options(options).start().unwrap_err();
+    let mut options = ActorOptions::default();
+    options.mailbox = 0;
+    assert!(register(options).to_string().contains("mailbox: must be from 1"));
+    let shop = Shop::open(&rig, ActorOptions::default());
+    assert!(register(ActorOptions::default()).to_string().contains("already registered"));
+
     let long = "k".repeat(257);
-    for (kind, key, text) in [
-        ("cart", "", "key: must be 1 to 256 bytes long, but has 0 bytes"),
-        ("cart", &long, "but has 257 bytes"),
-        ("cart", "a", "cannot decode"),
+    for (key, text) in [
+        ("", "key: must be 1 to 256 bytes long, but has 0 bytes"),
+        (&long, "but has 257 bytes"),
+        ("a", "cannot decode"),
     ] {
-        let error = node.client.actor::<Ping>(kind, key).ask(Ping, PATIENCE).await.unwrap_err();
-        assert!(error.code() == "invalid_input" && error.to_string().contains(text), "{error}");
+        let error = cart(node, key).ask(MISTYPED, true).await.unwrap_err();
+        assert!(error.cause().code() == "invalid_input" && error.to_string().contains(text), "{error}");
     }
     assert_eq!(shop.living(), 0);
-    let actors = Actors::new(node.engine.clone());
-    assert!(actors.on("cart", |_| Pong).unwrap_err().to_string().contains("already registered"));
-    options.mailbox = 0;
-    assert!(actors.on_with("pong", options, |_| Pong).unwrap_err().to_string().contains("mailbox: must be from 1"));
-    actors.on("pong", |_| Pong).unwrap();
-    node.client.actor::<Ping>("pong", "a").ask(Ping, Duration::MAX).await.unwrap();
+    cart(node, "a").ask(HANDLE, Add(1)).timeout(Duration::MAX).await.unwrap();
 }

@@ -1,10 +1,8 @@
-//! Keyed actors in a cluster.
-
-#![expect(deprecated, reason = "released programs use keyed actors")]
+//! Live actors whose keys move between nodes.
 
 use crate::nodes::cart::CartMsg::{self, Add, Local, Panic};
-use crate::nodes::cart::{Shop, ask};
-use crate::nodes::rig::{LEASE, Rig, pass, until};
+use crate::nodes::cart::{HANDLE, Shop, ask, cart};
+use crate::nodes::rig::{Cause, LEASE, Rig, pass, until};
 use leasehold_sdk::ActorOptions;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,8 +18,6 @@ async fn all_nodes_reach_the_one_actor_at_the_owner() {
     assert_eq!((seen.items, seen.node, shop.living()), (vec![0, 1, 2], 1, 1));
     assert!(ask(&rig.nodes[0], &key, Local).failed().await.contains("cannot be sent to another node"));
     assert!(ask(&rig.nodes[0], &key, Panic).failed().await.contains("panicked"));
-    let unknown = rig.nodes[0].client.actor::<CartMsg>("basket", &key).tell(Add(1)).await.unwrap_err();
-    assert!(unknown.to_string().contains(r#"has not registered "basket""#), "{unknown}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -30,7 +26,7 @@ async fn waiting_messages_follow_a_move_once_and_the_running_one_ends_under_its_
     let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].key());
     let running = shop.hold(&rig.nodes[0], &key).await;
     for item in 1..=3 {
-        rig.nodes[0].client.actor::<CartMsg>("cart", &key).tell(Add(item)).await.unwrap();
+        cart(&rig.nodes[0], &key).tell(HANDLE, Add(item)).await.unwrap();
     }
     let asks = [ask(&rig.nodes[0], &key, Add(4)), ask(&rig.nodes[1], &key, Add(5))];
     pass(Duration::from_millis(10)).await;
@@ -46,7 +42,7 @@ async fn waiting_messages_follow_a_move_once_and_the_running_one_ends_under_its_
     }
     until("all have arrived", || shop.added().len() >= 5).await;
     let old = running.seen().await;
-    assert!(old.node == 1 && old.fence < fence && !old.is_current, "{old:?}");
+    assert!(old.node == 1 && old.fence < fence, "{old:?}");
     until("the old actor stops", || shop.living() == 1).await;
     let added = shop.added();
     assert_eq!((added.len(), added[..3].to_vec()), (5, vec![1, 2, 3]));
@@ -71,17 +67,17 @@ async fn a_running_message_is_cancelled_five_seconds_after_its_node_has_lost_the
 async fn a_graceful_move_never_cancels_a_running_message_and_the_next_actor_waits_for_it() {
     let rig = Rig::start(2).await;
     let shop = Shop::open(&rig, ActorOptions::default());
-    let cart = rig.nodes[1].client.actor::<CartMsg>("cart", &rig.nodes[1].key());
+    let cart = cart(&rig.nodes[1], &rig.nodes[1].key());
     let moving = async {
         until("it runs", || shop.holds() == 1).await;
         rig.leave(1).await;
-        cart.tell(Add(1)).await.unwrap();
+        cart.tell(HANDLE, Add(1)).await.unwrap();
         pass(Duration::from_secs(100)).await;
         assert!(shop.added().is_empty());
         shop.gate.cancel();
     };
 
-    let (reply, ()) = tokio::join!(cart.ask(CartMsg::Hold, Duration::from_secs(200)), moving);
+    let (reply, ()) = tokio::join!(cart.ask(HANDLE, CartMsg::Hold).timeout(Duration::from_secs(200)), moving);
     assert_eq!(reply.unwrap().node, 1);
     until("the next actor runs", || shop.added() == [1]).await;
 }
@@ -118,14 +114,14 @@ async fn a_frozen_node_starts_no_message_and_its_fence_is_lower() {
     let new = ask(&rig.nodes[0], &key, Add(2)).seen().await;
     shop.gate.cancel();
     let old = running.seen().await;
-    assert!(old.fence < new.fence && !old.is_current && new.is_current, "{old:?}, {new:?}");
-    let unowned = rig.nodes[1].client.actor("cart", &key).ask(Add(3), Duration::from_secs(5)).await;
-    assert_eq!(unowned.unwrap_err().code(), "partition_unavailable");
+    assert!(old.fence < new.fence, "{old:?}, {new:?}");
+    let unowned = cart(&rig.nodes[1], &key).ask(HANDLE, Add(3)).timeout(Duration::from_secs(5)).await;
+    assert_eq!(unowned.unwrap_err().cause().code(), "partition_unavailable");
     pass(LEASE).await;
     assert_eq!(shop.added(), [2]);
 
     rig.thaw(1);
     let followed = waiting.seen().await;
-    assert!(followed.fence >= new.fence && followed.is_current, "{followed:?}");
+    assert!(followed.fence >= new.fence, "{followed:?}");
     assert_eq!(shop.added(), [2, 1]);
 }

@@ -1,11 +1,10 @@
-//! Keyed actors in a test node and in a node with its own threads.
-
-#![expect(deprecated, reason = "released programs use keyed actors")]
+//! A live actor with a stop hook, in a test node and in a node with its own threads.
 
 use super::PATIENCE;
 use leasehold::testing::TestNode;
-use leasehold::{ActorMessage, Client, HookError, KeyedActor, Node, Payload, ShutdownReport};
+use leasehold::{HookError, Live, LiveActor, LiveContext, LiveHandle, Method, Node, Payload, ShutdownReport};
 use serde::{Deserialize, Serialize};
+use std::future::ready;
 use std::time::Duration;
 
 #[derive(Serialize, Deserialize)]
@@ -15,34 +14,32 @@ enum Message {
     Unencodable,
 }
 
-impl ActorMessage for Message {
-    type Reply = Option<()>;
-}
+const HANDLE: Method<Counter, Message, Option<()>> = Method::new("handle");
 
-struct Counter {
-    client: Client,
-    count: u32,
-}
+struct Counter(u32);
 
-impl KeyedActor for Counter {
-    type Message = Message;
+impl LiveActor for Counter {
+    const NAME: &str = "counter";
 
-    async fn handle(&mut self, _: Message) -> Option<()> {
-        tokio::task::yield_now().await;
-        self.count += 1;
-        Some(())
+    fn start(_: &mut LiveContext<Self>) -> impl Future<Output = Result<Self, HookError>> {
+        ready(Ok(Self(0)))
     }
 
-    async fn on_stop(&mut self) -> Result<(), HookError> {
-        self.client.submit_json("total", &self.count).await?;
+    async fn on_stop(me: &mut Live<Self>) -> Result<(), HookError> {
+        me.client().submit_json("total", &me.0).await?;
         Ok(())
     }
 }
 
-fn register(node: &Node) -> leasehold::ActorAddress<Message> {
-    let client = node.client();
-    node.actors().on("counter", move |_| Counter { client: client.clone(), count: 0 }).unwrap();
-    node.client().actor("counter", "a")
+async fn count(me: &mut Live<Counter>, _: Message) -> Result<Option<()>, HookError> {
+    tokio::task::yield_now().await;
+    me.0 += 1;
+    Ok(Some(()))
+}
+
+fn register(node: &Node) -> LiveHandle<Counter> {
+    node.live_actor().method(HANDLE, count).start().unwrap();
+    node.client().live(Counter::at("a"))
 }
 
 #[tokio::test]
@@ -53,9 +50,9 @@ async fn a_test_node_warns_of_a_message_that_a_cluster_would_reject_and_still_de
     let node = TestNode::start().await;
     let counter = register(&node);
 
-    counter.tell(Message::Unencodable).await.unwrap();
+    counter.tell(HANDLE, Message::Unencodable).await.unwrap();
     for message in [Message::Count, Message::Unencodable] {
-        assert_eq!(counter.ask(message, PATIENCE).await.unwrap(), Some(()));
+        assert_eq!(counter.ask(HANDLE, message).timeout(PATIENCE).await.unwrap(), Some(()));
     }
     assert_eq!(std::fs::read_to_string(&log).unwrap().matches("would fail in a cluster").count(), 2);
     assert_eq!(node.shutdown_gracefully(PATIENCE).await, ShutdownReport::default());
@@ -68,7 +65,7 @@ async fn a_graceful_shutdown_finishes_the_mailbox_and_lets_the_stop_hook_submit_
     let node = open().await.unwrap();
     let counter = register(&node);
     for _ in 0..200 {
-        counter.tell(Message::Count).await.unwrap();
+        counter.tell(HANDLE, Message::Count).await.unwrap();
     }
     assert_eq!(node.shutdown_gracefully(Duration::MAX).await, ShutdownReport::default());
 

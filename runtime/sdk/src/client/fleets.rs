@@ -1,17 +1,9 @@
-//! Gives an embedded client access to the fleets on all nodes, and to the deprecated keyed actors, which live actors
-//! have replaced.
+//! Gives an embedded client access to the fleets on all nodes.
 
 use super::Client;
 use leasehold_actors::fleet_control::FleetControl;
-use leasehold_actors::keyed::{ActorAddress, ActorMessage};
 
 impl Client {
-    /// Returns the address of the actor of a kind and a key. Its first message starts it.
-    #[deprecated(note = "use `client.live` with a `LiveActor`")]
-    pub fn actor<M: ActorMessage>(&self, kind: &str, key: &str) -> ActorAddress<M> {
-        ActorAddress::new(self.engine().clone(), kind, key)
-    }
-
     /// Returns the control of the fleets on all nodes.
     ///
     /// Each call returns the fleets with their node, state, slots and running handlers, and lists the live nodes that
