@@ -25,7 +25,7 @@ pub enum Proof {
     OverloadWorker(OverloadWorker),
     /// Kills, freezes and restarts node processes under load, and accounts for every execution.
     Cluster(Cluster),
-    /// Replaces an older program node by node under load, rolls back, goes on, and switches the format.
+    /// Stops a cluster of the last release under load, migrates its store, and starts this program.
     Upgrade(Upgrade),
     /// Restarts node processes in turn behind nginx and HAProxy, with waits, feeds and polls open.
     Proxies(Proxies),
