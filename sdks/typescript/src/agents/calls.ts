@@ -253,7 +253,7 @@ export class Calls {
     }
     if (stored.isUncounted && this.options.budget !== undefined && this.options.reserve === undefined) {
       this.#state.end({ type: "misuse", reason: UNCOUNTED });
-      // An inner agent goes on, because the execution can park only once the outer step has ended.
+      // An inner agent continues, because the execution can park only once the outer step has ended.
       if (this.#steps) await never();
     }
     this.isLegacy = stored.settings === undefined;

@@ -1,8 +1,8 @@
 // Tracks the steps that the handler has stopped waiting for, so that their effect or their message is not lost.
 //
-// JavaScript cannot cancel a promise, so there are only two signs of that. The handler goes on although an outcome that
-// it has awaited is still *undelivered*. Or a step is a *loser*: it was passed to `Promise.race` or `Promise.any`, and
-// another step has won. A loser that the handler awaits again is no longer abandoned.
+// JavaScript cannot cancel a promise, so there are only two signs of that. The handler continues although an outcome
+// that it has awaited is still *undelivered*. Or a step is a *loser*: it was passed to `Promise.race` or `Promise.any`,
+// and another step has won. A loser that the handler awaits again is no longer abandoned.
 
 /** The steps in one call of `Promise.race` or `Promise.any`. */
 interface Race {

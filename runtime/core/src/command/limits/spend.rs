@@ -10,7 +10,7 @@
 //! A budget's `generation` grows when it is deleted, which invalidates its receipts, reservations and ledgers. A reset
 //! only raises `reset_count`. Ledgers store that count as their `Period`, so that older spending is not refunded.
 //!
-//! A budget that does not exist grants no reservation. An execution is told to try again, so that it goes on once the
+//! A budget that does not exist grants no reservation. An execution is told to try again, so that it resumes once the
 //! budget is created. Deleting a budget lifts its limits, so executions may still reserve from a deleted one. Reports
 //! and settlements always count, because that money is already spent.
 //!

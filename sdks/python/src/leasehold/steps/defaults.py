@@ -68,7 +68,7 @@ class Defaults:
         return data
 
     def keep(self, name: str, patch: bytes) -> None:
-        """Remembers an entry. It is stored only if the handler goes on to call a step."""
+        """Remembers an entry. It is stored only if the handler then calls a step."""
         self._patches[name] = patch
         self._unqueued.append(name)
 

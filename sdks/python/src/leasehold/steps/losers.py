@@ -1,6 +1,6 @@
 """Notices the steps of a race's loser that the handler has not cancelled, as after `asyncio.wait`.
 
-Such a *branch*, one of the handler's asyncio tasks, goes on and receives the results of its steps. It is *ignored* from
+Such a *branch*, one of the handler's asyncio tasks, keeps running and gets its steps' results. It is *ignored* from
 the moment at which a wait for it ends early, until the handler waits for it again or reads its outcome.
 """
 
