@@ -55,7 +55,7 @@ def test_a_task_costs_at_most_300_bytes_down_150_up_and_one_asyncio_task(leaseho
     def counting(path, body):
         status, answer = forward(leasehold.url, path, body)
         if b'"renew"' not in (body or b""):  # Renewals count the time that a slow machine takes.
-            sizes.append((len(answer), len(body or b""), sum(map(answer.count, set(payloads)))))
+            sizes.append((len(answer), len(body or b"")))
         return status, answer
 
     def factory(loop, work, **options):
@@ -74,10 +74,9 @@ def test_a_task_costs_at_most_300_bytes_down_150_up_and_one_asyncio_task(leaseho
     with working(worker):
         eventually(lambda: names and not count(leasehold, state="waiting") + count(leasehold, state="active"))
     assert [run.result() for run in runs[::50]] == [payload[::-1] for payload in payloads[::50]]
-    # On a slow machine, a task can return to the queue and be claimed again.
-    down, up, claims = map(sum, zip(*sizes, strict=True))
-    assert down / claims - 1024 <= 300
-    assert (up - 512 * 1024) / claims <= 150
+    down, up = (sum(column) / 512 - 1024 for column in zip(*sizes, strict=True))
+    assert down <= 300
+    assert up <= 150
     assert {name for name in names if names.count(name) > 256} == {"Service._attempt"}
 
 
