@@ -9,12 +9,12 @@ use leasehold_contract::EngineResult;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_tests::harness::{self, Harness, Options, Target};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Environment variable that names the directory for records of finished cases.
@@ -58,7 +58,7 @@ impl Case {
     pub fn code<T: Debug>(&self, result: EngineResult<T>, code: &str) -> EngineError {
         let error = meets(result, code);
         purity::refused();
-        self.codes.lock().unwrap_or_else(PoisonError::into_inner).insert(error.code());
+        self.codes.lock().insert(error.code());
         error
     }
 
@@ -140,7 +140,7 @@ pub fn run(target: Target, listed: &Listed) {
             (listed.body)(&mut case).await;
             let Case { harness, codes } = case;
             harness.finish().await;
-            codes.into_inner().unwrap_or_else(PoisonError::into_inner)
+            codes.into_inner()
         });
         limited.await.expect("the case ends in time")
     });

@@ -18,14 +18,14 @@
 
 use super::flag::Flag;
 use crate::node::lease::NodeLease;
-use crate::shared::meters::lock;
 use leasehold_backend::{Owner, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -86,7 +86,7 @@ impl OwnershipTerm {
 
     /// Returns the other nodes that may still run live actors of an earlier epoch. `None` means all of them.
     pub(crate) fn predecessors(&self) -> MutexGuard<'_, Option<Vec<NodeId>>> {
-        lock(&self.predecessors.nodes)
+        self.predecessors.nodes.lock()
     }
 
     /// Returns true if the node still has the lease under which it last took the partition.
@@ -131,7 +131,7 @@ pub(crate) struct DepartureTimes {
 
 impl Departure {
     pub fn times(&self) -> MutexGuard<'_, DepartureTimes> {
-        lock(&self.times)
+        self.times.lock()
     }
 
     /// Postpones any further move of the partition, because the previous owner has checked only that this node can
@@ -151,7 +151,7 @@ pub(crate) struct Issued {
 
 impl Drop for Issued {
     fn drop(&mut self) {
-        let entries = lock(&self.terms.entries);
+        let entries = self.terms.entries.lock();
         // The partition's next actor may have resumed the term already.
         let is_last = |entry: &Entry| Arc::ptr_eq(&entry.term.0, &self.term.0) && entry.issues == self.number;
         if entries.get(&self.term.partition).is_some_and(is_last) {
@@ -182,18 +182,18 @@ pub(crate) struct OwnershipTerms {
 impl OwnershipTerms {
     /// Returns the term of a partition if it holds.
     pub fn holding(&self, partition: Partition) -> Option<OwnershipTerm> {
-        lock(&self.entries).get(&partition).map(|entry| entry.term.clone()).filter(OwnershipTerm::holds)
+        self.entries.lock().get(&partition).map(|entry| entry.term.clone()).filter(OwnershipTerm::holds)
     }
 
     /// Returns the partitions whose term is paused.
     pub fn paused_partitions(&self) -> Vec<Partition> {
         let is_paused = |entry: &&Entry| entry.term.is_paused.load(Ordering::Acquire);
-        lock(&self.entries).values().filter(is_paused).map(|entry| entry.term.partition).collect()
+        self.entries.lock().values().filter(is_paused).map(|entry| entry.term.partition).collect()
     }
 
     /// Resumes the partition's term, or else begins one.
     pub fn issue(self: &Arc<Self>, owner: Owner, lease: &Arc<NodeLease>) -> Option<Issued> {
-        lock(&self.entries).entry(owner.partition).or_insert_with(|| {
+        self.entries.lock().entry(owner.partition).or_insert_with(|| {
             let term = OwnershipTerm::new(owner.partition, owner.epoch, lease.clone(), Arc::default());
             Entry { term, holder: owner.node, issues: 0 }
         });
@@ -202,7 +202,7 @@ impl OwnershipTerms {
 
     /// Resumes the partition's term, if it has one that was last taken under this id.
     pub fn resume(self: &Arc<Self>, partition: Partition, node: NodeId) -> Option<Issued> {
-        let mut entries = lock(&self.entries);
+        let mut entries = self.entries.lock();
         let entry = entries.get_mut(&partition).filter(|entry| entry.holder == node)?;
         entry.issues += 1;
         entry.term.is_paused.store(false, Ordering::Release);
@@ -233,7 +233,7 @@ impl OwnershipTerms {
 
     /// Ends the term of a partition if `is_over` returns true. `is_over` may also update a term that continues.
     fn end_if(&self, partition: Partition, is_over: impl FnOnce(&mut Entry) -> bool) {
-        let mut entries = lock(&self.entries);
+        let mut entries = self.entries.lock();
         if entries.get_mut(&partition).is_some_and(is_over)
             && let Some(entry) = entries.remove(&partition)
         {

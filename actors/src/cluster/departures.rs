@@ -3,10 +3,10 @@
 //! A node is *lost* if it disappears from the roster, the store's list of registered nodes, without having announced
 //! its shutdown. The store forgets such a node, so its peers remember it for a few minutes to explain what happened.
 
+use super::Cluster;
 use super::node_info::NodeInfo;
 use super::peer::Peer;
 use super::report::LostNode;
-use super::{Cluster, lock};
 use crate::env::Env;
 use leasehold_core::ids::NodeId;
 use std::time::Duration;
@@ -26,7 +26,7 @@ impl Cluster {
         }
 
         if !info.leaving && !peer.has_left() {
-            let mut lost = lock(&self.lost);
+            let mut lost = self.lost.lock();
             if lost.len() == REPORTED_MAX {
                 lost.pop_front();
             }
@@ -42,7 +42,7 @@ impl Cluster {
             let age = now.saturating_sub(*at);
             (age < REPORTED_FOR).then(|| LostNode { ago_ms: age.as_millis() as u64, ..node.clone() })
         };
-        lock(&self.lost).iter().filter_map(aged).collect()
+        self.lost.lock().iter().filter_map(aged).collect()
     }
 
     /// Names the peers whose statistics are missing: they own partitions or are leaving, but have not `answered`.

@@ -2,10 +2,10 @@
 //!
 //! A *move* hands a partition from one live node to another. The partition is *paused* meanwhile, and its callers wait.
 
-use super::{Cluster, lock};
+use super::Cluster;
 use crate::shared::meters::{CALL, Histogram};
+use parking_lot::MutexGuard;
 use std::collections::BTreeMap;
-use std::sync::MutexGuard;
 use std::time::Duration;
 
 #[derive(Default)]
@@ -58,6 +58,6 @@ impl Meters {
 
 impl Cluster {
     pub(super) fn meters(&self) -> MutexGuard<'_, Meters> {
-        lock(&self.meters)
+        self.meters.lock()
     }
 }

@@ -73,9 +73,10 @@ use directory::Directory;
 use leasehold_backend::Roster;
 use leasehold_core::ids::{Homes, NodeId};
 use leasehold_link::Network;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -179,10 +180,6 @@ pub(crate) struct Cluster {
     meters: Mutex<meters::Meters>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Cluster {
     pub(crate) fn label(&self) -> &str {
         &self.options.label
@@ -214,12 +211,12 @@ impl Cluster {
     }
 
     fn directory(&self) -> MutexGuard<'_, Directory> {
-        lock(&self.directory)
+        self.directory.lock()
     }
 
     /// Passes the roster of a heartbeat to the rebalancer.
     pub fn hear(&self, roster: Roster, sent: Duration, received: Duration) {
-        *lock(&self.heard) = Some((roster, sent, received));
+        *self.heard.lock() = Some((roster, sent, received));
         self.wake();
     }
 

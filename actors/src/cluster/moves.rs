@@ -24,7 +24,6 @@
 //! after it has lost its own lease in the store, or after an essential component has failed.
 
 use super::directory::Moving;
-use super::lock;
 use super::member::Member;
 use super::peer::Peer;
 use super::placement::{NodeRole, PlannedMove};
@@ -41,9 +40,10 @@ use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BugKind;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -111,7 +111,7 @@ impl MoveRunner {
     /// Returns the time at which each receiver's backoff ends, or `None` while a move is in progress.
     pub fn backoffs(&self) -> Option<BTreeMap<NodeId, Duration>> {
         let is_idle = !self.is_busy.load(Ordering::Acquire);
-        is_idle.then(|| lock(&self.backoffs).iter().map(|(node, (until, _))| (*node, *until)).collect())
+        is_idle.then(|| self.backoffs.lock().iter().map(|(node, (until, _))| (*node, *until)).collect())
     }
 
     /// Starts a move in the background, and wakes the rebalancer when it finishes.
@@ -128,7 +128,7 @@ impl MoveRunner {
             let given = give(member, &peer, planned_move, &mut moved, &is_postponed).await;
 
             let now = member.now();
-            let mut backoffs = lock(&mover.backoffs);
+            let mut backoffs = mover.backoffs.lock();
             // Forget the backoffs that ended long ago, so that they start from the minimum again.
             backoffs.retain(|_, (until, _)| now < *until + BACKOFF_MAX);
             let last_backoff = backoffs.remove(&peer.node).map(|(_, length)| length);

@@ -3,7 +3,7 @@
 //! Each peer has a *control* connection for small, urgent requests, and a *data* connection for the others. A *route*
 //! is the name of a request. A node that registers again under a new id (a new *incarnation*) is a new `Peer`.
 
-use super::{NodeInfo, lock};
+use super::NodeInfo;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
@@ -11,9 +11,9 @@ use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::NodeId;
 use leasehold_core::wire;
 use leasehold_link::{CALLS_MAX, Channel, Failure, Link};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The `backend` label that distinguishes transport errors between nodes from those of the store.
@@ -99,13 +99,13 @@ impl Peer {
     }
 
     pub(super) fn reach(&self) -> Reachability {
-        lock(&self.reach).clone()
+        self.reach.lock().clone()
     }
 
     /// Sets the reachability and returns the previous value.
     pub(super) fn set_reach(&self, reach: Reachability) -> Reachability {
         self.has_left.fetch_or(reach == Reachability::Up { is_leaving: true }, Ordering::Relaxed);
-        std::mem::replace(&mut lock(&self.reach), reach)
+        std::mem::replace(&mut self.reach.lock(), reach)
     }
 
     /// Returns true once the peer has announced that it is leaving, even if it has since become unreachable.
@@ -114,7 +114,7 @@ impl Peer {
     }
 
     pub fn is_up(&self) -> bool {
-        matches!(*lock(&self.reach), Reachability::Up { .. })
+        matches!(*self.reach.lock(), Reachability::Up { .. })
     }
 
     /// Sends a request and waits for the response. It fails at the latest when the peer is marked unreachable.

@@ -16,7 +16,7 @@ use super::member::Member;
 use super::node_info::{NodeInfo, PlacementOverrides};
 use super::peer::{Peer, Reachability};
 use super::placement::{self, NodeRole, PlacementTable, TakeScope};
-use super::{lock, moves, peer_status, timeouts};
+use super::{moves, peer_status, timeouts};
 use crate::supervision::{Role, Task};
 use leasehold_backend::{NodeRow, Roster, StoreError, StoreResult, StretchedLeases};
 use leasehold_core::ids::NodeId;
@@ -185,7 +185,7 @@ impl Rebalancer {
         let member = self.member.clone();
         let cluster = &*member.cluster;
 
-        let from_heartbeat = lock(&cluster.heard).take().filter(|(_, sent, _)| *sent > self.roster_sent);
+        let from_heartbeat = cluster.heard.lock().take().filter(|(_, sent, _)| *sent > self.roster_sent);
         if let Some((roster, sent, received)) = from_heartbeat {
             self.apply_roster(roster, sent, received).await?;
         }

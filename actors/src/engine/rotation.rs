@@ -6,7 +6,7 @@
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::partition::fnv1a64;
 use leasehold_core::time::TimestampMs;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// Number of partitions by which the start advances in one step.
 const STEP: u32 = 32;
@@ -48,7 +48,7 @@ impl Rotation {
     /// Returns the current rotation. It advances by one step at the first call in each new period.
     fn offset(&self, now: TimestampMs, count: u32) -> u16 {
         let window = now.0.div_euclid(WINDOW_MS);
-        let mut cursor = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cursor = self.0.lock();
         if cursor.window.is_some_and(|seen| seen != window) {
             cursor.offset = ((u32::from(cursor.offset) + STEP) % count) as u16;
         }

@@ -8,9 +8,8 @@
 //! is not mistaken for a slow one.
 
 use super::store_error::is_transient;
-use crate::shared::meters::lock;
 use leasehold_backend::StoreError;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -72,7 +71,7 @@ impl Allowance {
 
     /// Returns the size that one connection handles in a second.
     pub fn per_second(&self) -> f64 {
-        self.size() as f64 / slow_after(*lock(&self.trip)).as_secs_f64()
+        self.size() as f64 / slow_after(*self.trip.lock()).as_secs_f64()
     }
 
     /// Notes that the reduction is still needed.
@@ -89,7 +88,7 @@ impl Allowance {
 
     /// Adjusts the allowance after a call of `size` bytes that has taken `took`.
     pub fn note(&self, size: usize, took: Duration, failure: Option<&StoreError>) {
-        let mut trip = lock(&self.trip);
+        let mut trip = self.trip.lock();
         let before = self.size();
         let slow = slow_after(*trip);
         let after = match failure {

@@ -6,8 +6,8 @@
 use leasehold_core::envelope::readable;
 use leasehold_core::record::Execution;
 use leasehold_core::state::{OwnershipState, TerminalOutcome};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The most permanent failures that are logged individually between two heartbeats.
 const FAILURES_NAMED: u64 = 20;
@@ -51,13 +51,9 @@ pub(crate) fn is_failure(old: &Execution, new: &Execution) -> bool {
 }
 
 impl FailureLog {
-    fn sums(&self) -> MutexGuard<'_, Sums> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts a change that [`is_failure`] has selected, once it is durable.
     pub(crate) fn note(&self, execution: &Execution) {
-        let mut sums = self.sums();
+        let mut sums = self.0.lock();
         if has_lapsed(execution) {
             sums.lapsed += 1;
             if sums.workers.len() < WORKERS_NAMED {
@@ -83,12 +79,12 @@ impl FailureLog {
 
     /// Notes that the node no longer serves a partition.
     pub(crate) fn partition_lost(&self) {
-        self.sums().partitions_lost += 1;
+        self.0.lock().partitions_lost += 1;
     }
 
     /// Logs the sums since the last call.
     pub(crate) fn flush(&self) {
-        let Sums { failed, lapsed, workers, partitions_lost } = std::mem::take(&mut *self.sums());
+        let Sums { failed, lapsed, workers, partitions_lost } = std::mem::take(&mut *self.0.lock());
         if failed > FAILURES_NAMED {
             tracing::warn!(
                 count = failed - FAILURES_NAMED,

@@ -5,9 +5,8 @@
 //!
 //! A stall counts for all partitions, because a worker's batch waits for the slowest of them.
 
-use crate::shared::meters::lock;
+use parking_lot::Mutex;
 use std::ops::Range;
-use std::sync::Mutex;
 use std::time::Duration;
 
 /// A commit stalls once it takes this long, and twice as long as recent ones.
@@ -39,30 +38,30 @@ impl Stalls {
     /// Starts tracking a commit. `usual` is the duration of recent commits.
     pub fn begin(&self, now: Duration, usual: Duration) -> InFlight<'_> {
         let expected = now..now + STALL_MIN.max(2 * usual);
-        lock(&self.0).commits.push(expected.clone());
+        self.0.lock().commits.push(expected.clone());
         InFlight { stalls: self, expected }
     }
 
     /// Notes that the store has failed, or that the process has stood still.
     pub fn note(&self, now: Duration) {
-        lock(&self.0).last = Some(now);
+        self.0.lock().last = Some(now);
     }
 
     /// Returns the end of a recent stall, or `now` during one.
     pub fn recent(&self, now: Duration) -> Option<Duration> {
-        let known = lock(&self.0);
+        let known = self.0.lock();
         let is_stalled = known.commits.iter().any(|expected| expected.end <= now);
         if is_stalled { Some(now) } else { known.last.filter(|last| now < *last + AFTERMATH) }
     }
 
     /// Returns the end of the last stall, however long ago that was.
     pub fn last(&self) -> Option<Duration> {
-        lock(&self.0).last
+        self.0.lock().last
     }
 
     /// Returns the start of the oldest commit in flight.
     pub fn oldest(&self) -> Option<Duration> {
-        lock(&self.0).commits.iter().map(|expected| expected.start).min()
+        self.0.lock().commits.iter().map(|expected| expected.start).min()
     }
 }
 
@@ -77,7 +76,7 @@ impl InFlight<'_> {
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        let commits = &mut lock(&self.stalls.0).commits;
+        let commits = &mut self.stalls.0.lock().commits;
         if let Some(index) = commits.iter().position(|expected| *expected == self.expected) {
             commits.swap_remove(index);
         }

@@ -6,10 +6,11 @@
 //! accepts heartbeats and writes that add no work, so those do not clear the cause.
 
 use leasehold_backend::{Clock, StoreError};
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::mem::{Discriminant, discriminant};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Each kind of failure is logged at most once in this time.
@@ -55,14 +56,10 @@ impl StoreHealth {
         Self { clock, has_failed: AtomicBool::new(false), health: Mutex::default() }
     }
 
-    fn health(&self) -> MutexGuard<'_, Health> {
-        self.health.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Notes a failed call. A full store stays the cause of the failures that follow from it.
     pub(crate) fn note(&self, error: &StoreError) {
         let now = self.clock.monotonic();
-        let mut health = self.health();
+        let mut health = self.health.lock();
 
         health.failures += 1;
         if health.logged_at.get(&discriminant(error)).is_none_or(|at| now >= *at + LOG_EVERY) {
@@ -91,7 +88,7 @@ impl StoreHealth {
         if !self.has_failed.load(Ordering::Acquire) {
             return;
         }
-        let mut health = self.health();
+        let mut health = self.health.lock();
         if health.is_full(self.clock.monotonic()) && !grew() {
             return;
         }
@@ -101,14 +98,14 @@ impl StoreHealth {
     /// Notes a failed heartbeat.
     pub(crate) fn missed_beat(&self, error: &StoreError) {
         self.note(error);
-        self.health().missed_beat = true;
+        self.health.lock().missed_beat = true;
     }
 
     /// Notes a successful heartbeat. Heartbeats use their own table and connection, so a success clears the cause at
     /// once only if the last heartbeat had failed. Any other cause stays for [`LINGER`].
     pub(crate) fn beat(&self) {
         let now = self.clock.monotonic();
-        let mut health = self.health();
+        let mut health = self.health.lock();
         let has_recovered = std::mem::take(&mut health.missed_beat);
         if health.is_full(now) {
             return;
@@ -131,6 +128,6 @@ impl StoreHealth {
 
     /// Returns the present cause.
     pub(crate) fn cause(&self) -> Option<StoreError> {
-        self.health().cause.as_ref().map(|(error, _)| error.clone())
+        self.health.lock().cause.as_ref().map(|(error, _)| error.clone())
     }
 }

@@ -10,11 +10,10 @@
 
 use super::Env;
 use super::allowance::CHANGE;
-use crate::shared::meters::lock;
 use leasehold_core::command::flow::FlowCommand;
 use leasehold_core::command::{Command, CreateExecution};
 use leasehold_core::error::EngineError;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -89,7 +88,7 @@ impl Env {
     /// Sets a part of the rate aside for claimed work.
     pub(crate) fn note_claims(&self, count: usize) {
         if self.commit_allowance.is_reduced() {
-            let owed = &mut lock(&self.throttle.bucket).owed;
+            let owed = &mut self.throttle.bucket.lock().owed;
             *owed = (*owed + count * CLAIM_SHARE).min(self.changes_max() * CLAIM_SHARE);
         }
     }
@@ -97,7 +96,7 @@ impl Env {
     /// Wakes the queue, because a commit has changed the rate. An idle store has nothing left to drain.
     pub(crate) fn note_commit(&self) {
         if self.stalls.oldest().is_none() {
-            lock(&self.throttle.bucket).level = 0.0;
+            self.throttle.bucket.lock().level = 0.0;
         }
         self.throttle.committed.notify_waiters();
     }
@@ -112,7 +111,7 @@ impl Env {
         let ahead = queued.fetch_add(size, Ordering::Relaxed);
         let _queued = Queued { total: queued, size };
 
-        let is_persistent = came > lock(bucket).first_came + self.options.permit_wait;
+        let is_persistent = came > bucket.lock().first_came + self.options.permit_wait;
         if !is_persistent || ahead as f64 <= self.commit_rate() * QUEUE_MAX.as_secs_f64() {
             tokio::select! {
                 biased;
@@ -129,10 +128,10 @@ impl Env {
     async fn take_turn(&self, size: usize, came: Duration) {
         let Throttle { bucket, turn, committed, .. } = &self.throttle;
         let _turn = turn.lock().await;
-        lock(bucket).first_came = came;
+        bucket.lock().first_came = came;
         while self.commit_allowance.is_reduced() {
             let committed = committed.notified();
-            let Some(wait) = lock(bucket).add(size, self.commit_rate(), self.clock.monotonic()) else { return };
+            let Some(wait) = bucket.lock().add(size, self.commit_rate(), self.clock.monotonic()) else { return };
             // A caller has to wait, so the reduced allowance is still needed and must not be reset.
             self.commit_allowance.confirm();
             tokio::select! {

@@ -13,7 +13,8 @@
 
 use leasehold_backend::Clock;
 use leasehold_core::time::TimestampMs;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A lag behind the store's clock of up to this much is ignored.
@@ -177,18 +178,14 @@ impl PartitionClock {
         Self { clock, timeline: Mutex::new(timeline) }
     }
 
-    fn timeline(&self) -> MutexGuard<'_, Timeline> {
-        self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns partition time. It goes back only when the store's clock does.
     pub fn now(&self) -> TimestampMs {
-        TimestampMs(self.timeline().at(ms(self.clock.monotonic())).0)
+        TimestampMs(self.timeline.lock().at(ms(self.clock.monotonic())).0)
     }
 
     /// Returns partition time with its steps.
     pub(crate) fn moment(&self) -> Moment {
-        let timeline = self.timeline();
+        let timeline = self.timeline.lock();
         Moment { now: TimestampMs(timeline.at(ms(self.clock.monotonic())).0), steps: timeline.steps.clone() }
     }
 
@@ -201,7 +198,7 @@ impl PartitionClock {
             return;
         }
 
-        let mut timeline = self.timeline();
+        let mut timeline = self.timeline.lock();
         timeline.advance(ms(self.clock.monotonic()));
 
         // The store's clock now shows between `store` and `latest`. `behind` is the distance to that range.
@@ -229,14 +226,14 @@ impl PartitionClock {
 
     /// Returns the lead of the store's clock over this machine's, in milliseconds.
     pub fn offset_ms(&self) -> i64 {
-        self.timeline().offset_ms
+        self.timeline.lock().offset_ms
     }
 
     /// Moves ahead to a time that a partition has reached under another owner.
     ///
     /// A time more than a second ahead of the store's clock is logged once and ignored.
     pub fn not_before(&self, time: TimestampMs) {
-        let mut timeline = self.timeline();
+        let mut timeline = self.timeline.lock();
         timeline.advance(ms(self.clock.monotonic()));
         let ahead_ms = time.0.saturating_sub(timeline.time_ms);
         if ahead_ms > LEAD_MAX_MS - timeline.lead_ms {

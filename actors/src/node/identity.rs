@@ -5,7 +5,7 @@
 //! those workers have died.
 
 use leasehold_core::ids::NodeId;
-use std::sync::{PoisonError, RwLock};
+use parking_lot::RwLock;
 
 /// The identity of the present incarnation.
 #[derive(Debug, Default)]
@@ -16,11 +16,11 @@ pub struct Identity {
 impl Identity {
     /// Returns the id of the latest incarnation, or `None` before the first.
     pub fn get(&self) -> Option<NodeId> {
-        *self.node.read().unwrap_or_else(PoisonError::into_inner)
+        *self.node.read()
     }
 
     /// Sets the id of a new incarnation.
     pub fn set(&self, node: NodeId) {
-        *self.node.write().unwrap_or_else(PoisonError::into_inner) = Some(node);
+        *self.node.write() = Some(node);
     }
 }

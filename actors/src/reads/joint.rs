@@ -10,8 +10,9 @@ use crate::supervision::{Role, Scope};
 use futures::future::BoxFuture;
 use leasehold_backend::{Backend, JointReads, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -45,10 +46,6 @@ impl<K, V> Default for Joint<K, V> {
 }
 
 impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
-    fn waiters(&self) -> MutexGuard<'_, BTreeMap<K, Vec<Waiter<V>>>> {
-        self.waiters.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a partition's value. `call` returns one for each of its partitions, in their order.
     ///
     /// Cancelling the token `prioritise` moves the partition to the front of the queue. A failed call fails all its
@@ -62,7 +59,7 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
         call: impl Fn(Vec<Partition>) -> BoxFuture<'static, StoreResult<Vec<V>>>,
     ) -> StoreResult<V> {
         let (reply_to, mut answer) = oneshot::channel();
-        self.waiters().entry(key.clone()).or_default().push(Waiter {
+        self.waiters.lock().entry(key.clone()).or_default().push(Waiter {
             partition,
             prioritise: prioritise.clone(),
             reply_to,
@@ -104,7 +101,7 @@ impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
 
     /// Removes up to `size` waiters for the next call, prioritised ones first.
     fn next(&self, key: &K, size: usize) -> Vec<Waiter<V>> {
-        let mut all = self.waiters();
+        let mut all = self.waiters.lock();
         let mut waiters = all.remove(key).unwrap_or_default();
         waiters.retain(|waiter| !waiter.reply_to.is_closed());
         if waiters.len() > size {

@@ -7,8 +7,9 @@
 use crate::shared::watched::Watched;
 use leasehold_backend::Clock;
 use leasehold_core::ids::LaneId;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -77,13 +78,9 @@ impl WantedLanes {
         Self { clock, wanted: Mutex::default(), lanes: Watched::default() }
     }
 
-    fn wanted(&self) -> MutexGuard<'_, HashMap<LaneId, LaneRead>> {
-        self.wanted.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Notes that a worker wants lanes. Returns their reads, and a ticket for each new lane.
     pub(crate) fn want(&self, lanes: &[LaneId]) -> (LaneReads, Vec<LaneTicket>) {
-        let mut wanted = self.wanted();
+        let mut wanted = self.wanted.lock();
         let mut reads = Vec::new();
         let mut tickets = Vec::new();
         for lane in lanes {
@@ -108,7 +105,7 @@ impl WantedLanes {
 
     /// Returns true once a worker has wanted the lane.
     pub(crate) fn is_wanted(&self, lane: &LaneId) -> bool {
-        let wanted = self.wanted();
+        let wanted = self.wanted.lock();
         wanted.len() == LANES_MAX || wanted.contains_key(lane)
     }
 }

@@ -8,10 +8,9 @@
 
 use crate::env::allowance::{Allowance, ROW, is_timeout};
 use crate::env::pace::Pace;
-use crate::shared::meters::lock;
 use leasehold_backend::{Loaded, StoreError, StoreResult, Wanted};
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -89,7 +88,7 @@ impl LoadQueue {
 
     /// Removes the due loads that fit into one call. The first is always included, however large it is.
     pub(super) fn next_call(&self) -> (Vec<Wanted>, Vec<Done>) {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         let mut total_weight = 0;
         let mut size = 0;
         let mut fits = |(wanted, _): &mut (Wanted, Done)| {

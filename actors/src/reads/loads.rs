@@ -10,7 +10,6 @@
 use super::load_queue::{Done, Queue, weight};
 use crate::env::Env;
 use crate::env::store_error::is_transient;
-use crate::shared::meters::lock;
 use crate::supervision::Role;
 use futures::future::join_all;
 use leasehold_backend::{StoreError, StoreResult, Wanted};
@@ -35,7 +34,7 @@ impl Env {
             self.tasks.spawn(Role::Read, async move { env.load_alone(wanted, done).await });
             return;
         }
-        lock(&self.loads.queue).gathering.push((wanted, done));
+        self.loads.queue.lock().gathering.push((wanted, done));
         self.send_loads_if(|all| all.iter().map(|(wanted, _)| weight(wanted)).sum::<usize>() >= GATHERED_WEIGHT);
     }
 
@@ -47,7 +46,7 @@ impl Env {
     /// Makes all gathered loads due and starts sending them, if `are_due` returns true for them.
     fn send_loads_if(self: &Arc<Self>, are_due: impl FnOnce(&[(Wanted, Done)]) -> bool) {
         {
-            let Queue { due, gathering } = &mut *lock(&self.loads.queue);
+            let Queue { due, gathering } = &mut *self.loads.queue.lock();
             if !are_due(gathering) {
                 return;
             }
@@ -58,7 +57,7 @@ impl Env {
         self.tasks.spawn(Role::Read, async move {
             // Let the other partitions of the same request add their loads first.
             tokio::task::yield_now().await;
-            while !lock(&env.loads.queue).due.is_empty() {
+            while !env.loads.queue.lock().due.is_empty() {
                 // Each callback has received its error. The limiter needs the result only to time successful calls.
                 drop(env.read_order.loads.run(env.load_jointly()).await);
             }

@@ -7,8 +7,8 @@
 use leasehold_backend::Acknowledged;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The length of a new span, and so the precision of a report about recent commits.
 const SPAN_MS: u64 = 1000;
@@ -54,13 +54,9 @@ pub(crate) struct PartitionHistory {
 }
 
 impl PartitionHistory {
-    fn lock(&self) -> MutexGuard<'_, Commits> {
-        self.commits.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a commit. Returns true if the one before it had another epoch.
     pub fn add(&self, last: Acknowledged, at: TimestampMs) -> bool {
-        let mut commits = self.lock();
+        let mut commits = self.commits.lock();
         let is_new_epoch = commits.spans.last().is_some_and(|span| span.last.expected.epoch != last.expected.epoch);
 
         let extended = commits.spans.pop_if(|span| !is_new_epoch && at.since(span.from) < SPAN_MS);
@@ -73,7 +69,7 @@ impl PartitionHistory {
 
     /// Returns the newest commit if it has this epoch.
     pub fn newest(&self, epoch: u64) -> Option<Acknowledged> {
-        self.lock().spans.last().map(|span| span.last).filter(|newest| newest.expected.epoch == epoch)
+        self.commits.lock().spans.last().map(|span| span.last).filter(|newest| newest.expected.epoch == epoch)
     }
 }
 
@@ -91,13 +87,13 @@ impl CommitHistory {
 
     /// Returns the spans that end after a time, and are not reported as lost yet.
     pub fn unreported(&self, after: TimestampMs) -> Vec<Span> {
-        let spans = self.0.values().flat_map(|history| history.lock().spans.clone());
+        let spans = self.0.values().flat_map(|history| history.commits.lock().spans.clone());
         spans.filter(|span| !span.is_reported && span.until > after).collect()
     }
 
     /// Records that a span's loss has been reported, so that later checks skip it.
     pub fn mark_reported(&self, lost: &Span) {
-        for span in &mut self.of(lost.last.expected.partition).lock().spans {
+        for span in &mut self.of(lost.last.expected.partition).commits.lock().spans {
             span.is_reported |= span.last == lost.last;
         }
     }

@@ -3,10 +3,10 @@
 //! A node never remembers that a limit is missing, so a limit can be used as soon as it is created. If another node
 //! deletes a limit, this one may accept submits for a short while. They run like those that came just before.
 
-use super::meters::lock;
 use leasehold_core::record::limits::LimitId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The time after which a limit is read again.
@@ -21,11 +21,11 @@ pub(crate) struct KnownLimits(Arc<Mutex<BTreeMap<LimitId, Duration>>>);
 
 impl KnownLimits {
     pub fn contains(&self, limit: LimitId, now: Duration) -> bool {
-        lock(&self.0).get(&limit).is_some_and(|found_at| now < *found_at + TRUSTED_FOR)
+        self.0.lock().get(&limit).is_some_and(|found_at| now < *found_at + TRUSTED_FOR)
     }
 
     pub fn insert(&self, limit: LimitId, now: Duration) {
-        let mut known = lock(&self.0);
+        let mut known = self.0.lock();
         if known.len() >= KNOWN_MAX {
             known.clear();
         }
@@ -33,6 +33,6 @@ impl KnownLimits {
     }
 
     pub fn remove(&self, limit: LimitId) {
-        lock(&self.0).remove(&limit);
+        self.0.lock().remove(&limit);
     }
 }

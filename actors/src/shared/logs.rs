@@ -14,8 +14,9 @@ use leasehold_contract::SUBSCRIPTIONS_MAX;
 use leasehold_core::event::EventId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{Semaphore, broadcast, watch};
 use uuid::Uuid;
 
@@ -183,7 +184,7 @@ impl Logs {
 }
 
 fn lock(tip: &Mutex<Tip>) -> MutexGuard<'_, Tip> {
-    tip.lock().unwrap_or_else(PoisonError::into_inner)
+    tip.lock()
 }
 
 /// Counts subscribers.

@@ -6,8 +6,9 @@
 
 use super::watched::{Changes, Watched};
 use leasehold_contract::{ActorSnapshot, EngineResult, MailboxAddress};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use tokio_util::task::AbortOnDropHandle;
 
 /// The relays of a node. Clones share them.
@@ -32,13 +33,9 @@ pub(crate) struct Reads {
 }
 
 impl Relays {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<MailboxAddress, Weak<Relay>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the relay of an actor. Calls `start` for a reader unless one is running.
     pub fn of(&self, address: MailboxAddress, start: impl FnOnce(Reads) -> AbortOnDropHandle<()>) -> Arc<Relay> {
-        let mut relays = self.lock();
+        let mut relays = self.0.lock();
         let known = relays.get(&address).and_then(Weak::upgrade);
         if let Some(relay) = known.as_ref().filter(|relay| !relay.task.is_finished()) {
             return Arc::clone(relay);
@@ -57,7 +54,7 @@ impl Relays {
 
 impl Drop for Relay {
     fn drop(&mut self) {
-        let mut relays = self.relays.lock();
+        let mut relays = self.relays.0.lock();
         if relays.get(&self.address).is_some_and(|relay| relay.strong_count() == 0) {
             relays.remove(&self.address);
         }

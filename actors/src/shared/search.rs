@@ -9,7 +9,7 @@ use leasehold_core::decision::ChangeSet;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 /// The most concurrent reads of all searches: half the readers of a default store.

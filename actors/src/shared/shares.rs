@@ -12,8 +12,8 @@ use leasehold_core::command::Age;
 use leasehold_core::record::RANK_PER_PRIORITY;
 use leasehold_core::record::limits::LimitId;
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The most limits that are remembered. Forgetting one delays its old waiters by a round.
 const LIMITS_MAX: usize = 16_384;
@@ -38,16 +38,12 @@ fn priority(rank: i64, now: TimestampMs) -> i32 {
 }
 
 impl Shares {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<LimitId, Share>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts `count` waiters that are about to wake, of which the last has the rank `last`.
     ///
     /// If a turn is due, returns the rank after which to look for the waiter that gets it.
     pub fn earn(&self, limit: LimitId, last: i64, count: usize, now: TimestampMs) -> Option<i64> {
         let urgent = Some(priority(last, now)).filter(|priority| *priority > 0)?;
-        let mut shares = self.lock();
+        let mut shares = self.0.lock();
         if shares.len() >= LIMITS_MAX {
             shares.clear();
         }
@@ -66,7 +62,7 @@ impl Shares {
     /// Notes the waiter whose turn it is. Returns true if it is old enough to take it.
     pub fn serve(&self, limit: LimitId, rank: i64, now: TimestampMs) -> bool {
         let priority = priority(rank, now);
-        self.lock().entry(limit).or_default().served = Some(priority);
+        self.0.lock().entry(limit).or_default().served = Some(priority);
         // Adding the priority back to the rank gives the time since which the waiter has waited.
         now.since(TimestampMs(rank + i64::from(priority) * RANK_PER_PRIORITY)) >= Age::YOUNG_MS
     }

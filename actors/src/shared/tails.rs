@@ -16,8 +16,9 @@ use leasehold_core::mailbox::{ActorState, MailboxAddress};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Named, Record};
 use leasehold_core::stream::{Closure, StoredFrame, StreamId};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -137,10 +138,6 @@ const fn exhausted(pool: &'static str, max: usize) -> EngineError {
 }
 
 impl Tails {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ExecutionId, Buffer>> {
-        self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the number of open tails.
     pub(crate) fn count(&self) -> usize {
         TAILS_MAX - self.tail_permits.available_permits()
@@ -182,7 +179,7 @@ impl Tails {
     ) -> Result<TailPermit, EngineError> {
         // The `TailPermit` adds the permit back when it is dropped.
         self.tail_permits.try_acquire().map_err(|_| exhausted("stream_tails", TAILS_MAX))?.forget();
-        let mut buffers = self.lock();
+        let mut buffers = self.buffers.lock();
         let buffer = buffers.entry(execution_id).or_default();
         buffer.home = home.or(buffer.home);
         let tails = &mut buffer.tails;
@@ -198,7 +195,7 @@ impl Tails {
             Notice::Closed(id) => *id,
         };
         if self.count() > 0
-            && let Some(buffer) = self.lock().get_mut(&id)
+            && let Some(buffer) = self.buffers.lock().get_mut(&id)
         {
             match notice {
                 Notice::Frame(frame) => buffer.push(frame),
@@ -209,7 +206,7 @@ impl Tails {
 
     /// Makes the tails of a partition read the store, because its actor has started or stopped.
     pub(crate) fn reload(&self, partition: Partition) {
-        for (id, buffer) in self.lock().iter_mut() {
+        for (id, buffer) in self.buffers.lock().iter_mut() {
             if buffer.home.unwrap_or(id.home()) == partition {
                 buffer.reset();
             }
@@ -227,12 +224,12 @@ pub(crate) struct TailPermit {
 impl TailPermit {
     /// Returns the version of the buffer. A tail takes it before it reads the store.
     pub(crate) fn version(&self) -> u64 {
-        self.tails.lock().get(&self.execution_id).map_or(0, |buffer| buffer.version)
+        self.tails.buffers.lock().get(&self.execution_id).map_or(0, |buffer| buffer.version)
     }
 
     /// Waits for another version than `seen`, and returns it.
     pub(crate) async fn changed(&self, seen: u64) -> u64 {
-        std::future::poll_fn(|context| match self.tails.lock().get_mut(&self.execution_id) {
+        std::future::poll_fn(|context| match self.tails.buffers.lock().get_mut(&self.execution_id) {
             Some(buffer) if buffer.version == seen => {
                 buffer.tails.insert(self.number, Some(context.waker().clone()));
                 Poll::Pending
@@ -245,7 +242,7 @@ impl TailPermit {
     /// Waits for the frames after number `seen`. Returns `None` if the tail must read the store.
     pub(crate) async fn pushed(&self, version: u64, stream: StreamId, seen: u64) -> Option<Vec<Arc<StoredFrame>>> {
         std::future::poll_fn(|context| {
-            let mut buffers = self.tails.lock();
+            let mut buffers = self.tails.buffers.lock();
             let Some(buffer) = buffers.get_mut(&self.execution_id).filter(|buffer| buffer.version == version) else {
                 return Poll::Ready(None);
             };
@@ -271,7 +268,7 @@ impl TailPermit {
 
 impl Drop for TailPermit {
     fn drop(&mut self) {
-        let mut buffers = self.tails.lock();
+        let mut buffers = self.tails.buffers.lock();
         if let Some(buffer) = buffers.get_mut(&self.execution_id) {
             buffer.tails.remove(&self.number);
             if buffer.tails.is_empty() {
@@ -295,7 +292,7 @@ mod tests {
         let reads: Vec<_> = (0..64).map(|_| tails.admit_read().unwrap()).collect();
         assert_eq!(tails.admit_read().err(), Some(exhausted("stream_ops", 64)));
         drop((permits, reads));
-        assert!(tails.lock().is_empty());
+        assert!(tails.buffers.lock().is_empty());
         assert!(tails.count() == 0 && tails.admit_read().is_ok());
     }
 }

@@ -5,12 +5,11 @@
 //!
 //! A *streak* is a series of polls with the same capabilities, during which no poll of their lane has got a task.
 
-use super::meters::lock;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::time::Duration;
 
 /// The most lanes, and the most sets of capabilities in one.
@@ -48,7 +47,7 @@ pub(crate) struct Unserved {
 impl Unserved {
     /// Notes the start of a poll. It counts as empty until it is served, because its caller may leave first.
     pub fn polled(&self, polled: &[LaneId], offered: &CapabilitySet, now: Duration) {
-        let mut lanes = lock(&self.lanes);
+        let mut lanes = self.lanes.lock();
         // Forgetting all streaks bounds the memory, and only delays the finding.
         if lanes.len() >= LANES_MAX {
             lanes.clear();
@@ -66,7 +65,7 @@ impl Unserved {
 
     /// Notes that a poll got a task. That ends the streaks of all its lanes, since they share its slots.
     pub fn served(&self, polled: &[LaneId]) {
-        let mut lanes = lock(&self.lanes);
+        let mut lanes = self.lanes.lock();
         for lane in polled {
             lanes.remove(lane);
         }
@@ -84,20 +83,20 @@ impl Unserved {
             })
             .collect()
         };
-        lock(&self.lanes).iter().map(|(lane, streaks)| (lane.clone(), list(streaks))).collect()
+        self.lanes.lock().iter().map(|(lane, streaks)| (lane.clone(), list(streaks))).collect()
     }
 
     /// Notes the state of a lane whose record a partition has loaded or changed.
     pub fn note_lane(&self, lane: &LaneId, hands_out: bool) {
         if !hands_out {
-            lock(&self.stopped).insert(lane.clone());
-        } else if lock(&self.stopped).remove(lane) {
+            self.stopped.lock().insert(lane.clone());
+        } else if self.stopped.lock().remove(lane) {
             // The polls during the pause were empty on purpose.
             self.served(std::slice::from_ref(lane));
         }
     }
 
     pub fn is_stopped(&self, lane: &LaneId) -> bool {
-        lock(&self.stopped).contains(lane)
+        self.stopped.lock().contains(lane)
     }
 }

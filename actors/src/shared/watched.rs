@@ -2,7 +2,8 @@
 //!
 //! Tokio's `watch` wakes its receivers in a random order, so a simulation would not be reproducible from its seed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// A value whose changes wake the waiting tasks in the order of their waits. Clones share it.
@@ -16,13 +17,9 @@ impl<T> Clone for Watched<T> {
 }
 
 impl<T> Watched<T> {
-    fn value(&self) -> MutexGuard<'_, T> {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Changes the value, and wakes all waiting tasks.
     pub fn change(&self, change: impl FnOnce(&mut T)) {
-        change(&mut self.value());
+        change(&mut self.0.0.lock());
         self.0.1.notify_waiters();
     }
 
@@ -30,7 +27,7 @@ impl<T> Watched<T> {
     pub async fn until<R>(&self, find: impl Fn(&T) -> Option<R>) -> R {
         loop {
             let changed = self.0.1.notified();
-            if let Some(found) = find(&self.value()) {
+            if let Some(found) = find(&self.0.0.lock()) {
                 return found;
             }
             changed.await;
@@ -47,7 +44,7 @@ impl Changes {
     }
 
     pub fn count(&self) -> u64 {
-        *self.value()
+        *self.0.0.lock()
     }
 
     /// Waits for a change after the first `seen` ones.

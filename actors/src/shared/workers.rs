@@ -12,8 +12,8 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
 use leasehold_core::record::RANK_PER_PRIORITY;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -62,32 +62,28 @@ pub(crate) struct WorkerState {
     overtaking: Mutex<BTreeMap<LaneId, Overtaking>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl WorkerState {
     /// Locks the lanes whose last staged order has not reached every partition.
     ///
     /// The store may not show those orders yet.
     pub(crate) fn unsettled(&self) -> MutexGuard<'_, BTreeSet<LaneId>> {
-        lock(&self.unsettled)
+        self.unsettled.lock()
     }
 
     /// Notes a lane that is to become fair in all partitions.
     pub(crate) fn saw_fair_key(&self, lane: &LaneId) {
-        lock(&self.newly_fair).insert(lane.clone());
+        self.newly_fair.lock().insert(lane.clone());
         self.fair.notify_one();
     }
 
     /// Takes the lanes that are to become fair.
     pub(crate) fn take_newly_fair(&self) -> BTreeSet<LaneId> {
-        std::mem::take(&mut lock(&self.newly_fair))
+        std::mem::take(&mut self.newly_fair.lock())
     }
 
     /// Records a worker's poll.
     pub(crate) fn saw(&self, instance: &WorkerInstanceId, lanes: &[LaneId], offered: &CapabilitySet, now: Duration) {
-        let mut pollers = lock(&self.pollers);
+        let mut pollers = self.pollers.lock();
         if pollers.len() >= ENTRIES_MAX {
             pollers.retain(|_, (until, _)| now < *until);
             // Dropping active pollers is harmless, because their next call adds them again.
@@ -106,19 +102,19 @@ impl WorkerState {
 
     /// Forgets a poller that has left.
     pub(crate) fn forget(&self, gone: &WorkerInstanceId) {
-        lock(&self.pollers).retain(|(_, instance), _| instance != gone);
+        self.pollers.lock().retain(|(_, instance), _| instance != gone);
     }
 
     /// Returns the recent pollers of a lane.
     pub(crate) fn pollers(&self, lane: &LaneId, now: Duration) -> Vec<(WorkerInstanceId, CapabilitySet)> {
-        let pollers = lock(&self.pollers);
+        let pollers = self.pollers.lock();
         let recent = pollers.iter().filter(|((polled, _), (until, _))| polled == lane && now < *until);
         recent.map(|((_, instance), (_, offered))| (instance.clone(), offered.clone())).collect()
     }
 
     /// Counts a claim that may have passed work of a lower priority.
     pub(crate) fn overtook(&self, lane: &LaneId, priority: i32) {
-        let mut lanes = lock(&self.overtaking);
+        let mut lanes = self.overtaking.lock();
         if lanes.len() >= ENTRIES_MAX {
             lanes.clear();
         }
@@ -131,6 +127,6 @@ impl WorkerState {
 
     /// Takes the counts of the lanes that owe a turn.
     pub(crate) fn take_overtaking(&self) -> Vec<(LaneId, Overtaking)> {
-        lock(&self.overtaking).extract_if(.., |_, count| count.claims >= URGENT_TURNS).collect()
+        self.overtaking.lock().extract_if(.., |_, count| count.claims >= URGENT_TURNS).collect()
     }
 }

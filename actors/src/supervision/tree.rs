@@ -4,14 +4,14 @@
 //! `Role` is a kind of actor or task.
 
 use super::roles::Role;
-use crate::shared::meters::lock;
 use leasehold_backend::Clock;
 use leasehold_contract::Supervised;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::Rfc3339;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The time for which a restart counts as recent.
@@ -64,7 +64,7 @@ impl Tree {
         let mut text = partition.map(|partition| format!("{partition}: ")).unwrap_or_default();
         text.extend(cause.chars().take(CAUSE_CHARS));
 
-        let mut failures = lock(&self.rows[role as usize].failures);
+        let mut failures = self.rows[role as usize].failures.lock();
         failures.count += 1;
         failures.last = Some((Rfc3339(self.clock.now()), text));
         if failures.times.len() == RECENT_MAX {
@@ -76,7 +76,7 @@ impl Tree {
     /// Returns the statistics of one role, as the API shows them.
     pub fn describe(&self, role: Role) -> Supervised {
         let row = &self.rows[role as usize];
-        let failures = lock(&row.failures);
+        let failures = row.failures.lock();
         let monotonic = self.clock.monotonic();
         let ages = failures.times.iter().map(|at| monotonic.saturating_sub(*at));
 

@@ -18,7 +18,8 @@ use leasehold_contract::EngineResult;
 use leasehold_core::command::limits::AdmissionResult;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::record::{Execution, band};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
@@ -52,13 +53,9 @@ pub(crate) struct AdmissionQueue {
 }
 
 impl AdmissionQueue {
-    fn lock(&self) -> MutexGuard<'_, Order<Request>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds a claim whose best execution has this rank.
     pub fn enter(self: &Arc<Self>, best: i64) -> QueuePosition {
-        let mut entries = self.lock();
+        let mut entries = self.entries.lock();
         entries.entered += 1;
         let key = (entries.entered, None);
         entries.insert(key, Entry { best, unsent: None });
@@ -67,12 +64,17 @@ impl AdmissionQueue {
 
     /// Returns the entries ahead of a claim that wait for their partition or a policy, and not for the queue itself.
     fn under_way_before(&self, claim: u64) -> Vec<Key> {
-        self.lock().before((claim, None)).filter(|(_, entry)| entry.unsent.is_none()).map(|(key, _)| *key).collect()
+        self.entries
+            .lock()
+            .before((claim, None))
+            .filter(|(_, entry)| entry.unsent.is_none())
+            .map(|(key, _)| *key)
+            .collect()
     }
 
     /// Removes entries, and releases the requests that waited for them.
     fn remove_entries(&self, keys: &[Key]) {
-        let free = self.lock().remove(keys);
+        let free = self.entries.lock().remove(keys);
         for mut requests in free {
             // Choose one request to send the batch. If its partition has stopped, try the next.
             while let Some(Request { reply_to, .. }) = requests.pop()
@@ -94,12 +96,12 @@ pub struct QueuePosition {
 impl QueuePosition {
     /// Returns true if no earlier claim is in the queue.
     pub(crate) fn is_first(&self) -> bool {
-        self.queue.lock().before(self.key).next().is_none()
+        self.queue.entries.lock().before(self.key).next().is_none()
     }
 
     /// Returns true if no claim has entered since.
     pub(crate) fn is_last(&self) -> bool {
-        self.queue.lock().entered == self.key.0
+        self.queue.entries.lock().entered == self.key.0
     }
 
     /// Queues a quota request of this claim and returns its position. It is not released before `self` is dropped.
@@ -108,7 +110,7 @@ impl QueuePosition {
         let best = ranks().min().unwrap_or(i64::MAX);
         let worst = ranks().max().unwrap_or(i64::MIN);
         let key = (self.key.0, Some(quota));
-        self.queue.lock().insert(key, Entry { best, unsent: Some((worst, request)) });
+        self.queue.entries.lock().insert(key, Entry { best, unsent: Some((worst, request)) });
         Self { queue: self.queue.clone(), key }
     }
 
@@ -130,7 +132,7 @@ impl QueuePosition {
 
     /// Waits until no earlier claim of a higher priority than this rank is in the queue.
     pub(crate) async fn follow(&self, clock: &dyn Clock, rank: i64) {
-        let is_behind = || self.queue.lock().before(self.key).any(|(_, entry)| band(entry.best) < band(rank));
+        let is_behind = || self.queue.entries.lock().before(self.key).any(|(_, entry)| band(entry.best) < band(rank));
         let first = async {
             loop {
                 let shortened = self.queue.shortened.notified();

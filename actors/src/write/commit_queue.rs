@@ -10,9 +10,10 @@
 use crate::write::slot::Slot;
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -116,7 +117,7 @@ impl CommitterHandle {
         let committers = if committers.is_empty() || committers.end > all { 0..all } else { committers };
 
         let slot = Announced { partition, committers, client };
-        let (committers, waiting) = &mut *self.queue.lock();
+        let (committers, waiting) = &mut *self.queue.state.lock();
         self.queue.wake(committers, std::slice::from_ref(&slot));
         waiting.push(slot);
     }
@@ -132,10 +133,6 @@ impl CommitQueue {
         (queue.clone(), CommitterHandle { queue, _open: Arc::new(closed.drop_guard()) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, (Committers, Vec<Announced>)> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Wakes each idle committer that should take one of these slots.
     fn wake(&self, committers: &Committers, slots: &[Announced]) {
         for taker in slots.iter().filter_map(|slot| committers.taker(slot)) {
@@ -144,7 +141,7 @@ impl CommitQueue {
     }
 
     fn has_work(&self, committer: usize) -> bool {
-        let (committers, waiting) = &*self.lock();
+        let (committers, waiting) = &*self.state.lock();
         waiting.iter().any(|slot| committers.taker(slot) == Some(committer))
     }
 
@@ -162,7 +159,7 @@ impl CommitQueue {
     ///
     /// The total size in bytes stays within `allowance`, except that the first slot is taken even if it is larger.
     pub fn take(&self, committer: usize, max_slots: usize, allowance: usize) -> Vec<(Partition, Client)> {
-        let (committers, waiting) = &mut *self.lock();
+        let (committers, waiting) = &mut *self.state.lock();
 
         // If there are enough rows, divide them evenly among the idle committers.
         let mut rows = 0;
@@ -198,7 +195,7 @@ impl CommitQueue {
 
     /// Makes a committer and its partitions available again. Call it after sending the partitions their outcomes.
     pub fn finish(&self, committer: usize, partitions: &[Partition]) {
-        let (committers, waiting) = &mut *self.lock();
+        let (committers, waiting) = &mut *self.state.lock();
         committers.idle.insert(committer);
         for partition in partitions {
             committers.in_flight.remove(partition);

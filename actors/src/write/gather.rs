@@ -9,7 +9,8 @@
 //!
 //! A *dispatch round* is one pass in which the dispatcher matches workers with work and sends the claims.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// A guard that each claim of one dispatch round holds. The round is over when the last clone is dropped.
@@ -30,10 +31,6 @@ impl Gather {
         Self { max_credits: if commits_are_cheap { 2 } else { 32 }, latest: Arc::default() }
     }
 
-    fn latest(&self) -> MutexGuard<'_, Option<CancellationToken>> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Starts a round for a worker with up to `credits` credits. Returns `None` if that worker is not small.
     pub fn begin(&self, credits: u32) -> Option<Round> {
         if credits > self.max_credits {
@@ -41,23 +38,23 @@ impl Gather {
         }
 
         let finished = CancellationToken::new();
-        *self.latest() = Some(finished.clone());
+        *self.latest.lock() = Some(finished.clone());
         Some(Arc::new(finished.drop_guard()))
     }
 
     /// Waits until each claim of the latest round is staged, parked or dropped. Later rounds do not extend the wait.
     pub async fn wait(&self) {
-        if self.latest().is_none() {
+        if self.latest.lock().is_none() {
             return;
         }
 
         // Handlers that the last commit started may finish immediately. Yield so that they join this commit too.
         tokio::task::yield_now().await;
-        let latest = self.latest().clone();
+        let latest = self.latest.lock().clone();
         if let Some(latest) = latest {
             latest.cancelled().await;
             // Clear the round only now, because other committers must also wait for it.
-            self.latest().take_if(|latest| latest.is_cancelled());
+            self.latest.lock().take_if(|latest| latest.is_cancelled());
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::write::messages::PartitionHandle;
 use leasehold_core::partition::Partition;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use parking_lot::{RwLock, RwLockReadGuard};
 
 /// Handles of the partitions served by this node.
 pub struct Routes {
@@ -35,7 +35,7 @@ impl Routes {
     }
 
     fn table(&self) -> RwLockReadGuard<'_, Vec<Option<PartitionHandle>>> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner)
+        self.table.read()
     }
 
     /// Returns the handle of a partition.
@@ -46,7 +46,7 @@ impl Routes {
     /// Sets or removes a route.
     pub fn set(&self, partition: Partition, handle: Option<PartitionHandle>) {
         if let Some(at) = self.position(partition) {
-            self.table.write().unwrap_or_else(PoisonError::into_inner)[at] = handle;
+            self.table.write()[at] = handle;
         }
     }
 

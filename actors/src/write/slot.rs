@@ -16,7 +16,7 @@ use leasehold_backend::{Acknowledged, Expected, Part};
 use leasehold_core::decision::{ChangeSet, Merged};
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// Estimates the bytes of changes, for the size limit of a commit. Each row counts as [`ROW`] bytes.
 pub(crate) fn size_of(changes: &ChangeSet) -> usize {
@@ -104,13 +104,9 @@ impl Slot {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds changes decided at `time`. Even an empty set causes a commit, which checks the partition's head.
     pub fn stage(&self, changes: ChangeSet, time: TimestampMs) -> Staged {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.time = inner.time.max(time);
         inner.blob_bytes += blob_bytes(&changes);
         inner.staged.absorb(changes);
@@ -124,28 +120,28 @@ impl Slot {
 
     /// Sets the cause of all changes that are staged from now on. The committer can then never take them without it.
     pub(crate) fn set_cause(&self, cause: Option<Acknowledged>) {
-        self.lock().current_cause = cause;
+        self.inner.lock().current_cause = cause;
     }
 
     /// The commit that would take changes staged now.
     pub fn commit(&self) -> u64 {
-        self.lock().commit
+        self.inner.lock().commit
     }
 
     /// Rows staged for the next commit so far.
     pub fn rows(&self) -> usize {
-        self.lock().staged.rows()
+        self.inner.lock().staged.rows()
     }
 
     /// Returns the [size](size_of) of what is staged.
     pub(crate) fn size(&self) -> usize {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         inner.staged.rows() * ROW + inner.blob_bytes
     }
 
     /// The ownership epoch.
     pub fn epoch(&self) -> u64 {
-        self.lock().epoch
+        self.inner.lock().epoch
     }
 
     /// Takes the staged changes, with their commit number and their causes.
@@ -153,7 +149,7 @@ impl Slot {
     /// Returns `None` if nothing is staged, the slot is poisoned, or `turn` is from before a reset. In the last case
     /// the committer would report the outcome to an earlier generation of the partition.
     pub fn take(&self, turn: u64) -> Option<(u64, Part, Vec<Acknowledged>)> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.turn != turn {
             return None;
         }
@@ -180,12 +176,12 @@ impl Slot {
 
     /// Blocks further commits after a failed one, until [`Self::reset`].
     pub fn poison(&self) {
-        self.lock().poisoned = true;
+        self.inner.lock().poisoned = true;
     }
 
     /// Moves to a new epoch and keeps the staged changes, after a commit with an unknown outcome proved to be applied.
     pub fn renew(&self, epoch: u64) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.epoch = epoch;
         inner.seq = 0;
         inner.next_event = 1;
@@ -193,7 +189,7 @@ impl Slot {
 
     /// Moves to a new epoch and discards the staged changes.
     pub fn reset(&self, epoch: u64) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.epoch = epoch;
         inner.seq = 0;
         inner.next_event = 1;

@@ -19,10 +19,11 @@
 
 use crate::background::Background;
 use crate::{Clock, StoreError, StoreResult, urgency};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -112,7 +113,7 @@ struct Ticket<'g> {
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        let mut queue = self.gate.queue();
+        let mut queue = self.gate.queue.lock();
         queue.arrivals.remove(&self.number);
         // Count one read less for the caller, and forget the caller after its last read.
         if let Some(reads @ 2..) = queue.reads_by_caller.remove(&self.caller) {
@@ -194,7 +195,7 @@ impl ReadGate {
     fn enqueue(&self) -> StoreResult<Ticket<'_>> {
         let caller = task::try_id();
         let now = self.clock.monotonic();
-        let mut queue = self.queue();
+        let mut queue = self.queue.lock();
         if queue.refuses(caller, now, self.successes.average() / self.queue_permit_count) {
             return Err(StoreError::surplus());
         }
@@ -221,10 +222,6 @@ impl ReadGate {
                 return Err(StoreError::busy("every connection for reads is in use").unsent());
             }
         }
-    }
-
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -9,8 +9,8 @@
 use crate::NodeRow;
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// A lease counts as stretched if it is this much longer than ours. The margin allows for nodes with longer leases.
@@ -26,7 +26,7 @@ impl StretchedLeases {
     /// Call it repeatedly with the current `rows`. `now` is the store's time, `monotonic` is this process's clock, and
     /// `lease` is the usual length of a node's lease.
     pub fn dead(&self, rows: &[NodeRow], now: TimestampMs, monotonic: Duration, lease: Duration) -> Vec<NodeId> {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.0.lock();
         *seen = rows
             .iter()
             .filter(|row| Duration::from_millis(row.expires_at.since(now)) > lease.saturating_add(MARGIN))

@@ -7,7 +7,8 @@
 
 use crate::size::Size;
 use leasehold_backend::{Clock, ReadGate, StoreError, StoreResult};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
@@ -118,21 +119,17 @@ impl Wire {
 
     /// Sets the costs of later calls.
     pub fn set_costs(&self, costs: Costs) {
-        self.state().costs = costs;
+        self.state.lock().costs = costs;
     }
 
     /// Holds back all requests, answers and logins for a time. Their timeouts go on.
     pub fn stall(&self, length: Duration) {
-        self.state().silent_until = self.clock.monotonic() + length;
+        self.state.lock().silent_until = self.clock.monotonic() + length;
     }
 
     /// Returns the work so far.
     pub fn traffic(&self) -> Traffic {
-        self.state().traffic
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().traffic
     }
 
     /// Carries a request to the store, runs `visit` there, and carries its answer back.
@@ -165,7 +162,7 @@ impl Wire {
     /// Simulates the timing of one call: waits for a connection, and then for the request and the response to travel.
     async fn call(self: Arc<Self>, wanted: Pool, request: Size, arrival: Arrival) -> StoreResult<()> {
         let (pool, _permit) = self.connect(wanted).await.map_err(StoreError::unsent)?;
-        let costs = self.state().costs;
+        let costs = self.state.lock().costs;
         let deadline = self.clock.monotonic() + costs.timeout;
         let way_there = costs.one_way(request, costs.row_written);
 
@@ -174,15 +171,15 @@ impl Wire {
             drop(arrival.send(size_reply));
             let answer = answer.await.unwrap_or_default();
             if self.travel(answer, costs.one_way(answer, costs.row_read), deadline).await {
-                self.state().idle[pool as usize] += 1;
+                self.state.lock().idle[pool as usize] += 1;
                 return Ok(());
             }
         }
 
         // The call has timed out. Its connection is lost, unless the server itself has cancelled the statement.
-        self.state().traffic.timeouts += 1;
+        self.state.lock().traffic.timeouts += 1;
         if costs.rolls_back && way_there > costs.timeout {
-            self.state().idle[pool as usize] += 1;
+            self.state.lock().idle[pool as usize] += 1;
             return Err(StoreError::busy("canceling statement due to statement timeout"));
         }
         // A commit that has timed out may have been applied. Other calls can simply be retried.
@@ -204,7 +201,7 @@ impl Wire {
         };
 
         let costs = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if state.idle[pool as usize] > 0 {
                 state.idle[pool as usize] -= 1;
                 return Ok((pool, permit));
@@ -218,11 +215,11 @@ impl Wire {
 
     /// Counts a message, and waits for its time and for the end of a stall. Returns false if the deadline comes first.
     async fn travel(&self, size: Size, time: Duration, deadline: Duration) -> bool {
-        self.state().traffic.rows += size.rows;
-        self.state().traffic.bytes += size.bytes;
+        self.state.lock().traffic.rows += size.rows;
+        self.state.lock().traffic.bytes += size.bytes;
         let earliest = self.clock.monotonic() + time;
         loop {
-            let end = earliest.max(self.state().silent_until);
+            let end = earliest.max(self.state.lock().silent_until);
             if self.clock.monotonic() >= end.min(deadline) {
                 return end <= deadline;
             }

@@ -18,8 +18,9 @@ use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::tag_index::{TagEntry, TagProgress};
 use leasehold_core::record::{BlobKey, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -242,7 +243,7 @@ impl MemoryStore {
     }
 
     pub(crate) fn with<T>(&self, f: impl FnOnce(&mut Data) -> T) -> T {
-        f(&mut self.data.lock().unwrap_or_else(PoisonError::into_inner))
+        f(&mut self.data.lock())
     }
 }
 

@@ -9,9 +9,10 @@ use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKey;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// Decides which calls fail, and how. Clones share the same plan.
@@ -198,7 +199,7 @@ impl FaultPlan {
     }
 
     fn with<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
-        f(&mut self.shared.state.lock().unwrap_or_else(PoisonError::into_inner))
+        f(&mut self.shared.state.lock())
     }
 
     /// Records that an injected fault has crashed a node, and wakes the test.

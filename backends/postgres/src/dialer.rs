@@ -17,11 +17,12 @@ use crate::stats::Counters;
 use crate::timeouts::Timeouts;
 use leasehold_backend::heartbeats::Heartbeats;
 use leasehold_backend::{Clock, Obstacle, StoreError, StoreResult, SystemClock};
+use parking_lot::Mutex;
 use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Executor, FromRow};
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -103,7 +104,7 @@ impl Dialer {
 
     /// Returns true if the server has just refused a connection because of its limit.
     pub(crate) fn is_at_limit(&self) -> bool {
-        self.limited_at.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|at| at.elapsed() < LIMIT_HOLDS_FOR)
+        self.limited_at.lock().is_some_and(|at| at.elapsed() < LIMIT_HOLDS_FOR)
     }
 
     /// Makes all pools discard the connections that exist now.
@@ -219,7 +220,7 @@ impl Dialer {
     fn failure(&self, failures: Vec<(Cause, String)>) -> StoreError {
         let (causes, texts): (Vec<Cause>, Vec<String>) = failures.into_iter().unzip();
         if causes.contains(&Cause::AtLimit) {
-            *self.limited_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            *self.limited_at.lock() = Some(Instant::now());
         }
 
         let cause = causes.into_iter().min_by_key(|cause| cause.is_transient()).unwrap_or(Cause::Unreachable);

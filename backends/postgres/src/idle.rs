@@ -4,7 +4,8 @@
 //! lost its connection could otherwise not work at all.
 
 use crate::connection::Connection;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// The idle connections of all pools that lend to each other.
@@ -40,7 +41,7 @@ impl Idle {
     }
 
     fn list(&self, index: usize) -> MutexGuard<'_, Vec<Connection>> {
-        self.group.lists[index].lock().unwrap_or_else(PoisonError::into_inner)
+        self.group.lists[index].lock()
     }
 
     pub(crate) fn push(&self, connection: Connection) {

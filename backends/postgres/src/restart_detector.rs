@@ -9,7 +9,7 @@
 //! replays the server's own log, so it keeps every commit that waited for the disk.
 
 use leasehold_core::ids::NodeId;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// Observations of the server since the node registered.
 #[derive(Debug, Default)]
@@ -26,17 +26,17 @@ struct Known {
 impl RestartDetector {
     /// Starts over for a new node, which has read nothing yet. `started` is the server's start time.
     pub(crate) fn begin(&self, started: Option<i64>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Known { started, lost_by: None };
+        *self.0.lock() = Known { started, lost_by: None };
     }
 
     /// Records that a commit of this node found an unexpected head.
     pub(crate) fn lost_by(&self, node: NodeId) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).lost_by = Some(node);
+        self.0.lock().lost_by = Some(node);
     }
 
     /// Returns true if the server may have lost data that the node has read.
     pub(crate) fn is_lost(&self, node: NodeId, started: i64) -> bool {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.0.lock();
         known.started.is_some_and(|before| before != started) || known.lost_by == Some(node)
     }
 }

@@ -4,8 +4,9 @@
 //! built once and cached, and each connection prepares it once.
 
 use leasehold_backend::Obstacle;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Builds and caches the statements for one schema.
 #[derive(Debug)]
@@ -44,7 +45,7 @@ impl Texts {
 
     /// Returns the text of a computed template. `name` and `number` are its key in the cache.
     pub(crate) fn get_or_build(&self, name: &'static str, number: u32, template: impl FnOnce() -> String) -> Arc<str> {
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut made = self.made.lock();
         let text = made.entry((name, number)).or_insert_with(|| self.qualified(&template()).into());
         Arc::clone(text)
     }

@@ -79,8 +79,9 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use memory::Memory;
+use parking_lot::RwLock;
 use stats::Counters;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 /// A store in Valkey or Redis.
 pub struct RedisBackend {
@@ -164,11 +165,11 @@ impl RedisBackend {
     }
 
     fn prepared(&self) -> Option<Prepared> {
-        self.prepared.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.prepared.read().clone()
     }
 
     fn set_prepared(&self, config: PartitionConfig, wait: Option<Wait>) {
-        *self.prepared.write().unwrap_or_else(PoisonError::into_inner) = Some(Prepared { config, wait });
+        *self.prepared.write() = Some(Prepared { config, wait });
     }
 
     /// Returns the partition counts. Fails until the store is prepared.

@@ -6,11 +6,12 @@
 //! The application may have connections before a store opens and after it closes. So this crate opens a database file
 //! only here, once for each inode, and keeps the descriptor until the file is deleted.
 
+use parking_lot::Mutex;
 use std::fs::{File, Metadata, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// All descriptors that this process has opened.
 static KEPT: Mutex<Vec<Arc<Descriptor>>> = Mutex::new(Vec::new());
@@ -49,7 +50,7 @@ impl Descriptor {
     /// Returns a suitable descriptor that is open already, or opens one.
     fn of(path: &Path, access: Access) -> io::Result<Arc<Self>> {
         let write = matches!(access, Access::Write);
-        let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = KEPT.lock();
 
         // Close the unused descriptors of deleted files. They hold disk space, and nobody can open those files again.
         kept.retain(|one| Arc::strong_count(one) > 1 || !one.file.metadata().is_ok_and(|found| found.nlink() == 0));
@@ -101,29 +102,25 @@ impl Descriptor {
 
     /// Takes the file's `flock`. Returns false when any process holds it.
     pub(crate) fn try_lock(&self) -> io::Result<bool> {
-        let mut locked = self.locked();
+        let mut locked = self.locked.lock();
         let taken = !*locked && granted(self.file.try_lock())?;
         *locked |= taken;
         Ok(taken)
     }
 
     pub(crate) fn unlock(&self) -> io::Result<()> {
-        let mut locked = self.locked();
+        let mut locked = self.locked.lock();
         *locked = false;
         self.file.unlock()
     }
 
     /// Returns true when any process holds the file's `flock`.
     pub(crate) fn is_locked(&self) -> io::Result<bool> {
-        let locked = self.locked();
+        let locked = self.locked.lock();
         if *locked || !granted(self.file.try_lock_shared())? {
             return Ok(true);
         }
         self.file.unlock().map(|()| false)
-    }
-
-    fn locked(&self) -> MutexGuard<'_, bool> {
-        self.locked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

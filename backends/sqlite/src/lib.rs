@@ -83,8 +83,8 @@ use sqlx::sqlite::SqlitePool;
 use sqlx::{AssertSqlSafe, Executor};
 use stats::Counters;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use wal::Wal;
@@ -111,7 +111,7 @@ pub struct SqliteBackend {
     /// The path as text, for error messages.
     path_text: String,
     /// The lock that keeps other processes out. It is `None` once the store is closed.
-    lock: std::sync::Mutex<Option<FileLock>>,
+    lock: parking_lot::Mutex<Option<FileLock>>,
 }
 
 impl std::fmt::Debug for SqliteBackend {
@@ -152,7 +152,7 @@ impl SqliteBackend {
             counters,
             path_text: opened.path.display().to_string(),
             path: opened.path,
-            lock: std::sync::Mutex::new(Some(opened.lock)),
+            lock: parking_lot::Mutex::new(Some(opened.lock)),
         }
     }
 
@@ -274,7 +274,7 @@ impl SqliteBackend {
 
     /// Writes the node's id to the lock file.
     fn note_node(&self, node: NodeId) -> StoreResult<()> {
-        match self.lock.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
+        match self.lock.lock().as_mut() {
             Some(lock) => {
                 lock.note_node(node);
                 Ok(())
@@ -336,6 +336,6 @@ impl Lifecycle for SqliteBackend {
         writer.close().await;
 
         // Release the lock last, so that the next process finds the file unused.
-        drop(self.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.lock.lock().take());
     }
 }

@@ -8,11 +8,12 @@
 use crate::descriptor::Descriptor;
 use crate::paths::beside;
 use leasehold_backend::StoreError;
+use parking_lot::Mutex;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::UNIX_EPOCH;
 
 /// The reason why the store must not write.
@@ -106,7 +107,7 @@ impl Served {
 
     /// Detects that the file was overwritten in place, as by `cp`, which keeps the inode.
     pub(crate) fn check_contents(&self) -> Result<(), Changed> {
-        let mut last = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.progress.lock();
         let before = last.ok_or(Changed::Contents)?;
         // The first 56 bytes of the header include all fields that `progress` reads.
         let read = || self.descriptor.head(&mut [0; 56]).map(progress).map_err(Changed::Unchecked);

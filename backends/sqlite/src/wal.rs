@@ -31,13 +31,14 @@ use crate::writer::Writer;
 use crate::{SqliteOptions, errors};
 use leasehold_backend::StoreResult;
 use leasehold_backend::sql::Column;
+use parking_lot::Mutex;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, Executor};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Copies the log into the database as far as no reader needs what is there.
@@ -271,7 +272,7 @@ impl Wal {
 
     /// Returns true at most once every [`RETRY_AFTER`].
     fn may_retry(&self, now: Duration) -> bool {
-        let mut retry_at = self.retry_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut retry_at = self.retry_at.lock();
         if retry_at.is_some_and(|at| now < at) {
             return false;
         }

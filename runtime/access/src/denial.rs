@@ -3,7 +3,7 @@
 //! `leasehold_access_denials_total` counts the denials by code. The server logs at most one per minute for each code.
 
 use leasehold_contract::EngineError;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 /// The time between two log lines about one code.
@@ -105,7 +105,7 @@ pub(crate) struct Tallies(Mutex<[Tally; ALL.len()]>);
 impl Tallies {
     /// Counts a denial. If it should be logged, returns how many were not logged since the last line.
     pub fn add(&self, denial: Denial, now: Duration) -> Option<u64> {
-        let tally = &mut self.0.lock().unwrap_or_else(PoisonError::into_inner)[denial as usize];
+        let tally = &mut self.0.lock()[denial as usize];
         tally.count += 1;
         (now >= tally.quiet_until).then(|| {
             tally.quiet_until = now + QUIET;
@@ -114,7 +114,7 @@ impl Tallies {
     }
 
     pub fn counts(&self) -> Vec<(&'static str, u64)> {
-        let tallies = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let tallies = *self.0.lock();
         ALL.iter().zip(tallies).map(|((_, code, _), tally)| (*code, tally.count)).collect()
     }
 }

@@ -20,8 +20,9 @@ use leasehold_core::access::{ApiKey, ApiKeyId};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::time::TimestampMs;
 use leasehold_platform::Clock;
+use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The time for which a read is trusted, counted from its start. It bounds the delay of a revocation.
@@ -142,14 +143,10 @@ impl Keys {
         Arc::new(Self { store, clock, table: Mutex::default() })
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a key as it was at most [`TRUST`] ago, or [`GRACE`] ago if the store does not answer.
     pub async fn get(self: &Arc<Self>, id: ApiKeyId) -> EngineResult<Found> {
         let (end, until) = {
-            let mut table = self.table();
+            let mut table = self.table.lock();
             let now = self.clock.monotonic();
             let entry = table.entries.get(&id);
             if let Some(found) = entry.and_then(|entry| entry.fresh(now)) {
@@ -176,7 +173,7 @@ impl Keys {
 
         // If the read has failed or is still running, fall back on the previous one.
         let now = self.clock.monotonic();
-        let found = self.table().entries.get(&id).and_then(|entry| entry.fresh(now).or_else(|| entry.stale(now)));
+        let found = self.table.lock().entries.get(&id).and_then(|entry| entry.fresh(now).or_else(|| entry.stale(now)));
         found.ok_or_else(|| cannot_verify(STORE_AWAY))
     }
 
@@ -198,7 +195,7 @@ impl Keys {
             }
 
             let end = {
-                let mut table = self.table();
+                let mut table = self.table.lock();
                 let now = self.clock.monotonic();
                 let Some(entry) = table.entries.get(&id) else { return Ok((None, now)) };
                 match &entry.load {
@@ -217,7 +214,7 @@ impl Keys {
 
     /// Returns the last known state of a key that was read, or has scraped, within [`SCRAPE_PAUSE_MAX`].
     pub fn of_scraper(&self, id: ApiKeyId) -> Option<Arc<ApiKey>> {
-        let table = self.table();
+        let table = self.table.lock();
         let entry = table.entries.get(&id)?;
         let until = entry.read_at.max(entry.scraped_at)? + SCRAPE_PAUSE_MAX;
         entry.key.clone().filter(|_| self.clock.monotonic() < until)
@@ -225,7 +222,7 @@ impl Keys {
 
     /// Notes that a key has scraped `/metrics` during an outage, which lets it continue to do so.
     pub fn note_scrape(&self, id: ApiKeyId) {
-        if let Some(entry) = self.table().entries.get_mut(&id) {
+        if let Some(entry) = self.table.lock().entries.get_mut(&id) {
             entry.scraped_at = Some(self.clock.monotonic());
         }
     }
@@ -246,7 +243,7 @@ impl Keys {
         };
 
         // Ignore the result if a newer read has replaced this one.
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let Some(entry) = table.entries.get_mut(&id) else { return };
         let Some(load) = entry.load.as_mut().filter(|load| load.began == began) else { return };
         load.has_ended = true;
@@ -262,7 +259,7 @@ impl Keys {
 
         let now = self.clock.monotonic();
         let is_due = |entry: &&mut Entry| entry.warned_at.is_none_or(|at| at + OLD_SECRET_EVERY <= now);
-        if let Some(entry) = self.table().entries.get_mut(&key.id).filter(is_due) {
+        if let Some(entry) = self.table.lock().entries.get_mut(&key.id).filter(is_due) {
             entry.warned_at = Some(now);
             tracing::warn!(key = key.name, "an API key is still used with its old secret, which will soon expire");
         }
@@ -271,7 +268,7 @@ impl Keys {
     /// Stores the hour of a key's last use, at most once an hour and in the background.
     pub fn note_use(&self, key: &ApiKey, now: TimestampMs) {
         let (Some(hour), id) = (key.new_use(now), key.id) else { return };
-        if self.table().entries.get_mut(&id).is_some_and(|entry| entry.noted.replace(hour) != Some(hour)) {
+        if self.table.lock().entries.get_mut(&id).is_some_and(|entry| entry.noted.replace(hour) != Some(hour)) {
             let store = self.store.clone();
             tokio::spawn(async move {
                 if let Err(error) = store.note_api_key_use(id).await {

@@ -6,8 +6,8 @@
 //! A *confined* worker is restricted to one namespace, and may write only to executions in that namespace's own lanes.
 
 use leasehold_core::ids::{ExecutionId, LaneId, LeaseId};
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 
 /// The most entries of a generation.
 const GENERATION_MAX: usize = 16_384;
@@ -21,12 +21,12 @@ pub(crate) struct KnownLeases(Mutex<[Generation; 2]>);
 
 impl KnownLeases {
     pub fn lane(&self, execution_id: ExecutionId, lease_id: LeaseId) -> Option<LaneId> {
-        let both = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let both = self.0.lock();
         both.iter().find_map(|generation| generation.get(&(execution_id, lease_id))).cloned()
     }
 
     pub fn add(&self, execution_id: ExecutionId, lease_id: LeaseId, lane: LaneId) {
-        let [young, old] = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let [young, old] = &mut *self.0.lock();
         if young.len() >= GENERATION_MAX {
             std::mem::swap(young, old);
             young.clear();

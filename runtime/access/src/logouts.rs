@@ -9,8 +9,9 @@ use leasehold_contract::{EngineError, EngineResult, Keystore};
 use leasehold_core::access::{ApiKeyId, EndedLogins};
 use leasehold_core::time::TimestampMs;
 use leasehold_platform::Clock;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The logouts of one key, and the time at which to read them again.
@@ -33,14 +34,10 @@ impl Logouts {
         Self { store, clock, known: Mutex::default() }
     }
 
-    fn known(&self) -> MutexGuard<'_, HashMap<Option<ApiKeyId>, Known>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the logouts of a key. During an outage the last read stays in use, so that the dashboard can still show
     /// the outage.
     pub async fn of(&self, issuer: Option<ApiKeyId>) -> EngineResult<Known> {
-        let last = self.known().get(&issuer).cloned();
+        let last = self.known.lock().get(&issuer).cloned();
         let now = self.clock.monotonic();
         let patience = match last {
             Some(fresh) if now < fresh.1 => return Ok(fresh),
@@ -57,7 +54,7 @@ impl Logouts {
             None => Err(EngineError::Unavailable { op: "load_ended_logins" }),
         };
 
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let logins = match (read, known.get(&issuer)) {
             (Ok(logins), _) => Arc::new(logins),
             (Err(_), Some((last, _))) => last.clone(),
@@ -76,7 +73,7 @@ impl Logouts {
                 .await
                 .or_else(|error| if is_unstored(&error) { Ok(()) } else { Err(error) })?;
         }
-        if let Some((logins, _)) = self.known().get_mut(&issuer) {
+        if let Some((logins, _)) = self.known.lock().get_mut(&issuer) {
             Arc::make_mut(logins).insert(expires_at, now);
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! Shows the progress of long work on a terminal, in one line that the next output erases.
 
 use crate::table::printable;
+use parking_lot::Mutex;
 use std::io::{IsTerminal, Write, stderr};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -25,7 +25,7 @@ pub(crate) fn is_shown() -> bool {
 
 /// Replaces the line.
 pub(crate) fn show(text: &str) {
-    let mut drawn = DRAWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut drawn = DRAWN.lock();
     if drawn.is_none_or(|at| at.elapsed() >= REDRAW_AFTER) && is_shown() {
         drop(write!(stderr(), "{ERASE}{}", printable(text).chars().take(CHARS_MAX).collect::<String>()));
         *drawn = Some(Instant::now());
@@ -44,7 +44,7 @@ fn bar(done: u64, all: u64) -> String {
 
 /// Erases the line, if there is one.
 pub(crate) fn erase() {
-    if DRAWN.lock().unwrap_or_else(PoisonError::into_inner).take().is_some() {
+    if DRAWN.lock().take().is_some() {
         drop(write!(stderr(), "{ERASE}"));
     }
 }

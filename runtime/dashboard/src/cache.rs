@@ -7,9 +7,10 @@ use leasehold_access::Rights;
 use leasehold_contract::EngineResult;
 use leasehold_core::ids::Namespace;
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::OnceCell;
 
 /// The maximum number of entries. When the cache is full, a new entry replaces the oldest.
@@ -44,11 +45,11 @@ impl Cache {
 
     /// Removes all entries, so that the page after a change shows that change.
     pub fn clear(&self) {
-        self.entries().clear();
+        self.0.lock().clear();
     }
 
     fn cell(&self, key: Key, now: TimestampMs, for_ms: u64) -> Arc<OnceCell<Kept>> {
-        let mut entries = self.entries();
+        let mut entries = self.0.lock();
         // Also drop entries from the future, which would last too long after the clock was set back. One second is
         // tolerated, because concurrent requests read the clock at slightly different times.
         entries.retain(|_, entry| now < entry.ends && entry.made.since(now) < 1000);
@@ -58,9 +59,5 @@ impl Cache {
         }
         let new = || Entry { made: now, ends: now.plus(for_ms), value: Arc::default() };
         entries.entry(key).or_insert_with(new).value.clone()
-    }
-
-    fn entries(&self) -> MutexGuard<'_, HashMap<Key, Entry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

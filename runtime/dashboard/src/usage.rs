@@ -7,7 +7,7 @@
 use crate::prelude::*;
 use futures::future::join_all;
 use leasehold_contract::{ListActors, ListBudgets, ListBulks, ListQuotaPolicies, ListSchedules};
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::time::Duration;
 
 const OPTIONAL: [Section; 6] =
@@ -33,7 +33,7 @@ enum Usage {
 pub(crate) async fn unused_sections(cx: &Cx) -> Vec<Section> {
     let empty = async { Ok(Mutex::new(Vec::<Section>::new())) };
     let Ok(shared) = cx.cached_across_changes("used sections", USED_MS, empty).await else { return Vec::new() };
-    let used = || shared.lock().unwrap_or_else(PoisonError::into_inner);
+    let used = || shared.lock();
     let to_check: Vec<_> = OPTIONAL.into_iter().filter(|section| !used().contains(section)).collect();
     let checks: Vec<_> = to_check.iter().map(|section| Box::pin(cached_usage(cx, *section))).collect();
 

@@ -7,10 +7,11 @@
 //! This does not limit concurrency, so a handler that uses `block_in_place` only loses a few milliseconds.
 
 use crate::lease::Lease;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -48,10 +49,6 @@ struct State {
 }
 
 impl Blocking {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits until a handler of this kind may start.
     pub async fn before_start(&self, kind: &str) {
         poll_fn(|context| self.poll_turn(kind, Paused::Unstarted, context)).await;
@@ -60,7 +57,7 @@ impl Blocking {
     /// Returns `Pending` if this kind has blocked before and the pause level is at least `held_by`.
     pub fn poll_turn(&self, kind: &str, held_by: Paused, context: &Context<'_>) -> Poll<()> {
         if self.is_paused.load(Ordering::Acquire) {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if state.paused >= held_by && state.kinds.contains_key(kind) {
                 state.waiting.push((held_by, context.waker().clone()));
                 return Poll::Pending;
@@ -71,7 +68,7 @@ impl Blocking {
 
     /// Records a long poll. Returns true if it begins a new pause.
     pub fn pause(&self, kind: &Arc<str>) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.kinds.entry(kind.clone()).or_default();
         self.is_paused.store(true, Ordering::Release);
         std::mem::replace(&mut state.paused, Paused::All) == Paused::None
@@ -81,7 +78,7 @@ impl Blocking {
     ///
     /// A task in [`crate::slow_polls`] calls this each time the runtime has had a turn to run other work.
     pub fn relax(&self) -> Paused {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let paused = if state.paused == Paused::All { Paused::Unstarted } else { Paused::None };
         state.paused = paused;
         self.is_paused.store(paused != Paused::None, Ordering::Release);
@@ -101,7 +98,7 @@ impl Blocking {
             return;
         }
 
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let next_warning = state.kinds.entry(lease.kind.clone()).or_default();
         if now < *next_warning {
             return;

@@ -26,8 +26,9 @@ use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -184,7 +185,7 @@ impl Lease {
     }
 
     pub(crate) fn timing(&self) -> MutexGuard<'_, Timing> {
-        self.timing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.timing.lock()
     }
 
     /// Returns a time limit, on the engine's clock, that the handler has exceeded at this steady time.
@@ -243,7 +244,7 @@ impl Lease {
     /// returned in time and is still reporting. It would also be wrong if the handler lost time in the prefetch or an
     /// outage: the fleet gives that time back by sending no renewal for as long.
     pub(crate) fn skip_harmful_renewal(&self, now: TimestampMs) -> bool {
-        let has_returned = self.returned().is_some_and(|returned| !matches!(returned, Returned::Overdue(_)));
+        let has_returned = self.returned.lock().is_some_and(|returned| !matches!(returned, Returned::Overdue(_)));
         let is_harmful = self.timing().must_skip_renewal(&self.limits, has_returned, now);
         if is_harmful {
             // It counts as failed, so that the handler is cancelled if the lease runs out meanwhile.
@@ -334,7 +335,7 @@ impl Lease {
 
     /// Notes that the handler has returned. The first call of a run counts.
     pub(crate) fn note_return(&self, host: &dyn Host) -> Returned {
-        *self.returned().get_or_insert_with(|| {
+        *self.returned.lock().get_or_insert_with(|| {
             // First come the cases in which the handler may have cut its work short, because its outcome cannot be
             // trusted then, whether or not it was in time.
             if self.is_presumed_lost() && (self.may_have_stopped_early() || self.is_cut_off.load(Ordering::Acquire)) {
@@ -355,17 +356,13 @@ impl Lease {
 
     /// Returns true once the application's code has returned from this run.
     pub(crate) fn has_returned(&self) -> bool {
-        self.returned().is_some()
+        self.returned.lock().is_some()
     }
 
     /// Begins another run under this lease. Returns false if the lease has run out.
     pub(crate) fn run_again(&self) -> bool {
-        *self.returned() = None;
+        *self.returned.lock() = None;
         !self.is_presumed_lost()
-    }
-
-    fn returned(&self) -> MutexGuard<'_, Option<Returned>> {
-        self.returned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Updates the lease's state from an engine error, which may show that it is lost or that its execution has ended.

@@ -8,8 +8,9 @@
 
 use futures::FutureExt;
 use leasehold_contract::{EngineError, SuspendArgs};
+use parking_lot::{Mutex, MutexGuard};
 use std::convert::Infallible;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use tokio::sync::Notify;
 use tokio::task::Id;
 
@@ -65,7 +66,7 @@ pub(crate) struct DroppedWait {
 
 impl DroppedWait {
     pub fn call(&self) -> MutexGuard<'_, Option<Box<SuspendArgs>>> {
-        self.call.lock().unwrap_or_else(PoisonError::into_inner)
+        self.call.lock()
     }
 }
 
@@ -93,7 +94,7 @@ impl Pausing {
     pub fn take(&self) -> Pause {
         // Discard a pending notification, which would otherwise end the next run.
         self.left.notified().now_or_never().unwrap_or_default();
-        std::mem::take(&mut *self.pause.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.pause.lock())
     }
 
     /// Waits until the handler's future must be dropped.
@@ -109,7 +110,7 @@ impl Pausing {
 
     /// Makes this suspension the run's outcome. Returns false if the run already has one.
     pub(crate) fn suspend_after_run(&self, args: Box<SuspendArgs>) -> bool {
-        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pause = self.pause.lock();
         let is_first = matches!(*pause, Pause::None);
         if is_first {
             *pause = Pause::Asked(args);
@@ -119,7 +120,7 @@ impl Pausing {
 
     /// Ends the run without a report, because a write of steps has parked its execution.
     pub(crate) fn parked(&self) {
-        *self.pause.lock().unwrap_or_else(PoisonError::into_inner) = Pause::Done;
+        *self.pause.lock() = Pause::Done;
         self.left.notify_one();
     }
 
@@ -133,7 +134,7 @@ impl Pausing {
             return Err(SuspendError::OutsideHandler);
         }
 
-        let mut pause = self.pause.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pause = self.pause.lock();
         if !matches!(*pause, Pause::None) {
             return Err(SuspendError::Twice);
         }
@@ -160,7 +161,7 @@ impl Asking<'_> {
 
     fn answered(mut self, pause: Pause) {
         if let Some(pausing) = self.0.take() {
-            *pausing.pause.lock().unwrap_or_else(PoisonError::into_inner) = pause;
+            *pausing.pause.lock() = pause;
         }
     }
 }

@@ -26,9 +26,10 @@ use leasehold_contract::{Assignment, RegisterWorker, Task};
 use leasehold_core::command::WORKER_KINDS_MAX;
 use leasehold_core::time::TimestampMs;
 use leasehold_platform::background::Background;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -157,7 +158,7 @@ impl Pool {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Starts a task of the fleet itself, from any thread.

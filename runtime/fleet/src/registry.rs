@@ -5,7 +5,8 @@
 
 use crate::handle::FleetHandle;
 use crate::pool::Pool;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use parking_lot::Mutex;
+use std::sync::{Arc, Weak};
 
 /// The fleets of one engine. The references are weak to avoid a cycle, because each fleet holds its engine.
 #[derive(Default)]
@@ -16,14 +17,14 @@ pub struct Fleets {
 impl Fleets {
     /// Registers a fleet.
     pub fn add(&self, fleet: &FleetHandle) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         known.retain(|fleet| living(fleet).is_some());
         known.push(Arc::downgrade(&fleet.pool));
     }
 
     /// Returns the fleets that have not stopped.
     pub fn living(&self) -> Vec<FleetHandle> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock();
         known.iter().filter_map(living).collect()
     }
 }

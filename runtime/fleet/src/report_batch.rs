@@ -7,7 +7,7 @@
 //! cannot block.
 
 use futures::future::BoxFuture;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 /// A future that sends one handler's outcome to the engine.
@@ -33,7 +33,7 @@ impl OpenBatch {
     /// Adds a report. If that begins a new batch, the batch is returned and the caller must collect it. `is_last`
     /// completes the batch, because no other handler is about to start.
     pub fn add(&self, mut report: Report, is_last: bool) -> Option<Batch> {
-        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.0.lock();
         let mut begun = None;
         loop {
             let sender = open.take().unwrap_or_else(|| {

@@ -1,7 +1,7 @@
 //! Limits a repeated warning to one log line a minute.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ impl Throttle {
     }
 
     fn admit_at(&self, kind: &str, now: Instant) -> Option<u64> {
-        let mut kinds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kinds = self.0.lock();
         let (due, repeats) = kinds.entry(kind.to_owned()).or_insert((now, 0));
         if now < *due {
             *repeats += 1;

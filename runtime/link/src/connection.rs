@@ -8,7 +8,7 @@
 
 use crate::proof::{self, Refusal};
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
-use crate::{Duplex, Endpoint, Failure, lock};
+use crate::{Duplex, Endpoint, Failure};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::channel::oneshot;
@@ -16,9 +16,10 @@ use futures::future::Shared;
 use h2::client::SendRequest;
 use leasehold_core::ids::NodeId;
 use leasehold_platform::background::Background;
+use parking_lot::Mutex;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -71,7 +72,7 @@ impl Connection {
 
     /// Stops using a connection for new requests, unless a later attempt has replaced it already.
     pub fn retire(&self, number: u64) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         if state.number == number {
             state.attempt = None;
         }
@@ -79,14 +80,14 @@ impl Connection {
 
     /// Drops the sockets without a graceful shutdown, and rejects further use.
     pub fn close(&self) {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.closed = true;
         state.tasks.abort_all();
     }
 
     /// Returns the current attempt with its number, and starts a new one if there is none to share.
     fn attempt(&self, ends: &Arc<Ends>) -> Result<(u64, Attempt), Failure> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         if state.closed {
             return Err(Failure::reset());
         }

@@ -49,9 +49,3 @@ pub use settings::{CALL_BYTES_MAX, CALLS_MAX, MESSAGE_BYTES_MAX, QUESTIONS_MAX};
 pub use tcp::Reloading;
 #[cfg(feature = "tcp")]
 pub use tcp::{Tcp, Tls, local_address_towards, public_server};
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

@@ -6,7 +6,7 @@
 use crate::capacity::{Capacity, Permit};
 use crate::connection::{Connection, Ends};
 use crate::message::{self, ITEMS, Kind, MSGPACK, PATH_PREFIX};
-use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX, lock};
+use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX};
 use bytes::Bytes;
 use h2::RecvStream;
 use h2::client::ResponseFuture;
@@ -14,8 +14,9 @@ use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
 use leasehold_core::ids::NodeId;
 use leasehold_platform::background::Background;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, mem};
 
@@ -100,7 +101,7 @@ impl Link {
     /// [`Failure::Unsent`].
     pub fn reset(&self) {
         for channel in &self.channels {
-            let state = mem::replace(&mut *lock(channel), ChannelState::new());
+            let state = mem::replace(&mut *channel.lock(), ChannelState::new());
             state.capacity.close();
             state.connection.close();
         }
@@ -117,7 +118,7 @@ impl Link {
     }
 
     fn state(&self, channel: Channel) -> Arc<ChannelState> {
-        lock(&self.channels[channel as usize]).clone()
+        self.channels[channel as usize].lock().clone()
     }
 
     /// Sends a request, and returns the future of its response. `accept` tells the peer whether one answer or a stream

@@ -7,13 +7,14 @@
 use crate::proof::{self, Refusal};
 use crate::respond::respond;
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
-use crate::{Duplex, Endpoint, Handler, Incoming, lock};
+use crate::{Duplex, Endpoint, Handler, Incoming};
 use futures::channel::oneshot;
 use leasehold_core::ids::NodeId;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::mem::{self, Discriminant};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 
@@ -127,7 +128,7 @@ impl Server {
     /// Returns the number of lines of this kind left out since the last, or `None` to leave this one out.
     fn may_log(&self, kind: Option<Discriminant<Refusal>>) -> Option<u64> {
         let now = self.endpoint.clock.monotonic();
-        let mut logged = lock(&self.logged);
+        let mut logged = self.logged.lock();
         let Some(last) = logged.iter_mut().find(|last| last.kind == kind) else {
             logged.push(Logged { kind, next_at: now + LOG_PAUSE, unlogged: 0 });
             return Some(0);

@@ -4,9 +4,9 @@
 //! and measures waits. *Uptime* also counts the time that the machine is suspended, and measures the node's lease.
 
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::oneshot;
 
@@ -133,7 +133,7 @@ impl ManualClock {
     }
 
     fn with<T>(&self, f: impl FnOnce(&mut Manual) -> T) -> T {
-        f(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
+        f(&mut self.state.lock())
     }
 
     /// Advances the clock, and wakes the sleepers that are due, earliest first.

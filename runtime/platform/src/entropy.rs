@@ -1,7 +1,7 @@
 //! Defines the `Entropy` trait, so that a simulation can reproduce random numbers and ids from a seed.
 
+use parking_lot::Mutex;
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use uuid::{ClockSequence, ContextV7, Uuid};
 
@@ -55,12 +55,12 @@ impl Default for SystemEntropy {
 
 impl Entropy for SystemEntropy {
     fn next_u64(&self) -> u64 {
-        self.numbers.lock().unwrap_or_else(PoisonError::into_inner).random()
+        self.numbers.lock().random()
     }
 
     fn ordered_uuid(&self, unix_ms: i64) -> Uuid {
         let since = Duration::from_millis(unix_ms.unsigned_abs());
-        let order = self.order.lock().unwrap_or_else(PoisonError::into_inner);
+        let order = self.order.lock();
         let (counter, seconds, nanos) = order.generate_timestamp_sequence(since.as_secs(), since.subsec_nanos());
         drop(order);
 
@@ -87,7 +87,7 @@ impl SeededEntropy {
 
 impl Entropy for SeededEntropy {
     fn next_u64(&self) -> u64 {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).random()
+        self.0.lock().random()
     }
 }
 

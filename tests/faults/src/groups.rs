@@ -5,10 +5,10 @@
 use crate::Fallible;
 use crate::options::Groups;
 use crate::report::Report;
+use crate::rig::contents;
 use crate::rig::nodes::{self, BRISK, Nodes, Seat};
 use crate::rig::site::Site;
 use crate::rig::time::{self, Patience};
-use crate::rig::{contents, lock};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use leasehold::{Child, Data, HandlerError, Payload, RemoteClient, RemoteWorker, Steps};
 use leasehold_core::record::Execution;
@@ -16,9 +16,10 @@ use leasehold_core::record::group::GROUP_TAG;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use leasehold_tests::checker;
+use parking_lot::Mutex;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -40,7 +41,7 @@ async fn page(
     steps: Steps,
     reached: Data<Reached>,
 ) -> Result<(), HandlerError> {
-    lock(&reached).entry(chain.clone()).and_modify(|last| *last = number.max(*last)).or_insert(number);
+    reached.lock().entry(chain.clone()).and_modify(|last| *last = number.max(*last)).or_insert(number);
     steps.run("fetch", |_| async { Ok::<_, HandlerError>(()) }).undo(|()| Child::json("undo", &())).await?;
     let next = Child::json(&chain.0, &(&chain, number + 1)).detached();
     steps.spawn("next", if number % 2 == 0 { next.spread() } else { next }).id().await?;
@@ -56,11 +57,11 @@ async fn start(client: &RemoteClient, kind: &str, customer: u32) -> Fallible {
 
 /// Waits until each of these chains has begun two further pages.
 async fn advance(reached: &Reached, chains: &[Chain]) -> Fallible {
-    let before = lock(reached).clone();
+    let before = reached.lock().clone();
     for chain in chains {
         let goal = before.get(chain).unwrap_or(&0) + 2;
         let patience = Patience::default();
-        while lock(reached).get(chain) < Some(&goal) {
+        while reached.lock().get(chain) < Some(&goal) {
             patience.wait_for(&format!("page {goal} of {chain:?}")).await?;
         }
     }

@@ -2,10 +2,11 @@
 //!
 //! Each direction of a connection has a thread, so a tap may block and no async runtime is needed.
 
+use parking_lot::Mutex;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::thread;
 
 /// Handles the traffic of one connection, a read at a time. An error ends that direction.
@@ -140,7 +141,7 @@ impl TcpProxy {
 
     /// Closes every open connection, on both sides.
     pub fn cut(&self) {
-        let open = self.shared.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = self.shared.open.lock();
         for connection in open.iter().filter_map(Weak::upgrade) {
             drop(connection.cut());
         }
@@ -171,7 +172,7 @@ fn relay(shared: &Arc<Shared>, client: TcpStream, taps: &mut Taps) -> io::Result
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     // The lock comes first, so that a cut reaches every connection that has got a tap.
-    let mut open = shared.open.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut open = shared.open.lock();
     let Some(tap) = taps() else { return Ok(()) };
     let connection = Arc::new(Connection { client, server });
     open.retain(|connection| connection.strong_count() > 0);

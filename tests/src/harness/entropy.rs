@@ -1,7 +1,7 @@
 //! A source of randomness that can be reseeded.
 
 use leasehold_backend::{Entropy, SeededEntropy};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// Repeatable randomness, whose numbers follow from the last seed it was given.
 #[derive(Debug)]
@@ -15,16 +15,12 @@ impl Reseeded {
 
     /// The numbers of another seed from now on.
     pub fn reseed(&self, seed: u64) {
-        *self.numbers() = SeededEntropy::new(seed);
-    }
-
-    fn numbers(&self) -> MutexGuard<'_, SeededEntropy> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock() = SeededEntropy::new(seed);
     }
 }
 
 impl Entropy for Reseeded {
     fn next_u64(&self) -> u64 {
-        self.numbers().next_u64()
+        self.0.lock().next_u64()
     }
 }

@@ -15,9 +15,10 @@ use leasehold_core::record::{Record, RecordKey, WaitRecord};
 use leasehold_core::suspension::SignalEffect;
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::MemoryStore;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// The most broken rules that are kept of a seed.
 const KEPT_MAX: usize = 20;
@@ -60,7 +61,7 @@ impl Audit {
     }
 
     fn note(&self, broken: String) {
-        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut found = self.found.lock();
         if found.len() < KEPT_MAX {
             found.insert(broken);
         }
@@ -83,7 +84,7 @@ impl Audit {
 
     /// Returns the violations found.
     pub fn found(&self) -> Vec<String> {
-        self.found.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
+        self.found.lock().iter().cloned().collect()
     }
 }
 

@@ -7,13 +7,13 @@
 
 use super::mailbox::Mailbox;
 use crate::apps::flag::Flag;
-use crate::shared::meters::lock;
 use leasehold_backend::Clock;
 use leasehold_core::partition::Partition;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -171,7 +171,7 @@ pub(super) struct Activity {
 
 impl Activity {
     pub fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// Waits for a condition, which is checked whenever a message or an epoch's last actor ends.

@@ -10,8 +10,9 @@ use super::topics::Topics;
 use crate::engine::EngineHandle;
 use futures::StreamExt;
 use futures::stream::{BoxStream, SelectAll};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -85,7 +86,7 @@ impl Inputs {
     }
 
     fn sources(&mut self) -> &mut Option<Box<Sources>> {
-        self.sources.get_mut().unwrap_or_else(PoisonError::into_inner)
+        self.sources.get_mut()
     }
 
     /// Sets a timer that fires once. It replaces any timer with this name.

@@ -13,12 +13,12 @@ use super::subscription::Feeds;
 use super::ticks::Ticks;
 use crate::apps::ownership_term::OwnershipTerm;
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use dashmap::DashMap;
 use leasehold_contract::{EngineError, EngineResult};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The kinds of one node.
@@ -45,7 +45,7 @@ impl Kinds {
         options: ActorOptions,
         definition: Box<dyn Definition>,
     ) -> EngineResult<Arc<Kind>> {
-        let mut kinds = lock(&self.by_name);
+        let mut kinds = self.by_name.lock();
         if kinds.contains_key(name) {
             return Err(EngineError::invalid_input(format!("kind: {name:?} is already registered")));
         }
@@ -65,11 +65,11 @@ impl Kinds {
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<Kind>> {
-        lock(&self.by_name).get(name).cloned()
+        self.by_name.lock().get(name).cloned()
     }
 
     pub(crate) fn names(&self) -> Vec<String> {
-        lock(&self.by_name).keys().map(ToString::to_string).collect()
+        self.by_name.lock().keys().map(ToString::to_string).collect()
     }
 
     /// Logs the messages that an immediate shutdown is about to drop. A graceful one has logged its own.
@@ -87,14 +87,14 @@ impl Kinds {
     /// Drops the definitions at the node's end. They may hold a client, and so the node itself.
     pub(crate) fn clear(&self) {
         // Drop them outside the lock, because that runs the application's code.
-        let kinds = std::mem::take(&mut *lock(&self.by_name));
+        let kinds = std::mem::take(&mut *self.by_name.lock());
         drop(kinds);
     }
 }
 
 /// Returns the shared copy of the engine's handle.
 pub(super) fn shared(engine: &EngineHandle) -> Arc<EngineHandle> {
-    let mut known = lock(&engine.node.kinds.engine);
+    let mut known = engine.node.kinds.engine.lock();
     known.upgrade().unwrap_or_else(|| {
         let shared = Arc::new(engine.clone());
         *known = Arc::downgrade(&shared);

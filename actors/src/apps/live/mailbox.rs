@@ -14,11 +14,11 @@ use super::envelope::Envelope;
 use super::kind::Kind;
 use super::payload::Message;
 use crate::apps::ownership_term::OwnershipTerm;
-use crate::shared::meters::lock;
+use parking_lot::{Mutex, MutexGuard};
 use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -123,7 +123,7 @@ impl Mailbox {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        lock(&self.queue)
+        self.queue.lock()
     }
 
     pub fn is_closed(&self) -> bool {

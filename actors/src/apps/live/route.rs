@@ -11,11 +11,11 @@ use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
 use super::subscription::{self, Receiver};
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use leasehold_contract::{EngineError, EngineResult};
+use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -118,7 +118,7 @@ impl Route {
     /// Returns the key's mailbox if it is on this node, and a sender need not wait for earlier owners.
     #[inline]
     fn direct_mailbox(&self) -> Option<Arc<Mailbox>> {
-        let mut last = lock(&self.last_mailbox);
+        let mut last = self.last_mailbox.lock();
         if let Some(mailbox) = last.upgrade().filter(|mailbox| !mailbox.room.is_closed()) {
             return Some(mailbox);
         }

@@ -16,13 +16,13 @@ use super::payload::{Item, Message};
 use super::topics::{Buffer, has_reader};
 use crate::apps::flag::Flag;
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use crate::write::router::unserved;
 use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};
+use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -65,7 +65,7 @@ struct FeedHandle {
 impl Drop for FeedHandle {
     fn drop(&mut self) {
         self.feed.is_unused.set();
-        let mut feeds = lock(&self.engine.node.kinds.feeds.0);
+        let mut feeds = self.engine.node.kinds.feeds.0.lock();
         // A new subscriber may have started another feed already.
         if feeds.get(&self.name).is_some_and(|handle| handle.strong_count() == 0) {
             feeds.remove(&self.name);
@@ -107,7 +107,7 @@ pub(super) async fn subscribe(
     loop {
         let changed = feed.changed.notified();
         {
-            let mut state = lock(&feed.state);
+            let mut state = feed.state.lock();
             if state.is_closed {
                 return Err(unserved(target.partition(engine)));
             }
@@ -129,9 +129,9 @@ pub(super) async fn subscribe(
 
 /// Returns the feed of a name, and its number of failures so far.
 fn find_or_start(engine: &Arc<EngineHandle>, name: Name) -> (Arc<FeedHandle>, u64) {
-    let mut feeds = lock(&engine.node.kinds.feeds.0);
+    let mut feeds = engine.node.kinds.feeds.0.lock();
     if let Some(handle) = feeds.get(&name).and_then(Weak::upgrade) {
-        let failures = lock(&handle.feed.state).failures;
+        let failures = handle.feed.state.lock().failures;
         return (handle, failures);
     }
 
@@ -170,7 +170,7 @@ struct Pump(Arc<Feed>);
 
 impl Pump {
     fn change(&self, change: impl FnOnce(&mut State)) {
-        change(&mut lock(&self.0.state));
+        change(&mut self.0.state.lock());
         self.0.changed.notify_waiters();
     }
 
@@ -207,9 +207,9 @@ impl Pump {
             state.push(&[None]);
         });
         while let Some(events) = upstream.next().await {
-            lock(&self.0.state).push(&events);
+            self.0.state.lock().push(&events);
         }
-        lock(&self.0.state).is_registered = false;
+        self.0.state.lock().is_registered = false;
     }
 }
 

@@ -5,10 +5,10 @@
 //! *instance* is the application's value for one key, from its start hook to its stop hook.
 
 use super::payload::Item;
-use crate::shared::meters::lock;
+use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 /// The number of items by which a reader may fall behind.
@@ -51,7 +51,7 @@ impl Buffer {
 
     /// Changes the buffer, and wakes its reader after releasing the lock.
     fn change(&self, change: impl FnOnce(&mut Unread)) {
-        let mut unread = lock(&self.0);
+        let mut unread = self.0.lock();
         change(&mut unread);
         let waker = unread.waker.take();
         drop(unread);
@@ -66,7 +66,7 @@ impl Buffer {
         context: &Context<'_>,
         read: impl FnOnce(&mut VecDeque<Event>) -> Option<T>,
     ) -> Poll<Option<T>> {
-        let mut unread = lock(&self.0);
+        let mut unread = self.0.lock();
         if !unread.events.is_empty() {
             return Poll::Ready(read(&mut unread.events));
         }

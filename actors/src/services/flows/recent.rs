@@ -7,7 +7,6 @@
 use super::reads::header;
 use crate::engine::records::unless_removed;
 use crate::engine::{EngineHandle, remote_calls};
-use crate::shared::meters::lock;
 use crate::shared::meters::newest::{FlowCursor, KEPT_MAX, NewestFlows};
 use futures::future::join;
 use leasehold_backend::PAGE_MAX;
@@ -110,7 +109,7 @@ impl EngineHandle {
         let mut newest = Newest::default();
         tallies.retain(|partition, _| partition.holds_executions());
         // Copy each list, so that the flows offered here and the completeness check below see the same state.
-        let kept: Vec<_> = tallies.values().map(|tally| lock(tally).flows.clone()).collect();
+        let kept: Vec<_> = tallies.values().map(|tally| tally.lock().flows.clone()).collect();
         for (place, namespace) in kept.iter().flat_map(NewestFlows::iter) {
             newest.offer(wanted, *place, namespace);
         }
@@ -119,9 +118,9 @@ impl EngineHandle {
         for ((partition, tally), kept) in tallies.into_iter().zip(kept) {
             newest.partitions.insert(partition.index);
             if !kept.is_whole_after(newest.places.first().copied().filter(|_| newest.places.len() >= wanted.count)) {
-                let mark = lock(&tally).flows.mark();
+                let mark = tally.lock().flows.mark();
                 let scanned = self.scan_flows(partition, wanted, &mut newest).await?;
-                lock(&tally).flows.learn(mark, scanned);
+                tally.lock().flows.learn(mark, scanned);
             }
         }
         Ok(newest)

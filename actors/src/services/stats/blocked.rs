@@ -5,7 +5,6 @@
 
 use crate::engine::{EngineHandle, remote_calls};
 use crate::services::limits::quota_record;
-use crate::shared::meters::lock;
 use leasehold_contract::{EngineResult, ReadLaneDemand};
 use leasehold_core::record::Record;
 use leasehold_core::record::limits::{Budget, LimitId, Quota};
@@ -22,7 +21,7 @@ type Limited = Vec<(Vec<LimitId>, u64)>;
 pub(crate) fn limited_here(engine: &EngineHandle, args: &ReadLaneDemand) -> Limited {
     let mut sums = BTreeMap::<_, u64>::new();
     for tally in engine.env.meters.tallies().values() {
-        for (limits, count) in lock(tally).inventory.limited(&args.lane_id) {
+        for (limits, count) in tally.lock().inventory.limited(&args.lane_id) {
             *sums.entry(limits).or_default() += count;
         }
     }

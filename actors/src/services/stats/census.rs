@@ -16,7 +16,7 @@
 
 use crate::engine::EngineHandle;
 use crate::env::store_error::engine_error;
-use crate::shared::meters::{CensusCursor, Inventory, SharedTally, lock};
+use crate::shared::meters::{CensusCursor, Inventory, SharedTally};
 use crate::write::messages::PartitionMsg;
 use futures::future::{BoxFuture, join_all};
 use leasehold_backend::{StoreResult, newest_place};
@@ -89,7 +89,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
 ///
 /// Returns `None` if it must be walked by id, because it has no stored counts or another walk has begun.
 fn resume(tally: &SharedTally, is_wanted: bool) -> Option<Arc<EndedCounts>> {
-    let mut tally = lock(tally);
+    let mut tally = tally.lock();
     let stored = tally.history.clone().or_else(|| (!is_wanted).then(Arc::default))?;
     if !tally.inventory.has_resumed(&stored) {
         tally.inventory.abandon_page();
@@ -109,12 +109,12 @@ impl Census {
         let mut outcome = Ok(());
         let is_wanted = self.engine.env.meters.is_wanted();
         tallies.retain(|_, tally| {
-            let tally = lock(tally);
+            let tally = tally.lock();
             tally.is_loaded && (is_wanted || !tally.is_tried)
         });
 
         let walked = self.walk_by_time(&tallies, is_wanted).await;
-        for mut tally in tallies.values().map(|tally| lock(tally)) {
+        for mut tally in tallies.values().map(|tally| tally.lock()) {
             tally.is_tried |= !walked.as_ref().is_err_and(EngineError::is_retryable);
             if is_wanted || !tally.inventory.knows_ends() {
                 tally.inventory.abandon_page();
@@ -132,7 +132,7 @@ impl Census {
         // This does nothing for a partition whose counts are already exact.
         for (partition, tally) in tallies {
             if let Err(error) = self.walk_by_id(partition, &tally).await {
-                lock(&tally).inventory.abandon_page();
+                tally.lock().inventory.abandon_page();
                 outcome = Err(error);
             }
         }
@@ -168,7 +168,7 @@ impl Census {
         self.count(&walking, unreversed, CensusCursor::Unreversed).await?;
 
         // If every inventory has counted the ends since its takeover, skip those.
-        let live: Option<Vec<_>> = walking.values().map(|tally| lock(tally).inventory.live_after).collect();
+        let live: Option<Vec<_>> = walking.values().map(|tally| tally.lock().inventory.live_after).collect();
         let mut edge = live.into_iter().flatten().max().map_or(CensusCursor::Unreversed, |time| {
             CensusCursor::Ended(Reverse((time.plus(1), ExecutionId::from_parts(0, Uuid::nil()))))
         });
@@ -198,9 +198,9 @@ impl Census {
         let env = self.engine.env.clone();
         let walking = Tallies::from([(partition, tally.clone())]);
         let mut last = None;
-        while !lock(tally).inventory.is_exact() {
+        while !tally.lock().inventory.is_exact() {
             let handle = self.engine.router.handle(partition)?;
-            let edge = lock(tally).inventory.edge;
+            let edge = tally.lock().inventory.edge;
             if last.replace(edge) == Some(edge) {
                 // The edge has not moved, so a new actor with its own tally has taken over the partition.
                 return Err(handle.unavailable());
@@ -217,7 +217,7 @@ impl Census {
     async fn read(&mut self, walking: &Tallies, page: BoxFuture<'_, StoreResult<Page>>) -> EngineResult<Page> {
         let env = &self.engine.env;
         for tally in walking.values() {
-            lock(tally).inventory.begin_page();
+            tally.lock().inventory.begin_page();
         }
         let begun = env.clock.monotonic();
         let page = env.read_order.partition_scans.run(page).await;

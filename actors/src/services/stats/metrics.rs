@@ -2,7 +2,7 @@
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::table::Metric;
-use crate::shared::meters::{Depth, SampleSet, Tally, lock};
+use crate::shared::meters::{Depth, SampleSet, Tally};
 use crate::write::messages::PartitionMsg;
 use futures::FutureExt;
 use leasehold_core::ids::Namespace;
@@ -33,10 +33,10 @@ impl EngineHandle {
         self.write_node(&mut samples);
         crate::apps::live::write_metrics(self, &mut samples);
         meters.scraped.notify_one();
-        for (labels, count) in &*lock(&meters.findings) {
+        for (labels, count) in &*meters.findings.lock() {
             samples.count(Metric::Findings, &labels.each_ref().map(String::as_str), *count);
         }
-        for noticed_at in &*lock(&meters.commit_losses) {
+        for noticed_at in &*meters.commit_losses.lock() {
             samples.count(Metric::CommitLosses, &[noticed_at], 1);
         }
         samples.longest(Metric::StartTime, &[], meters.started.1.0 as u64);
@@ -105,7 +105,7 @@ impl EngineHandle {
         let mut served = 0;
         let mut counting = 0;
         for (_, tally) in tallies.iter().filter(|(partition, _)| routes.get(**partition).is_some()) {
-            let Tally { inventory, oldest_post, .. } = &*lock(tally);
+            let Tally { inventory, oldest_post, .. } = &*tally.lock();
             samples.longest(Metric::OldestPost, &[], oldest_post.map_or(0, |at| self.env.time.now().since(at)));
             served += u64::from(inventory.is_exact());
             counting += u64::from(!inventory.is_exact());
@@ -146,7 +146,7 @@ impl EngineHandle {
             };
             let mut depths = BTreeMap::new();
             if found.is_none() {
-                lock(&tally).inventory.add_to(&mut depths, None);
+                tally.lock().inventory.add_to(&mut depths, None);
             }
             let waiting: u64 = depths.values().map(Depth::live).sum();
             for (reason, count) in found.into_iter().flatten().chain([(UNAVAILABLE, waiting)]) {

@@ -7,7 +7,6 @@
 //! each tagged execution once.
 
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use futures::{StreamExt, stream};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::IndexTags;
@@ -49,7 +48,7 @@ pub(super) async fn is_complete(engine: &EngineHandle, op: &'static str) -> Engi
     let env = &engine.env;
     // A restore or a shard's failover can undo part of the build, so "complete" is cached only for one node id.
     let incarnation = engine.identity();
-    if has_always_had_index(engine) || incarnation.is_some() && *lock(&env.search.tags_complete_in) == incarnation {
+    if has_always_had_index(engine) || incarnation.is_some() && *env.search.tags_complete_in.lock() == incarnation {
         return Ok(true);
     }
 
@@ -60,7 +59,7 @@ pub(super) async fn is_complete(engine: &EngineHandle, op: &'static str) -> Engi
     if complete.count() < partitions.len() {
         return Ok(false);
     }
-    *lock(&env.search.tags_complete_in) = incarnation;
+    *env.search.tags_complete_in.lock() = incarnation;
     Ok(true)
 }
 

@@ -5,7 +5,6 @@
 //! all older than a day. Failing that, it displaces the least recent cell of the namespace with the most cells, so that
 //! no tenant pushes out another. The counts of a displaced cell remain, as ungrouped failures.
 
-use super::lock;
 use leasehold_contract::{ERROR_STEP_MS, ErrorGroup, ErrorPage, LaneErrors, ListErrors};
 use leasehold_core::command::fitted;
 use leasehold_core::envelope::readable;
@@ -14,8 +13,8 @@ use leasehold_core::record::Execution;
 use leasehold_core::search::{Group, headline};
 use leasehold_core::steps::StepEntry;
 use leasehold_core::time::{Rfc3339, TimestampMs};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 /// The most cells of a node.
 const CELLS_MAX: usize = 200;
@@ -105,7 +104,7 @@ impl Failures {
     pub fn count(&self, Failure { execution, outcome, category, reason }: &Failure<'_>, at: TimestampMs) {
         let key = (Group::new(execution, *category, reason), execution.lane_id.clone());
         let sample = fitted(readable(reason), SAMPLE_BYTES_MAX);
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         if all.cells.len() >= CELLS_MAX && !all.cells.contains_key(&key) {
             all.displace(at);
         }
@@ -128,7 +127,7 @@ impl Failures {
     /// Removes the data of erased executions. A group's pattern contains words from the failure's reason, so a cell
     /// stays only while it lists another execution that failed in the same way.
     pub fn forget(&self, ids: &[ExecutionId]) {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         let mut emptied = Vec::new();
         for (key, cell) in &mut all.cells {
             // The example came from an erased execution, so show the group's pattern instead.
@@ -147,7 +146,7 @@ impl Failures {
 
     /// Adds one group for each matching cell that has failed since the page's start. A trend has `steps` intervals.
     pub fn add_to(&self, page: &mut ErrorPage, args: &ListErrors, steps: usize) {
-        let all = lock(&self.0);
+        let all = self.0.lock();
         let first = step_of(page.start_at.0);
         let is_own = |namespace: Option<&Namespace>| args.namespace.is_none() || args.namespace.as_ref() == namespace;
         let displaced = all.displaced.iter().filter(|(namespace, _)| is_own(namespace.as_ref()));

@@ -46,9 +46,10 @@ use leasehold_core::ids::{LaneId, Namespace};
 use leasehold_core::partition::Partition;
 use leasehold_core::retention::EndedCounts;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -70,10 +71,6 @@ pub(crate) struct Tally {
 
 /// A tally that its actor writes and readers sum.
 pub(crate) type SharedTally = Arc<Mutex<Tally>>;
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// The counts of a node.
 pub(crate) struct Meters {
@@ -141,7 +138,7 @@ impl Meters {
     /// Returns the number of partitions that exact counts must cover.
     fn expected(&self) -> u16 {
         self.flow_partitions
-            .unwrap_or_else(|| lock(&self.tallies).keys().filter(|at| at.holds_executions()).count() as u16)
+            .unwrap_or_else(|| self.tallies.lock().keys().filter(|at| at.holds_executions()).count() as u16)
     }
 
     /// Gives a new actor its tally. A `fresh` partition has never had an owner.
@@ -156,14 +153,14 @@ impl Meters {
             flows: newest::NewestFlows::new(fresh),
             oldest_post: None,
         }));
-        lock(&self.tallies).insert(partition, tally.clone());
+        self.tallies.lock().insert(partition, tally.clone());
         self.totals().takeovers += u64::from(!fresh);
         tally
     }
 
     /// Opens a loaded partition to the census. No earlier owner has written after `written_until`.
     pub fn loaded(&self, tally: &SharedTally, history: Option<Arc<EndedCounts>>, written_until: TimestampMs) {
-        let mut tally = lock(tally);
+        let mut tally = tally.lock();
         if !tally.is_loaded && !tally.inventory.is_exact() {
             tally.inventory = Inventory::resume(&history.clone().unwrap_or_default(), Some(written_until));
         }
@@ -176,8 +173,8 @@ impl Meters {
 
     /// Keeps the traffic of an actor that has ended, and drops its inventory.
     pub fn close(&self, partition: Partition, tally: &SharedTally) {
-        self.drain(&mut lock(tally).traffic);
-        let mut tallies = lock(&self.tallies);
+        self.drain(&mut tally.lock().traffic);
+        let mut tallies = self.tallies.lock();
         // The partition's next actor may already have its own tally here.
         if tallies.get(&partition).is_some_and(|current| Arc::ptr_eq(current, tally)) {
             tallies.remove(&partition);
@@ -186,7 +183,7 @@ impl Meters {
     }
 
     pub fn totals(&self) -> MutexGuard<'_, Totals> {
-        lock(&self.totals)
+        self.totals.lock()
     }
 
     /// Moves the traffic of a partition to the totals.
@@ -197,7 +194,7 @@ impl Meters {
     /// Returns the totals with all traffic so far.
     pub fn drained(&self) -> MutexGuard<'_, Totals> {
         for (_, tally) in self.tallies() {
-            self.drain(&mut lock(&tally).traffic);
+            self.drain(&mut tally.lock().traffic);
         }
         self.totals()
     }
@@ -208,7 +205,7 @@ impl Meters {
     }
 
     pub fn tallies(&self) -> BTreeMap<Partition, SharedTally> {
-        lock(&self.tallies).clone()
+        self.tallies.lock().clone()
     }
 
     pub fn is_wanted(&self) -> bool {
@@ -224,7 +221,7 @@ impl Meters {
     /// Returns the number of flow partitions with an exact inventory. Starts the census if one is missing.
     pub fn counted_partitions(&self) -> u16 {
         let tallies = self.tallies();
-        let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && lock(tally).inventory.is_exact());
+        let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && tally.lock().inventory.is_exact());
         let counted = counted.count() as u16;
         if counted < self.expected() {
             self.want();
@@ -248,7 +245,7 @@ impl Meters {
         let mut depths = BTreeMap::new();
         let mut counted = 0;
         for (_, tally) in self.tallies().into_iter().filter(|(partition, _)| partition.holds_executions()) {
-            let tally = lock(&tally);
+            let tally = tally.lock();
             tally.inventory.add_to(&mut depths, lane);
             counted += u16::from(tally.inventory.is_exact());
         }

@@ -12,9 +12,10 @@ pub(crate) use plan::{COUNT_LAG_MS, Plan};
 
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::Notify;
 
 /// The reports that the sweep has not taken yet.
@@ -64,7 +65,7 @@ impl Retention {
     }
 
     pub fn reports(&self) -> MutexGuard<'_, Reports> {
-        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reports.lock()
     }
 
     /// Reports a commit, which may have grown the log.

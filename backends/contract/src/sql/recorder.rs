@@ -1,7 +1,7 @@
 //! Records commits, so that tests can inspect them.
 
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 
 /// Buffers recorded commits until they are taken.
 #[derive(Debug)]
@@ -27,10 +27,10 @@ impl<T> Recorder<T> {
     }
 
     pub fn push(&self, commit: T) {
-        self.done.lock().unwrap_or_else(PoisonError::into_inner).push(commit);
+        self.done.lock().push(commit);
     }
 
     pub fn take(&self) -> Vec<T> {
-        std::mem::take(&mut *self.done.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.done.lock())
     }
 }

@@ -15,8 +15,9 @@ use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, Expected, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
+use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Reads a live node's fence and partitions. Returns no rows unless the committer's head has the batch's number, and no
 /// head is behind its minimum.
@@ -91,7 +92,7 @@ pub(crate) struct OwnershipCache {
 impl OwnershipCache {
     /// Returns the number that each head of a node must have at least.
     pub(super) fn reached(&self, node: NodeId) -> [i64; HEADS] {
-        self.reached.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied().unwrap_or_default()
+        self.reached.lock().get(&node).copied().unwrap_or_default()
     }
 
     /// Notes that the store has applied a part of a batch.
@@ -101,14 +102,14 @@ impl OwnershipCache {
 
     /// Raises the minimum sequence number of one head.
     pub(super) fn note_reached(&self, node: NodeId, head: usize, seq: i64) {
-        let mut reached = self.reached.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reached = self.reached.lock();
         if let Some(head) = reached.entry(node).or_default().get_mut(head) {
             *head = (*head).max(seq);
         }
     }
 
     fn set(&self, ownership: Option<Arc<CachedOwnership>>) {
-        *self.latest.lock().unwrap_or_else(PoisonError::into_inner) = ownership;
+        *self.latest.lock() = ownership;
     }
 
     /// Clears the cache, after a call that may have changed the fence or the epochs.
@@ -118,7 +119,7 @@ impl OwnershipCache {
 
     /// Returns the cached ownership if it covers the whole batch. A part is never refused without a fresh read.
     fn known(&self, batch: &Batch) -> Option<Arc<CachedOwnership>> {
-        let known = self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let known = self.latest.lock().clone()?;
         (known.node == batch.node && batch.parts.iter().all(|part| known.owns(&part.expected))).then_some(known)
     }
 

@@ -20,8 +20,9 @@ use super::rows::{EncodedExecution, InPartition, Rows};
 use leasehold_backend::{Batch, Expected};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -95,7 +96,7 @@ fn front<'r, T>(rows: &mut &'r [InPartition<T>], partition: Partition) -> &'r [I
 
 impl Packs {
     pub(super) fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Moves the claims among a batch's rows into packs, and the members of outdated packs to their rows. Returns the

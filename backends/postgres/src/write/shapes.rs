@@ -7,7 +7,7 @@
 //! need.
 
 use super::statement::Shape;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// The most shapes with a statement of their own.
 const OWN_MAX: usize = 32;
@@ -30,7 +30,7 @@ struct Period {
 impl Shapes {
     /// Returns the shape in which rows of this shape are sent.
     pub(super) fn choose(&self, wanted: Shape) -> Shape {
-        let Period { commits, used } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Period { commits, used } = &mut *self.0.lock();
         *commits = (*commits + 1) % PERIOD;
         if *commits == 0 {
             used.clear();

@@ -13,8 +13,8 @@
 use super::{Channel, Connections, PipelineError, Primary, Topology};
 use crate::values;
 use futures::future::join_all;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, PoisonError};
 use uuid::Uuid;
 
 impl Connections {
@@ -111,7 +111,7 @@ impl Connections {
 
     /// Replaces the known topology.
     fn put(&self, topology: Topology) {
-        *self.topology.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(topology);
+        *self.topology.write() = Arc::new(topology);
     }
 
     /// Runs a survey. A caller that had to wait for another one shares its result instead.

@@ -35,10 +35,11 @@ use crate::stats::Counters;
 use futures::future::join_all;
 use leasehold_backend::heartbeats::Heartbeats;
 use leasehold_backend::{StoreError, StoreResult};
+use parking_lot::RwLock;
 use redis::{Cmd, Value};
 use sentinels::Sentinels;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
@@ -188,7 +189,7 @@ impl Connections {
 
     /// The last known topology.
     pub(crate) fn topology(&self) -> Arc<Topology> {
-        Arc::clone(&self.topology.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.topology.read())
     }
 
     /// Returns the tracker that detects restarted or replaced servers.
@@ -199,12 +200,12 @@ impl Connections {
     /// Returns the runtime for work that a heartbeat starts on other connections. Heartbeats may have a runtime of
     /// their own, and the runtime that opens a connection also drives it.
     pub(crate) fn home(&self) -> Handle {
-        self.home.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.home.read().clone()
     }
 
     /// Makes the caller's runtime the one that [`Self::home`] returns.
     pub(crate) fn set_home(&self) {
-        *self.home.write().unwrap_or_else(PoisonError::into_inner) = Handle::current();
+        *self.home.write() = Handle::current();
     }
 
     /// Loads the library, and returns the server's error if that fails. It is no error if another node was faster,

@@ -8,9 +8,9 @@
 //! changed, so that no read goes to a former primary over an old connection.
 
 use crate::values::field;
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 
 /// One incarnation of a server.
 #[derive(Clone, Debug)]
@@ -50,7 +50,7 @@ pub(crate) struct Runs {
 impl Runs {
     /// Notes which run answers at an address.
     pub(crate) fn meet(&self, address: &str, run: Run) {
-        let mut met = self.met.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut met = self.met.lock();
         if met.get(address).is_some_and(|before| !run.continues(before)) {
             tracing::warn!(
                 address,
@@ -65,7 +65,7 @@ impl Runs {
 
     /// Returns true once a connection has succeeded.
     pub(crate) fn any_met(&self) -> bool {
-        !self.met.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+        !self.met.lock().is_empty()
     }
 
     /// Records that another server has taken over a primary's slots.

@@ -1,8 +1,8 @@
 //! Remembers for a while that the server lacks a route or a field.
 
 use leasehold_contract::EngineError;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -21,16 +21,12 @@ pub(super) struct Availability {
 }
 
 impl Availability {
-    fn paused_until(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.paused_until.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn is_open(&self) -> bool {
-        self.paused_until().is_none_or(|until| Instant::now() >= until)
+        self.paused_until.lock().is_none_or(|until| Instant::now() >= until)
     }
 
     pub fn pause(&self) {
-        *self.paused_until() = Some(Instant::now() + REFUSED_PAUSE);
+        *self.paused_until.lock() = Some(Instant::now() + REFUSED_PAUSE);
     }
 
     /// Records the outcome of an exchange request, and pauses the route if it seems to be missing.

@@ -20,10 +20,11 @@ use leasehold_core::ids::RequestId;
 use leasehold_wire::{
     BATCH_MAX, BATCH_PATH, BatchCall, CompleteRequest, ItemError, PollTasksRequest, PrefetchingPoll, unreadable,
 };
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::Instant;
@@ -141,14 +142,10 @@ pub(super) enum Sent {
 }
 
 impl Batcher {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits for the calls that are about to arrive, and then sends the whole queue.
     async fn flush(self: Arc<Self>, engine: HttpEngine) {
-        let mut permit = gather(&self.requests, BATCH_MAX, &|| self.queue().calls.len()).await;
-        let mut calls = std::mem::take(&mut self.queue().calls);
+        let mut permit = gather(&self.requests, BATCH_MAX, &|| self.queue.lock().calls.len()).await;
+        let mut calls = std::mem::take(&mut self.queue.lock().calls);
         calls.retain(|pending| !pending.reply.is_closed());
         while !calls.is_empty() {
             let batch = calls.drain(..count_fitting(&calls)).collect();
@@ -170,7 +167,7 @@ impl Batcher {
             Err(error) if error.is_retryable() => vec![Err(error); replies.len()],
             Err(error) => {
                 tracing::debug!(%error, "the server rejected a batch; temporarily sending calls individually");
-                self.queue().paused_until = Some(Instant::now() + REFUSED_PAUSE);
+                self.queue.lock().paused_until = Some(Instant::now() + REFUSED_PAUSE);
                 for reply in replies {
                     drop(reply.send(Sent::Alone(None)));
                 }
@@ -257,7 +254,7 @@ impl HttpEngine {
         let (reply, sent) = oneshot::channel();
         let call = call();
         {
-            let mut queue = batcher.queue();
+            let mut queue = batcher.queue.lock();
             if queue.paused_until.is_some_and(|until| Instant::now() < until) {
                 return Sent::Alone(None);
             }

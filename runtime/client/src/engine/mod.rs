@@ -53,8 +53,9 @@ use leasehold_contract::{Capabilities, EngineError, EngineResult, Handle, Identi
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_wire::{Base64, CapabilitiesAnswer, unreadable};
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -205,7 +206,7 @@ impl HttpEngine {
     }
 
     fn cached_capabilities(&self) -> MutexGuard<'_, Capabilities> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

@@ -1,8 +1,8 @@
 //! Lets a received error or outcome be deserialised although it has `&'static str` fields, such as the name of an
 //! operation. Each distinct string (*word*) is leaked once, and then reused.
 
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 /// The engine has about 150 such words. The limits bound the memory that a faulty server can take.
 const WORDS_MAX: usize = 4096;
@@ -11,7 +11,7 @@ const BYTES_MAX: usize = 128;
 /// Returns a copy of `word` that lives as long as the process, or `unknown` beyond the limits.
 pub fn intern(word: &str) -> &'static str {
     static WORDS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-    keep(&mut WORDS.lock().unwrap_or_else(PoisonError::into_inner), word)
+    keep(&mut WORDS.lock(), word)
 }
 
 /// Returns the set's copy of `word`, and adds one first if the limits allow that.

@@ -6,8 +6,9 @@
 //!
 //! In a cluster, a run uses one of this node's own partitions, its *homes*, so that the work needs no other node.
 
+use parking_lot::RwLock;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use uuid::Uuid;
 
@@ -24,17 +25,17 @@ pub struct Homes(RwLock<Vec<u16>>);
 impl Homes {
     /// Replaces the partitions. A run that has already started stays in its partition.
     pub fn set(&self, flow_partitions: Vec<u16>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = flow_partitions;
+        *self.0.write() = flow_partitions;
     }
 
     /// Returns the partitions.
     pub fn get(&self) -> Vec<u16> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().clone()
     }
 
     /// Picks one of the partitions, with the uuid as the source of randomness. Returns `None` if the list is empty.
     fn choose(&self, uuid: Uuid) -> Option<u16> {
-        let homes = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let homes = self.0.read();
         let (high, low) = uuid.as_u64_pair();
         (high ^ low).checked_rem(homes.len() as u64).map(|index| homes[index as usize])
     }

@@ -6,9 +6,10 @@
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use parking_lot::Mutex;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ impl RequestProgress {
     /// Ends a request, and discards the rest of its body if `may_skip`. Returns true if the connection can be reused.
     pub async fn end(&self, may_skip: bool) -> bool {
         self.being_answered.store(false, Relaxed);
-        let unread = self.unread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let unread = self.unread.lock().take();
         if let Some(rest) = unread {
             let is_skipped = may_skip && tokio::time::timeout(SKIP_TIME_MAX, skip(rest)).await == Ok(true);
             self.cut_short.fetch_or(!is_skipped, Relaxed);
@@ -101,6 +102,6 @@ impl Body for BorrowedBody {
 
 impl Drop for BorrowedBody {
     fn drop(&mut self) {
-        *self.progress.unread.lock().unwrap_or_else(PoisonError::into_inner) = self.rest.take();
+        *self.progress.unread.lock() = self.rest.take();
     }
 }

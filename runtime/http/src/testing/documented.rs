@@ -8,9 +8,10 @@ use axum::middleware::Next;
 use axum::response::Response;
 use http_body_util::BodyExt;
 use jsonschema::Validator;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 const JSON: &str = "application/json";
 
@@ -19,7 +20,7 @@ static DOCUMENT: LazyLock<Value> = LazyLock::new(|| crate::router::document().un
 /// Returns the violations of a schema, which is compiled on first use.
 fn violations(schema: &Value, value: &Value) -> Vec<String> {
     static COMPILED: Mutex<BTreeMap<String, Validator>> = Mutex::new(BTreeMap::new());
-    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut compiled = COMPILED.lock();
     let validator = compiled.entry(schema.to_string()).or_insert_with(|| {
         let mut whole = schema.clone();
         copy_referenced(schema, &mut whole["components"]["schemas"]);
@@ -89,7 +90,7 @@ pub(super) async fn check(request: Request, next: Next) -> Response {
     let copy = sent.clone();
     let request = request.map(|body| {
         Body::new(body.map_frame(move |frame| {
-            copy.lock().unwrap().extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+            copy.lock().extend_from_slice(frame.data_ref().map_or(&[], |data| data));
             frame
         }))
     });
@@ -112,7 +113,7 @@ pub(super) async fn check(request: Request, next: Next) -> Response {
         (body, bytes::Bytes::new())
     };
     if head.status.is_success() {
-        check_request(&uri, operation, &accepted(&sent.lock().unwrap(), &answer));
+        check_request(&uri, operation, &accepted(&sent.lock(), &answer));
     }
     Response::from_parts(head, body)
 }

@@ -5,7 +5,6 @@
 //! faults, which decide when a chunk arrives.
 
 use super::Pipes;
-use crate::lock;
 use bytes::Bytes;
 use leasehold_platform::Sleep;
 use std::io::{self, ErrorKind};
@@ -36,7 +35,7 @@ impl AsyncRead for End {
         let Self { pipes, wire: id, delayed } = self.get_mut();
         loop {
             let now = pipes.0.clock.monotonic();
-            let mut world = lock(&pipes.0.world);
+            let mut world = pipes.0.world.lock();
             // The wires of a broken connection are removed.
             let wire = world.wires.get(id).ok_or(ErrorKind::ConnectionReset)?;
             let arrival = wire.chunks.front().and_then(|(sent, _)| world.arrival(&wire.from, &wire.to, *sent));
@@ -70,7 +69,7 @@ impl AsyncRead for End {
 impl AsyncWrite for End {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let now = self.pipes.0.clock.monotonic();
-        let mut world = lock(&self.pipes.0.world);
+        let mut world = self.pipes.0.world.lock();
         let wire = world.wires.get_mut(&(self.wire ^ 1)).filter(|wire| !wire.ended).ok_or(ErrorKind::BrokenPipe)?;
         // Writes to an end that has closed are discarded without an error. The writer learns of the close only by
         // reading, so that a cut network hides the close too.
@@ -94,7 +93,7 @@ impl AsyncWrite for End {
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         let now = self.pipes.0.clock.monotonic();
-        if let Some(wire) = lock(&self.pipes.0.world).wires.get_mut(&(self.wire ^ 1)) {
+        if let Some(wire) = self.pipes.0.world.lock().wires.get_mut(&(self.wire ^ 1)) {
             wire.end(now);
         }
         Poll::Ready(Ok(()))
@@ -104,7 +103,7 @@ impl AsyncWrite for End {
 impl Drop for End {
     fn drop(&mut self) {
         let now = self.pipes.0.clock.monotonic();
-        let mut world = lock(&self.pipes.0.world);
+        let mut world = self.pipes.0.world.lock();
         let Some(out) = world.wires.get_mut(&(self.wire ^ 1)) else { return };
         out.end(now);
         // The second end to close removes both wires. The first only discards what it has not read.

@@ -6,11 +6,12 @@ mod end;
 mod port;
 mod world;
 
-use crate::{Network, lock};
+use crate::Network;
 use leasehold_platform::Clock;
+use parking_lot::Mutex;
 use port::Port;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use world::World;
@@ -83,7 +84,7 @@ impl Pipes {
 
     /// Changes the world and wakes everything that waits on it.
     fn change<T>(&self, change: impl FnOnce(&mut World) -> T) -> T {
-        let mut world = lock(&self.0.world);
+        let mut world = self.0.world.lock();
         let outcome = change(&mut world);
         world.wires.values_mut().for_each(world::Wire::wake);
         drop(world);

@@ -5,7 +5,7 @@
 
 use super::Pipes;
 use super::end::End;
-use crate::{Duplex, Incoming, Network, lock};
+use crate::{Duplex, Incoming, Network};
 use async_trait::async_trait;
 use std::future::ready;
 use std::io::{self, ErrorKind};
@@ -24,7 +24,7 @@ impl Port {
         let sent = inner.clock.monotonic();
         loop {
             let changed = inner.changed.notified();
-            let arrival = lock(&inner.world).arrival(from, to, sent);
+            let arrival = inner.world.lock().arrival(from, to, sent);
             match arrival {
                 None => changed.await,
                 Some(at) if at <= inner.clock.monotonic() => return,
@@ -44,7 +44,7 @@ impl Network for Port {
         // As in TCP, connecting takes one trip to the server and one back, and so does a refusal.
         self.travel(&self.address, address).await;
         let wire = {
-            let mut world = lock(&self.pipes.0.world);
+            let mut world = self.pipes.0.world.lock();
             // A simulated kill has removed this port's process, so it can no longer connect.
             if world.removed.get(&self.address).is_some_and(|last| self.life <= *last) {
                 return Err(ErrorKind::NetworkDown.into());
@@ -60,7 +60,7 @@ impl Network for Port {
     async fn accept(&self) -> io::Result<Incoming> {
         loop {
             let changed = self.pipes.0.changed.notified();
-            let wire = (lock(&self.pipes.0.world).listeners.get_mut(&self.address))
+            let wire = (self.pipes.0.world.lock().listeners.get_mut(&self.address))
                 .filter(|listener| listener.life == self.life)
                 .and_then(|listener| listener.backlog.pop_front());
             if let Some(wire) = wire {
@@ -74,7 +74,7 @@ impl Network for Port {
 
 impl Drop for Port {
     fn drop(&mut self) {
-        let mut world = lock(&self.pipes.0.world);
+        let mut world = self.pipes.0.world.lock();
         // A later listener may have taken over the address, and must stay.
         if world.listeners.get(&self.address).is_some_and(|listener| listener.life == self.life) {
             world.stop_listening(&self.address);

@@ -1,9 +1,9 @@
 //! Loads TLS settings again when their files have changed, so that certificates can be renewed without a restart.
 
-use crate::lock;
+use parking_lot::Mutex;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// A function that builds the settings from the files, or returns a message for the operator.
 type Load<T, const N: usize> = fn(&[PathBuf; N]) -> Result<T, String>;
@@ -27,7 +27,7 @@ impl<T: Clone + Send + 'static, const N: usize> Reloading<T, N> {
 
     /// Returns the settings, without reading a file.
     pub fn current(&self) -> T {
-        lock(&self.current).clone()
+        self.current.lock().clone()
     }
 
     /// Loads the files if they have changed. Unusable ones are logged once, and change nothing.
@@ -43,14 +43,14 @@ impl<T: Clone + Send + 'static, const N: usize> Reloading<T, N> {
 
     fn reload(&self) {
         // The lock is held throughout, so that a second caller waits for the new settings.
-        let mut seen = lock(&self.seen);
+        let mut seen = self.seen.lock();
         // Remember the new contents, and stop if they are the same as the old ones.
         if std::mem::replace(&mut *seen, contents(&self.paths)) == *seen {
             return;
         }
         match (self.load)(&self.paths) {
             Ok(settings) => {
-                *lock(&self.current) = settings;
+                *self.current.lock() = settings;
                 tracing::info!(file = %self.paths[0].display(), "loaded a new certificate");
             }
             Err(error) => {

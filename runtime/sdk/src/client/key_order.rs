@@ -4,8 +4,9 @@
 //! overtake each other, so each key has a lock that its submissions take in turn.
 
 use super::draft::Draft;
+use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use tokio::sync::OwnedMutexGuard;
 
 /// An idempotency key, or a kind with its singleton, replacing or debounce key.
@@ -34,7 +35,7 @@ impl KeyOrder {
 
     /// Returns the lock of a key. Before the map would grow, it drops the keys that no call uses.
     fn queue(&self, key: Key) -> Arc<Queue> {
-        let mut queues = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queues = self.0.lock();
         if queues.len() == queues.capacity() {
             queues.retain(|_, queue| queue.strong_count() > 0);
             // Otherwise a nearly full map would be swept again for each new key.

@@ -7,8 +7,9 @@
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{EngineError, EngineResult, SEND_ITEMS_MAX};
 use leasehold_core::ids::Namespace;
+use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 /// The bytes of payloads in one request. Its body stays below the 1 MiB that many proxies allow.
@@ -54,11 +55,7 @@ pub(super) fn held_back<R>(earlier: &[EngineResult<R>]) -> Option<EngineError> {
     Some(error.clone().with_context("this message was not sent, because an earlier send to a mailbox failed"))
 }
 
-impl<T, R> Outbox<T, R> {
-    fn lock(&self) -> MutexGuard<'_, Queues<T, R>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl<T, R> Outbox<T, R> {}
 
 impl<T: Send + 'static, R: Send + 'static> Outbox<T, R> {
     /// Queues an item whose payload has `bytes` bytes. It is sent even if the returned future is dropped. `send` makes
@@ -71,7 +68,7 @@ impl<T: Send + 'static, R: Send + 'static> Outbox<T, R> {
         send: impl Fn(Vec<T>) -> BoxFuture<'static, Vec<EngineResult<R>>> + Send + 'static,
     ) -> BoxFuture<'static, EngineResult<R>> {
         let (port, answer) = oneshot::channel();
-        let mut queues = self.lock();
+        let mut queues = self.0.lock();
         let is_first = !queues.contains_key(&to);
         queues.entry(to.clone()).or_default().push_back(Queued { item, bytes, port });
         drop(queues);
@@ -108,7 +105,7 @@ impl<T, R> Sender<T, R> {
     /// Takes the items of the next request. If the queue is empty, removes it under the same lock, so that the next
     /// push starts a new sender.
     fn next_batch(&mut self) -> Option<Vec<Queued<T, R>>> {
-        let mut queues = self.outbox.lock();
+        let mut queues = self.outbox.0.lock();
         let queue = queues.get_mut(self.to.as_ref()?)?;
         if queue.is_empty() {
             queues.remove(&self.to.take()?);
@@ -126,7 +123,7 @@ impl<T, R> Sender<T, R> {
 
     /// Removes the queue, and returns the items that were not sent.
     fn close(&mut self) -> VecDeque<Queued<T, R>> {
-        self.to.take().and_then(|to| self.outbox.lock().remove(&to)).unwrap_or_default()
+        self.to.take().and_then(|to| self.outbox.0.lock().remove(&to)).unwrap_or_default()
     }
 }
 

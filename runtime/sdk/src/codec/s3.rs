@@ -5,9 +5,10 @@ use bytes::Bytes;
 use leasehold_client::{Client, Method, Request};
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use leasehold_macros::async_impl;
+use parking_lot::RwLock;
 use rusty_s3::actions::ListObjectsV2;
 use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The time for an upload, and the life of a signature.
@@ -38,7 +39,7 @@ impl S3 {
 
     /// Replaces the credentials. Call it on a clone to renew temporary ones.
     pub fn set_credentials(&self, key_id: &str, secret: &str, session_token: Option<&str>) {
-        *self.credentials.write().unwrap_or_else(PoisonError::into_inner) = Some(match session_token {
+        *self.credentials.write() = Some(match session_token {
             Some(token) => Credentials::new_with_token(key_id, secret, token),
             None => Credentials::new(key_id, secret),
         });
@@ -46,7 +47,7 @@ impl S3 {
 
     /// Returns the credentials, and the key of an object.
     fn locate(&self, name: &str) -> (Option<Credentials>, String) {
-        (self.credentials.read().unwrap_or_else(PoisonError::into_inner).clone(), format!("{}{name}", self.prefix))
+        (self.credentials.read().clone(), format!("{}{name}", self.prefix))
     }
 
     /// Sends a request to a signed URL, and returns the body of the response.

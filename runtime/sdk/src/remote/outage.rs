@@ -2,8 +2,8 @@
 //!
 //! A worker retries many calls during an outage, and a line for each would flood the log.
 
+use parking_lot::Mutex;
 use std::fmt::Display;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The time without a failure after which an outage is over. It is longer than the pause between retries, so a
@@ -21,18 +21,14 @@ struct Outage {
 pub(super) struct OutageLog(Mutex<Option<Outage>>);
 
 impl OutageLog {
-    fn lock(&self) -> MutexGuard<'_, Option<Outage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns true during an outage.
     pub fn is_open(&self) -> bool {
-        self.lock().is_some()
+        self.0.lock().is_some()
     }
 
     /// Notes a failed call. Only the first failure of an outage is logged as a warning.
     pub fn failed(&self, now: Duration, error: &dyn Display) {
-        let mut current = self.lock();
+        let mut current = self.0.lock();
         if let Some(outage) = &mut *current {
             outage.last = now;
             tracing::debug!(%error, "the server is still unavailable");
@@ -44,7 +40,7 @@ impl OutageLog {
 
     /// Notes a successful call, which ends the outage if no call has failed for [`QUIET`].
     pub fn succeeded(&self, now: Duration) {
-        if let Some(outage) = self.lock().take_if(|outage| now >= outage.last + QUIET) {
+        if let Some(outage) = self.0.lock().take_if(|outage| now >= outage.last + QUIET) {
             let outage_ms = outage.last.saturating_sub(outage.first).as_millis() as u64;
             tracing::info!(outage_ms, "the server is available again");
         }

@@ -9,7 +9,7 @@
 use leasehold_contract::CREDITS_MAX;
 use leasehold_fleet::{Ahead, Intake};
 use leasehold_macros::async_impl;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -98,13 +98,9 @@ pub(super) struct Polls {
 }
 
 impl Polls {
-    fn credits(&self) -> MutexGuard<'_, Credits> {
-        self.credits.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns true if the worker is large enough for two polls.
     pub fn splits(&self) -> bool {
-        self.credits().half().is_some()
+        self.credits.lock().half().is_some()
     }
 
     /// Takes the credits for one poll. It waits for the first credit, and then yields until the count stops changing,
@@ -114,7 +110,7 @@ impl Polls {
         loop {
             let granted = self.granted.notified();
             let usable = {
-                let mut credits = self.credits();
+                let mut credits = self.credits.lock();
                 let usable = credits.usable(expected);
                 if usable > 0 && usable == seen {
                     let share = credits.half().filter(|_| expected != Expected::Nothing).unwrap_or(usable);
@@ -132,7 +128,7 @@ impl Polls {
 
     /// Adds credits, and wakes the polls that wait for them.
     fn add(&self, count: u32, ahead: Option<Ahead>) {
-        let mut credits = self.credits();
+        let mut credits = self.credits.lock();
         credits.count += count;
         credits.ahead = ahead.unwrap_or(credits.ahead);
         credits.size = credits.size.max(credits.for_slots());

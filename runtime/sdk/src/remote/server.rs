@@ -27,9 +27,10 @@ use leasehold_core::ids::PollId;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers, is_breakdown};
 use leasehold_macros::async_impl;
+use parking_lot::Mutex;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{SetOnce, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -97,7 +98,7 @@ impl Shared {
     fn explain(&self, operation: &str, cause: Cause<'_>, error: EngineError) -> EngineError {
         if operation == "poll_tasks" {
             let failure = RemoteError::of_poll(cause, self.proven.load(Ordering::Relaxed));
-            *self.poll_failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
+            *self.poll_failure.lock() = Some(failure);
         }
         let Cause::Refused(status, _) = cause else { return error };
         // These five statuses concern the credentials, the route, the time or the load, and not the body.
@@ -136,7 +137,7 @@ impl Server {
     async fn poll(&self, poll: PollTasks, prefetch: u32) -> Result<Vec<Assignment>, (RemoteError, Duration)> {
         let answer = self.engine.poll_with_prefetch(poll, prefetch).await;
         self.shared.proven.fetch_or(answer.is_ok(), Ordering::Relaxed);
-        let failure = self.shared.poll_failure.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let failure = self.shared.poll_failure.lock().take();
         let advice = answer.as_ref().err().and_then(EngineError::retry_after_ms).unwrap_or(0);
         let answer = answer.map_err(|error| match (failure, error) {
             (Some(failure), _) => failure,

@@ -6,9 +6,9 @@
 use super::journal::Journal;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::panic::Location;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio_util::sync::CancellationToken;
 
 /// An execution with its creation time, because an id can be used again after its execution is deleted.
@@ -51,11 +51,11 @@ impl Cache {
     }
 
     pub(super) fn take(&self, key: Key) -> Option<Journal> {
-        self.lock().take(key)
+        self.shelf.lock().take(key)
     }
 
     pub(super) fn put(&self, key: Key, journal: Journal) {
-        let mut shelf = self.lock();
+        let mut shelf = self.shelf.lock();
         shelf.take(key);
         if journal.length == 0 || journal.bytes > self.bytes_max {
             return;
@@ -75,22 +75,18 @@ impl Cache {
     /// Announces that a run is about to park, so that the next run waits for its journal instead of reading it again.
     pub(super) fn announce(&self, key: Key) -> Handover<'_> {
         let token = CancellationToken::new();
-        self.lock().parking.insert(key, token.clone());
+        self.shelf.lock().parking.insert(key, token.clone());
         Handover { cache: self, key, done: token }
     }
 
     /// Returns a token that is cancelled when the announced journal is back.
     pub(super) fn announced(&self, key: Key) -> Option<CancellationToken> {
-        self.lock().parking.get(&key).cloned()
+        self.shelf.lock().parking.get(&key).cloned()
     }
 
     /// Returns true the first time for each source line, so that the warning about that line is logged only once.
     pub(super) fn is_new(&self, line: &'static Location<'static>) -> bool {
-        self.lock().warned.insert(line)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Shelf> {
-        self.shelf.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shelf.lock().warned.insert(line)
     }
 }
 
@@ -111,7 +107,7 @@ impl Shelf {
 
 impl Drop for Handover<'_> {
     fn drop(&mut self) {
-        let mut shelf = self.cache.lock();
+        let mut shelf = self.cache.shelf.shelf.lock();
         // A later run may have announced the same execution meanwhile. Its token must stay.
         if shelf.parking.get(&self.key) == Some(&self.done) {
             shelf.parking.remove(&self.key);
@@ -135,6 +131,6 @@ mod tests {
         }
         cache.put(key(4), journal(&"\"kind\":\"woke\"\n".repeat(3)));
         assert_eq!([1, 2, 3, 4].map(|created_at| cache.take(key(created_at)).is_some()), [true, false, true, false]);
-        assert_eq!(cache.lock().bytes, 0);
+        assert_eq!(cache.shelf.lock().bytes, 0);
     }
 }

@@ -19,10 +19,11 @@ use crate::worker::Coded;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{AppendFrameOutcome, EngineError, EngineResult, Frame, STEP_RETRY, StreamMode};
 use leasehold_core::stream::FrameEncoding;
+use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 /// The engine's limits on the frames and the bytes of one append.
 const APPEND_FRAMES_MAX: usize = 256;
@@ -88,13 +89,9 @@ impl TryOutput {
         (this.clone(), TRY.scope(this, body).boxed())
     }
 
-    fn mark_payload(&self) -> MutexGuard<'_, Option<String>> {
-        self.mark_payload.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Remembers the payload that a mark would repeat after these frames.
     fn note(&self, frames: &[Frame]) {
-        let mut payload = self.mark_payload();
+        let mut payload = self.mark_payload.lock();
         for frame in frames.iter().filter(|frame| frame.mode != StreamMode::Summary) {
             let has_text = payload.as_deref() == Some("") || !is_json(frame);
             *payload = Some(if has_text { String::new() } else { frame.payload.clone() });
@@ -102,7 +99,7 @@ impl TryOutput {
     }
 
     fn mark(&self, context: &Coded) -> Frame {
-        mark(context, &self.label, self.mark_payload().as_deref().unwrap_or_default())
+        mark(context, &self.label, self.mark_payload.lock().as_deref().unwrap_or_default())
     }
 
     /// Tells readers to discard the frames of this try, because another try follows.
@@ -110,7 +107,7 @@ impl TryOutput {
         let context = &site.run.context;
         self.is_withdrawn.store(true, Ordering::Relaxed);
         // Outside a mailbox, a try that has written only summary frames gets no mark.
-        let has_output = context.actor().is_some() || self.mark_payload().is_some();
+        let has_output = context.actor().is_some() || self.mark_payload.lock().is_some();
         if self.has_emitted.load(Ordering::Relaxed)
             && has_output
             && let Err(error) = site.as_body(BodyKind::Plain, append(context, vec![self.mark(context)])).await

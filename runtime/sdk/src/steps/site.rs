@@ -19,10 +19,11 @@ use bytes::Bytes;
 use leasehold_contract::Task;
 use leasehold_core::command::fitted;
 use leasehold_core::steps::NAME_BYTES_MAX;
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use std::panic::Location;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -81,7 +82,7 @@ impl Shared {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, RunState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Ends the run for a mistake in the handler's code.

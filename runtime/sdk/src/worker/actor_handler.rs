@@ -18,8 +18,8 @@ use leasehold_core::backoff::FailureClass;
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use mailbox::Ended;
 use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -185,10 +185,6 @@ async fn decline(call: &Call, was_missing: bool) -> HandlerOutcome {
         // An older server lacks the operation.
         Err(error) => steps::give_back(&context, &call.task, &format!("its actor is not running ({error})")),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the failure of an attempt whose actor has died.

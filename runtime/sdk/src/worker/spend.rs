@@ -9,9 +9,9 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::BudgetId;
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Draws on budgets for the running execution, in a local or a remote worker.
@@ -104,7 +104,7 @@ fn warn_once(budget_id: BudgetId, warning: &str) {
     // The set is cleared when it is full, so that it cannot grow without bound.
     const REMEMBERED_MAX: usize = 1000;
     static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut logged = LOGGED.lock();
     if logged.len() >= REMEMBERED_MAX {
         logged.clear();
     }

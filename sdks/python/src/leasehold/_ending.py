@@ -1,8 +1,8 @@
 """Waits for an execution to finish, and keeps waiting through outages.
 
-A newer server can return the result in the same long poll that waits for the end, which saves a request. With an older
-server or a limited API key, the client falls back to the *plain wait*, `wait_terminal`, which returns only the final
-state.
+One long poll normally waits for the end and returns the result too. An API key without the scope `payloads` may not use
+it, and a proxy may drop the header that has the state. The client then uses `wait_terminal`, which returns only the
+final state.
 """
 
 from __future__ import annotations
@@ -22,9 +22,6 @@ if TYPE_CHECKING:
 
 ERASED_TAG = "leasehold.erased"
 """The tag of an execution whose personal data was erased."""
-
-_WAITING_RESULT = "result with wait_ms"
-"""The name under which the transport remembers that a server cannot wait for a result."""
 
 
 class Ending(NamedTuple):
@@ -50,10 +47,10 @@ async def _wait(execution: AsyncExecution[Any], end: float, wants_result: bool) 
         try:
             if client._skip_time:
                 await client._skip_time(id, end)
-            if wants_result and not transport.servers().lacks(_WAITING_RESULT):
+            if wants_result:
                 if ending := await _with_result(execution, _seconds_until(end)):
                     return ending
-                # The plain wait takes over, because behind a proxy that drops the header no end would ever show.
+                # `wait_terminal` takes over, because behind a proxy that drops the header no end would ever show.
                 wants_result = False
                 heard = time.monotonic()
             if ending := await _without_result(execution, _seconds_until(end)):
@@ -108,10 +105,8 @@ async def _without_result(execution: AsyncExecution[Any], seconds: float) -> End
 async def _with_result(execution: AsyncExecution[Any], seconds: float) -> Ending | None:
     """Waits for the end and the result in one request.
 
-    Returns `None` if the execution has not ended, or if only the plain wait can tell, because the server is older or
-    the API key is limited.
+    Returns `None` if the execution has not ended, or if the API key may not read results.
     """
-    servers = execution._client._transport.servers()
     wait = {"wait_ms": math.ceil(seconds * 1000)}
     headers: list[Mapping[str, str]] = []
     try:
@@ -124,16 +119,12 @@ async def _with_result(execution: AsyncExecution[Any], seconds: float) -> Ending
             on_headers=headers.append,
         )
     except Refused as refusal:
-        if is_outage(refusal):
+        if refusal.code != "scope_missing":
             raise
-        if refusal.code != "execution_not_found":
-            servers.note_lack(_WAITING_RESULT)
         return None
 
     if state := headers[0].get("Leasehold-State"):
         if state == "completed" and data is None:
             await check_not_erased(execution, headers[0].get("Leasehold-Erased"))
         return Ending(state, data or b"")
-    if data is not None:  # A server of 0.1.0 ignores the parameter.
-        servers.note_lack(_WAITING_RESULT)
     return None

@@ -29,30 +29,6 @@ ELSEWHERE = "submit after the commit instead, for example with Django's transact
 LANE = r"[ -~]{1,64}"
 """The pattern of a valid lane name."""
 
-_HAS_FORMAT = """pg_proc WHERE pronamespace = CAST('"{}"' AS regnamespace) AND proname = 'refuse_older_program'
-    AND CAST(substring(prosrc FROM 'format ([0-9]+)') AS integer) >= {}"""
-"""The FROM and WHERE of a query that finds a row if a PostgreSQL store has at least a given format.
-
-Each format upgrade writes its number into the function `refuse_older_program`. The query reads that, because an
-application's role may have no access to the table of migrations.
-"""
-
-_NEWER_MEMBERS = {
-    6: (
-        {"group", "start_within_ms", "start_by"},
-        "group, start_within and start_by need a store of format 6; finish the upgrade to 0.4.0",
-    ),
-    5: (
-        {"keep_key", "debounce_waits", "mailbox", "fair_key", "spread", "after_failure"},
-        "after_failure, ordered_by, fair_key, keep_key and after_end need a store of format 5; "
-        "finish the upgrade to 0.3.0",
-    ),
-}
-"""The members of a policy that each format has added, and their refusal on an older store."""
-
-_SQLITE_VERSIONS = {5: 8, 6: 9}
-"""The first `user_version` of each format."""
-
 
 async def create(connection: Any, schema: str | None, requests: list[Request], bodies: list[Json]) -> list[str]:
     """Inserts one row for each request, and returns the executions' ids. Nothing is inserted unless all are valid."""
@@ -76,7 +52,6 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
     if not (await sql.has_table(f"{prefix}inbox") and await sql.has_table(f"{prefix}meta")):
         place = f"in the schema {schema}" if prefix else "in this database file"
         raise ValueError(f"cannot find Leasehold's tables {place}; connect to the server's database, or {ELSEWHERE}")
-    await _check_format(sql, schema, bodies)
     if not prefix:
         # The server runs the checkpoints. Before SQLite 3.51.3, one of ours could corrupt the file while it writes.
         await sql.rows("PRAGMA wal_autocheckpoint = 0")
@@ -91,20 +66,6 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
         await sql.rows(insert, partition, id if prefix else id.bytes, row)
         ids.append(f"fp{partition}-{id}")
     return ids
-
-
-async def _check_format(sql: Sql, schema: str, bodies: list[Json]) -> None:
-    """Raises `ValueError` if a policy uses an option that the store's format does not support yet."""
-    policies = [body.get("policy", {}) for body in bodies]
-    policies += [policy.get("after_failure", {}).get("policy", {}) for policy in policies]
-    for format, (members, refusal) in _NEWER_MEMBERS.items():
-        if any(policy.keys() & members for policy in policies):
-            if sql.dialect == "postgresql":
-                source = _HAS_FORMAT.format(schema, format)
-            else:
-                source = f"pragma_user_version WHERE user_version >= {_SQLITE_VERSIONS[format]}"
-            if not await sql.rows(f"SELECT 1 FROM {source}"):
-                raise ValueError(refusal)
 
 
 async def _lock(sql: Sql) -> None:

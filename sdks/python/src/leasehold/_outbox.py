@@ -16,7 +16,6 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Iterable
 from dataclasses import dataclass
 from functools import partial
-from itertools import groupby
 
 from ._io import Event
 from ._overload import OVERLOAD_MAX, is_busy, send_batch
@@ -31,9 +30,6 @@ BYTES_MAX = 512 << 10
 REQUESTS_MAX = 4
 """The requests that are open at once. Further creates wait, so that a burst goes at the server's pace."""
 
-TOKEN_PAUSE = 60
-"""The seconds for which no `Create.token` is sent, after an older server has rejected one."""
-
 _UNCONFIRMED = "the server could not confirm the submit, which may have taken effect"
 
 
@@ -47,11 +43,6 @@ class Create:
     """The server's response or the error. `None` until there is one."""
     needs_now: bool = False
     """True if `delay_until` holds a duration, to which `_add_now` must add the server's time."""
-    token: str | None = None
-    """Identifies a submit with `singleton`, `replacing` or `debounce`.
-
-    A retry could not otherwise be told from a new submit with the same key.
-    """
     mailbox: Hashable = None
     """The address of its mailbox, if it has one."""
     wait_ms: int = 0
@@ -98,8 +89,6 @@ class Outbox:
 
         It saves each caller from comparing the keys again.
         """
-        self._tokens_from = 0.0
-        """The monotonic time from which tokens are sent again."""
         self._waiting: dict[Create, Event] = {}
         """Each event is set when its create has an answer, or when its caller must send the next request."""
 
@@ -200,12 +189,9 @@ class Outbox:
         """Sends a batch, gives each create its answer, and wakes their callers and the next sender."""
         try:
             await self._add_now([create for create in batch if create.needs_now])
-            has_tokens = time.monotonic() >= self._tokens_from
             unsent = [create for create in batch if create.answer is None]
             await self._placement.place([create.body for create in unsent])
-            # A create that needs a token cannot be retried safely while tokens are off.
-            for repeat, creates in groupby(unsent, lambda create: has_tokens or not create.token):
-                await self._answer(list(creates), repeat=repeat)
+            await self._answer(unsent)
         finally:
             with self._lock:
                 ended = self._release(batch)
@@ -249,20 +235,20 @@ class Outbox:
             for create in creates:
                 create.body["delay_until"] += now
 
-    async def _answer(self, batch: list[Create], *, repeat: bool) -> None:
+    async def _answer(self, batch: list[Create]) -> None:
         """Sends the creates in bulk, and then one by one those that still have no answer."""
         if len(batch) > 1:
-            await self._answer_together(batch, repeat=repeat)
+            await self._answer_together(batch)
         for create in batch:
             try:
-                create.answer = create.answer or await self._alone(create, repeat=repeat)
+                create.answer = create.answer or await self._alone(create)
             except Exception as error:
                 fail(batch if concerns_all(error) else [create], error)
 
-    async def _answer_together(self, batch: list[Create], *, repeat: bool) -> None:
+    async def _answer_together(self, batch: list[Create]) -> None:
         """Sends a bulk request. A create that must be sent again on its own is left without an answer."""
         try:
-            results = await self._send_batch(batch, partial(self._bulk, repeat=repeat))
+            results = await self._send_batch(batch, self._bulk)
         except Exception as error:
             # One malformed create spoils the request. Sent alone, it fails alone.
             if concerns_all(error):
@@ -283,8 +269,8 @@ class Outbox:
     async def _send_batch(self, batch: list[Create], post: _Post) -> list[Json | LeaseholdError]:
         return await send_batch(self._transport.io(), batch, partial(_post_wanted, post))
 
-    async def _bulk(self, batch: list[Create], options: Json, *, repeat: bool) -> list[Json | LeaseholdError]:
-        bodies = [_body(create, repeat) for create in batch]
+    async def _bulk(self, batch: list[Create], options: Json) -> list[Json | LeaseholdError]:
+        bodies = [create.body for create in batch]
 
         async def may_repeat() -> bool:
             for create in batch:
@@ -292,32 +278,25 @@ class Outbox:
             return await self._placement.may_repeat(bodies)
 
         items = await self._transport.call(
-            "create_executions", {"executions": bodies}, repeat=repeat, may_repeat=may_repeat, **options
+            "create_executions", {"executions": bodies}, repeat=True, may_repeat=may_repeat, **options
         )
         return [Refused(item["Error"].get("status", 500), item["Error"]) if "Error" in item else item for item in items]
 
-    async def _alone(self, create: Create, *, repeat: bool) -> Json:
-        """Sends one create in its own request. `repeat` says that it is safe to send twice."""
-        body = _body(create, repeat)
-        may_repeat = partial(self._placement.may_repeat, [body])
+    async def _alone(self, create: Create) -> Json:
+        """Sends one create in its own request."""
+        may_repeat = partial(self._placement.may_repeat, [create.body])
         check = partial(_check_wanted, [create])
         check()
         try:
             return dict(
                 await self._transport.call(
-                    "create_execution", body, repeat=repeat, may_repeat=may_repeat, before_retry=check
+                    "create_execution", create.body, repeat=True, may_repeat=may_repeat, before_retry=check
                 )
             )
         except Refused as refusal:
-            if self._placement.withdraw(create.body, refusal):
-                return await self._alone(create, repeat=repeat)
-            if not (repeat and create.token and refusal.code in ("invalid_policy_json", "unavailable")):
+            if not self._placement.withdraw(create.body, refusal):
                 raise
-        # An older server has rejected the token. Send the create once without it, and without retries, because that
-        # server would take a retry for a new submit, which may replace a later one.
-        answer = await self._alone(create, repeat=False)
-        self._tokens_from = time.monotonic() + TOKEN_PAUSE
-        return answer
+        return await self._alone(create)
 
 
 def _check_wanted(batch: list[Create]) -> None:
@@ -345,11 +324,6 @@ def _after_unknown(error: Exception) -> Exception:
     if isinstance(error, Refused | Unreachable) and is_outage(error):
         return OutcomeUnknown(f"{_UNCONFIRMED} ({error})")
     return error
-
-
-def _body(create: Create, repeat: bool) -> Json:
-    body = create.body
-    return body | {"policy": body["policy"] | {"submit_token": create.token}} if repeat and create.token else body
 
 
 def _keys(batch: list[Create]) -> set[Hashable]:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import random
 import time
 from collections.abc import Awaitable, Callable, Mapping
 from email.utils import mktime_tz, parsedate_tz
 from typing import TypeVar
 
 from ._io import Io
+from ._pauses import doubling_pauses
 from ._values import Json
 from .errors import LeaseholdError, Refused
 
@@ -60,24 +60,23 @@ def _timestamp(date: str) -> int | None:
         return None
 
 
-class Backoff:
+class RetryWindow:
     """The pauses between the tries of one call, for `limit` seconds from the first refusal."""
 
     def __init__(self, limit: float) -> None:
         self._limit = limit
         self._end: float | None = None
-        self._pause = 0.05
+        self._pauses = doubling_pauses(0.05, 1)
 
     async def wait(self, io: Io, advice: float) -> bool:
         """Waits for the next try, at least as advised. Returns false immediately if that would pass the limit."""
         now = time.monotonic()
         if self._end is None:
             self._end = now + self._limit
-        pause = max(advice, random.uniform(self._pause / 2, self._pause))
+        pause = max(advice, next(self._pauses))
         if now + pause > self._end:
             return False
 
-        self._pause = min(self._pause * 2, 1)
         await io.sleep(pause)
         return True
 
@@ -90,12 +89,12 @@ async def send_batch(
     Only the first request raises its error. The time limit starts again whenever an item gets through.
     """
     results = await send(items)
-    backoff = Backoff(OVERLOAD_MAX)
+    window = RetryWindow(OVERLOAD_MAX)
     sent = len(items)
     while refused := [at for at, result in enumerate(results) if is_busy(result)]:
         if len(refused) < sent:
-            backoff = Backoff(OVERLOAD_MAX)
-        if not await backoff.wait(io, max(advised_pause(results[at]) for at in refused)):
+            window = RetryWindow(OVERLOAD_MAX)
+        if not await window.wait(io, max(advised_pause(results[at]) for at in refused)):
             break
 
         sent = len(refused)

@@ -122,7 +122,7 @@ class Placement:
         """Asks the server for its partitions and its time."""
         try:
             answer = await self._transport.call("placement", {}, deadline=2)
-        except LeaseholdError:  # An older server lacks the route, and the create itself reports an outage.
+        except LeaseholdError:  # Creates work without partitions, and report an outage themselves.
             answer = {"partitions": []}
         now = time.monotonic()
         self._partitions = answer["partitions"]

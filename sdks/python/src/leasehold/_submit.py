@@ -114,15 +114,12 @@ async def submit(
     is_keyed, needs_now, mailbox = "idempotency_key" in bodies[0], requests[0].needs_now, mailbox_of(bodies[0])
     io = client._transport.io()
     outbox = client._outboxes.get(io) or client._outboxes.setdefault(io, Outbox(client._transport))
-    has_mode = any(options.get(mode) is not None for mode in ("singleton", "replacing", "debounce"))
+    if any(options.get(mode) is not None for mode in ("singleton", "replacing", "debounce")):
+        # Without a token, the server could not tell a retry from a new submit with the same key.
+        for body in bodies:
+            body["policy"] = body["policy"] | {"submit_token": uuid4().hex}
     creates = [
-        Create(
-            body,
-            len(request.payload.data),
-            needs_now=needs_now,
-            token=uuid4().hex if has_mode else None,
-            mailbox=mailbox,
-        )
+        Create(body, len(request.payload.data), needs_now=needs_now, mailbox=mailbox)
         for request, body in zip(requests, bodies, strict=True)
     ]
 

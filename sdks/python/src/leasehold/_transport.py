@@ -17,9 +17,8 @@ from importlib import resources
 from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
-from . import _older
 from ._io import AsyncIo, BlockingIo, Io, Proxy, Response, Unanswered, tls
-from ._overload import OVERLOAD_MAX, Backoff, is_overload, retry_after_ms, subject_of
+from ._overload import OVERLOAD_MAX, RetryWindow, is_overload, retry_after_ms, subject_of
 from ._overload import advised_pause as advised_pause
 from ._values import Json, dumps
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
@@ -41,14 +40,8 @@ OUTAGE_MAX = 90
 WAIT_MAX = 25
 """The seconds of one request that waits. Proxies end longer ones."""
 
-LACK_PAUSE = 60
-"""The seconds for which older calls are used, after a server has lacked a newer one."""
-
 SEPARATOR = b"\x1e"
 """Ends the JSON part of a body of the `exchange` route, the workers' compact format. Raw bytes follow it."""
-
-_OPTIONAL = ("exchange", "placement")
-"""The operations without which the SDK works too, if a server or a proxy lacks them."""
 
 
 @cache
@@ -106,14 +99,6 @@ class Servers:
         address.
         """
         self.store_id: str | None = None
-        self._lacking_until: dict[str, float] = {}
-
-    def lacks(self, feature: str) -> bool:
-        """Returns true if a server recently turned out not to support this feature."""
-        return time.monotonic() < self._lacking_until.get(feature, 0)
-
-    def note_lack(self, feature: str) -> None:
-        self._lacking_until[feature] = time.monotonic() + LACK_PAUSE
 
 
 def _address(url: str) -> str:
@@ -172,7 +157,7 @@ class Transport:
             await io.close()
 
     async def store_id(self) -> str | None:
-        """Returns the id of the engine's store, or `None` if the server is older or unreachable.
+        """Returns the id of the engine's store, or `None` if the server is unreachable.
 
         A codec records it as the owner of the large values that it uploads. A failure is ignored, because a submit in a
         transaction must work without a server. A value without an owner is merely never removed.
@@ -180,8 +165,21 @@ class Transport:
         servers = self.servers()
         if servers.store_id is None:
             with suppress(LeaseholdError):
-                servers.store_id = (await self.call("whoami", {}, deadline=2)).get("store_id")
+                servers.store_id = (await self.call("whoami", {}, deadline=2))["store_id"]
         return servers.store_id
+
+    async def version_error(self) -> Refused | None:
+        """Reads the server's version, and returns the error `server_too_old` if its release is before this SDK's."""
+        version = (await self.call("capabilities", {}))["identity"]["version"]
+        major, minor = map(int, VERSION.split(".")[:2])
+        if (version["major"], version["minor"]) >= (major, minor):
+            return None
+
+        message = (
+            f"the server has version {version['major']}.{version['minor']}.{version['patch']}, but this SDK has "
+            f"version {VERSION} and needs a server of {major}.{minor} or later: upgrade the server first"
+        )
+        return Refused(400, {"code": "server_too_old", "message": message, "retryable": False})
 
     async def call(
         self,
@@ -204,7 +202,7 @@ class Transport:
         method, path, body = _request(operation, arguments)
         servers, began = self.servers(), time.monotonic()
         unknown: LeaseholdError | None = None
-        backoff = Backoff(min(self.overload_max, deadline) if overload_max is None else overload_max)
+        window = RetryWindow(min(self.overload_max, deadline) if overload_max is None else overload_max)
         rounds = 0
         is_retry = False
 
@@ -222,7 +220,7 @@ class Transport:
                 is_retry = True
 
                 try:
-                    return await self._exchange(servers, url, method, path, body, deadline, read, on_headers)
+                    return await self._send(servers, url, method, path, body, deadline, read, on_headers)
                 except Unanswered as cause:
                     error = _unanswered(operation, url, cause, is_write=method != "GET")
                     if cause.was_sent and not cause.is_late and rounds + 1 < BREAKS_MAX:
@@ -252,7 +250,7 @@ class Transport:
                         raise error
 
             if overload:
-                if not await backoff.wait(self.io(), advised_pause(overload)):
+                if not await window.wait(self.io(), advised_pause(overload)):
                     raise unknown or overload
                 began = time.monotonic()  # A long overload must not use up the retries for a restart.
                 continue
@@ -262,7 +260,7 @@ class Transport:
             rounds += 1
             await self.io().sleep(pause)
 
-    async def _exchange(
+    async def _send(
         self,
         servers: Servers,
         url: str,
@@ -274,47 +272,41 @@ class Transport:
         on_headers: Callable[[Mapping[str, str]], object] | None,
     ) -> Any:
         """Sends one HTTP request to one address, and parses the response with `read`."""
-        name, headers = path.removeprefix("/v1/"), servers.headers
-        if name == "exchange":
+        headers = servers.headers
+        if path == "/v1/exchange":
             headers = headers | {"Content-Type": "application/octet-stream"}
         async with self.io().request(method, url + path, headers, body, deadline) as response:
             status, data = response.status, await response.read()
         if not 200 <= status < 300:
-            raise _refusal(url, response, data, has_route=servers.is_proven and name not in _OPTIONAL)
+            raise _refusal(url, path, response, data, is_proven=servers.is_proven)
         try:
             answer = None if status == 204 else read(data)
         except ValueError as error:
-            raise Unanswered(error, was_sent=True) if servers.is_proven else _foreign(url, status) from None
+            raise Unanswered(error, was_sent=True) if servers.is_proven else _foreign(url, path, status) from None
         servers.is_proven = True
         if on_headers:
             on_headers(response.headers)
         return answer
 
     async def _explained(self, operation: str, url: str, refusal: Refused) -> Refused:
-        """Adds the remedy to a refusal that the token or the server's age has caused."""
+        """Returns a clearer error if the token or the server's version has caused the refusal."""
         if refusal.status == 401:
             message = (
                 f"the server at {url} rejected the token; "
                 "set LEASEHOLD_TOKEN to a valid API key or the server's http.token"
             )
             return Refused(401, {**refusal.envelope, "code": "unauthorized", "message": message})
-        lack = _older.lack(str(refusal))
-        if lack and operation not in ("capabilities", *_OPTIONAL):
+
+        is_unknown = refusal.code == "route_not_found" or refusal.cause == "unknown_field"
+        if is_unknown and operation != "capabilities":
             with suppress(LeaseholdError):
-                version = (await self.call("capabilities", {}))["identity"]["version"]
-                numbers = [version["major"], version["minor"], version["patch"]]
-                if numbers < [int(number) for number in VERSION.split(".")]:
-                    message = (
-                        f"the server at {url} has version {'.'.join(map(str, numbers))}, which is too old for this "
-                        f"{operation} ({lack}); upgrade it to {VERSION}"
-                    )
-                    return Refused(refusal.status, {**refusal.envelope, "message": message})
+                return await self.version_error() or refusal
         return refusal
 
     async def events(self, operation: str, arguments: Json) -> AsyncGenerator[Json]:
         """Yields server-sent events. After an interruption it goes on from the last `cursor`, if they have one."""
         servers, heard = self.servers(), time.monotonic()
-        backoff: Backoff | None = None
+        window: RetryWindow | None = None
         while True:
             url = servers.urls[servers.preferred]
             method, path, _ = _request(operation, arguments)
@@ -323,7 +315,7 @@ class Transport:
                     if response.status == 204:
                         return
                     if response.status != 200:
-                        raise _refusal(url, response, await response.read(), has_route=servers.is_proven)
+                        raise _refusal(url, path, response, await response.read(), is_proven=servers.is_proven)
 
                     rest = b""
                     while chunk := await response.read_some():
@@ -339,7 +331,7 @@ class Transport:
                                 yield event
                             if line.startswith((b"data:", b":")):  # A line with a colon is a keep-alive.
                                 servers.is_proven, heard = True, time.monotonic()
-                                backoff = None
+                                window = None
                 raise Unanswered(EOFError("the server's event stream ended early"), was_sent=True)
             except (Unanswered, Refused) as cause:
                 if isinstance(cause, Refused) and not is_outage(cause):
@@ -347,8 +339,8 @@ class Transport:
 
                 servers.preferred = (servers.preferred + 1) % len(servers.urls)
                 if is_overload(cause):
-                    backoff = backoff or Backoff(OUTAGE_MAX if servers.is_proven else OVERLOAD_MAX)
-                    if not await backoff.wait(self.io(), advised_pause(cause)):
+                    window = window or RetryWindow(OUTAGE_MAX if servers.is_proven else OVERLOAD_MAX)
+                    if not await window.wait(self.io(), advised_pause(cause)):
                         raise
                     continue
                 if time.monotonic() > heard + (OUTAGE_MAX if servers.is_proven else 1):
@@ -382,10 +374,10 @@ def _request(operation: str, arguments: Json) -> tuple[str, str, bytes | None]:
     return method, path, dumps(rest) if has_body else None
 
 
-def _refusal(url: str, response: Response, data: bytes, *, has_route: bool) -> Refused | Unanswered:
+def _refusal(url: str, path: str, response: Response, data: bytes, *, is_proven: bool) -> Refused | Unanswered:
     """Converts an error response, which may come from the server, from a proxy or from another program.
 
-    `has_route` is true if the server is known to have the route. A bare 404 is then a proxy's, and counts as an outage.
+    Once the address `is_proven`, a bare 404 counts as an outage, because some proxies return it while no node is up.
     """
     status = response.status
     envelope: Json = {}
@@ -403,18 +395,19 @@ def _refusal(url: str, response: Response, data: bytes, *, has_route: bool) -> R
     if is_own:
         return Refused(status, envelope)
     # A proxy's own page is not repeated, because it may echo the token.
-    if status >= 500 or (status == 404 and has_route and "error" not in envelope):
+    if status >= 500:
         return Unanswered(OSError(f"a proxy returned HTTP {status}"), was_sent=True)
-    if _older.lacks_route(str(envelope.get("error"))):
-        return Refused(status, {**envelope, "code": "route_not_found"})
-    return _foreign(url, status)
+    if status == 404 and is_proven and "error" not in envelope:
+        fault = f"a proxy returned HTTP 404; check that it lets {urlsplit(path).path} through"
+        return Unanswered(OSError(fault), was_sent=True)
+    return _foreign(url, path, status)
 
 
-def _foreign(url: str, status: int) -> Refused:
+def _foreign(url: str, path: str, status: int) -> Refused:
     """Returns the error for a response that does not come from a Leasehold server."""
     message = (
         f"{url} returned HTTP {status}, but the response is not from a Leasehold server; "
-        "check LEASEHOLD_URL and any proxy in between"
+        f"check LEASEHOLD_URL, and that any proxy in between lets {urlsplit(path).path} through"
     )
     return Refused(status, {"message": message})
 

@@ -74,7 +74,7 @@ def fitted(text: str, bytes_max: int) -> str:
 
 
 def present(**members: Any) -> Json:
-    """Drops the members that are not set, because an older server refuses those that it does not know."""
+    """Returns the members that are not `None`."""
     return {name: value for name, value in members.items() if value is not None}
 
 
@@ -261,4 +261,4 @@ MAILBOX_MARK = '{"step":"'
 """Begins the payload of the stream frame that withdraws a retried step's output in an actor. Readers hide it."""
 
 FALLBACK = "leasehold.wait/fallback/"
-"""A fallback marker's name is this prefix and a journal position. Released SDKs ignore results under this prefix."""
+"""A fallback marker's name is this prefix and a journal position. All SDKs hide the results under this prefix."""

@@ -183,12 +183,7 @@ class AsyncClient:
     async def trigger_schedule(self, name: str, *, idempotency_key: str | None = None) -> str:
         """Starts one run now, and returns the id of its execution or flow."""
         key, trace = idempotency_key or uuid4().hex, present(trace_context=_tracing.current() or None)
-        try:
-            run = await self._on_schedule("trigger_schedule", name, idempotency_key=key, **trace)
-        except Refused as refusal:
-            if refusal.cause != "unknown_field":  # An older server takes no trace here.
-                raise
-            run = await self._on_schedule("trigger_schedule", name, idempotency_key=key)
+        run = await self._on_schedule("trigger_schedule", name, idempotency_key=key, **trace)
         return str(run.get("execution_id") or run["flow_id"])
 
     async def delete_schedule(self, name: str) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from . import _older
 from ._values import Duration, When, wait_ms
 
 REJECTED = "rejected:"
@@ -28,6 +27,7 @@ class Refused(LeaseholdError):
 
     `status` is the HTTP status. `envelope` is the body of the response, and `details` its facts for this code.
     A refused argument may have an exact `cause`, such as `unknown_field`, and the name of its `field`.
+    The code `server_too_old` means that the server must be upgraded to this SDK's release.
     """
 
     def __init__(self, status: int, envelope: Mapping[str, Any]) -> None:
@@ -36,7 +36,7 @@ class Refused(LeaseholdError):
         self.code: str = envelope.get("code") or ""
         self.details: Mapping[str, Any] = envelope.get("details") or {}
         self.envelope = envelope
-        fault = envelope.get("fault") or _older.fault(self.code, str(self))
+        fault = envelope.get("fault") or {}
         self.cause: str | None = fault.get("cause")
         self.field: str | None = fault.get("field")
 

@@ -17,6 +17,7 @@ from uuid import uuid4
 from ._blocking import blocking
 from ._ending import check_not_erased, wait_for_end
 from ._io import drive
+from ._pauses import doubling_pauses
 from ._values import FALLBACK, MAILBOX_MARK, Duration, Json, Misfit, decode, encode, ms, present, wait_ms
 from .errors import REJECTED, ExecutionFailed, Refused, StillRunning
 from .flow import Member
@@ -212,7 +213,7 @@ class AsyncExecution(Generic[Out]):
     async def _vote(self, name: str, key: str, by: str | None, timeout: Duration) -> None:
         """Waits until the execution has a waitpoint with this key, and delivers the vote to it."""
         vote = {"signal_name": name, "source_identity": by, "idempotency_key": by or uuid4().hex}
-        end, pause = _end_of(timeout), 0.01
+        end, pauses = _end_of(timeout), doubling_pauses(0.02, 0.5)
         while True:
             page = await self._call("list_pending_waitpoints", {"limit": 1000})
             await self._refuse_ambiguous(key)
@@ -226,7 +227,7 @@ class AsyncExecution(Generic[Out]):
                 # The server recognises a repeated vote, or names the cause of its refusal.
                 await self._call("deliver_approval_signal", {**vote, "waitpoint_key": key})
                 return
-            await self._client._transport.io().sleep(pause := min(pause * 2, 0.5))
+            await self._client._transport.io().sleep(next(pauses))
 
     async def _refuse_ambiguous(self, key: str) -> None:
         """Rejects a vote if an earlier execution with the same idempotency key also waits at the waitpoint `key`."""

@@ -13,11 +13,10 @@ from uuid import UUID, uuid5
 
 from ._transport import Transport
 from ._values import Duration, Json, ms, present
-from .errors import Refused
 
 Of = Literal["budget", "quota"]
 
-_LIMITS = ("max_concurrent", "max_requests_per_window")
+_LIMITS = ("max_concurrent", "max_requests_per_window", "total_max_concurrent", "total_max_requests_per_window")
 
 log = logging.getLogger("leasehold")
 
@@ -34,15 +33,11 @@ def limit_id(name: str | UUID, of: Of) -> str:
 
 
 async def create(transport: Transport, operation: str, limit: Json, given: str | UUID) -> Json:
-    """Creates a limit under its name. An older server refuses that member, and needs only the id."""
+    """Creates a limit. The server shows it under the name `given`, unless that is a UUID."""
     try:
         UUID(str(given))
     except ValueError:
-        try:
-            return dict(await transport.call(operation, {**limit, "name": given}, repeat=True))
-        except Refused as refusal:
-            if refusal.cause != "unknown_field" or refusal.field != "name":
-                raise
+        limit = limit | {"name": given}
     return dict(await transport.call(operation, limit, repeat=True))
 
 
@@ -65,10 +60,7 @@ def quota_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: 
 
 
 def total_of(id: str | UUID, max_concurrent: int | None, rate: int | None, per: Duration) -> Json:
-    """Returns the members for the limits over all keys.
-
-    Unset ones are omitted, because an older server rejects them.
-    """
+    """Returns the members for the limits over all keys."""
     limits = quota_of(id, max_concurrent, rate, per)
     del limits["quota_policy_id"]
     return {f"total_{name}": value for name, value in limits.items()}
@@ -78,11 +70,6 @@ async def put(transport: Transport, quota: Json, given: str | UUID) -> Json:
     """Creates a quota policy, or replaces its limits."""
     if (answer := await create(transport, "create_quota_policy", quota, given))["outcome"] == "created":
         return answer
-    # An update keeps the limits that it does not mention, and 0 removes one. Totals are removed in a second call, and
-    # only if the response shows any.
-    lifted = {limit: 0 for limit in _LIMITS if limit not in quota}
-    updated = await transport.call("update_quota_policy", quota | lifted, repeat=True)
-    stored = [f"total_{limit}" for limit in _LIMITS if updated.get("total", {}).get(limit)]
-    if omitted := {limit: 0 for limit in stored if limit not in quota}:
-        await transport.call("update_quota_policy", quota | omitted, repeat=True)
+    # An update keeps the limits that it does not mention, and 0 removes one.
+    await transport.call("update_quota_policy", dict.fromkeys(_LIMITS, 0) | quota, repeat=True)
     return {"outcome": "updated"}

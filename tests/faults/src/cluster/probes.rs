@@ -13,15 +13,15 @@
 //! excess small.
 
 use crate::Fallible;
-use crate::rig::lock;
 use crate::rig::nodes::{Nodes, Seat};
 use crate::rig::time::{self, Patience};
 use leasehold_client::HttpEngine;
 use leasehold_contract::{Budgets, EngineError, Executions, Quotas, ResetBudget, SetExecutionTag, UpdateQuotaPolicy};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -116,10 +116,10 @@ impl Probes {
     pub async fn sweep(&self) -> Fallible<Gap> {
         let (began, patience) = (time::now(), Patience::default());
         self.sweeps.send_replace(began);
-        while lock(&self.shared.proofs).iter().any(|sent| *sent < began) {
+        while self.shared.proofs.lock().iter().any(|sent| *sent < began) {
             patience.wait_for("all partitions to be served").await?;
         }
-        let longest = lock(&self.shared.longest).take();
+        let longest = self.shared.longest.lock().take();
         Ok(longest.ok_or("no probe was answered")?)
     }
 }
@@ -139,12 +139,12 @@ async fn probe(
             time::pause(RETRY_AFTER).await;
             continue;
         }
-        let length = time::since(lock(&shared.proofs)[index]);
+        let length = time::since(shared.proofs.lock()[index]);
         {
-            let mut longest = lock(&shared.longest);
+            let mut longest = shared.longest.lock();
             *longest = (*longest).max(Some(Gap { length, partition }));
         }
-        lock(&shared.proofs)[index] = sent;
+        shared.proofs.lock()[index] = sent;
         let rest_ms = EVERY_MS - (time::now().as_millis() as u64 + offset_ms) % EVERY_MS;
         tokio::select! {
             () = time::pause(Duration::from_millis(rest_ms)) => {}

@@ -2,9 +2,10 @@
 
 use crate::Fallible;
 use leasehold_services::{Connection, Tap, TcpProxy};
+use parking_lot::Mutex;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar};
 use std::time::Duration;
 
 /// The longest anything is held back, in case nobody lets it go.
@@ -60,18 +61,14 @@ struct State {
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn mode(&self, connection: u64) -> Mode {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.mode == Mode::Hold && connection > state.held_up_to { Mode::Pass } else { state.mode }
     }
 
     fn wait_while_held(&self) {
         self.held.fetch_add(1, Relaxed);
-        let state = self.lock();
+        let state = self.state.lock();
         let held = |state: &mut State| state.mode == Mode::Hold;
         // Whoever waited too long goes on as if it had been let go.
         drop(self.changed.wait_timeout_while(state, HOLD_MAX, held));

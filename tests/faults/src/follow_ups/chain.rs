@@ -4,20 +4,21 @@ use super::{CONFIG, reach};
 use crate::Fallible;
 use crate::footprint::add_triggers;
 use crate::report::Report;
+use crate::rig::contents;
 use crate::rig::nodes::{self, Seat};
 use crate::rig::site::Store;
-use crate::rig::{contents, lock};
 use leasehold::{Child, Data, HandlerError, Payload, RemoteClient, RemoteWorker, Steps, TaskInfo};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_tests::checker;
+use parking_lot::Mutex;
 use rustix::process::Signal;
 use sqlx::Connection;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -49,7 +50,7 @@ impl Book {
         let mut connection = SqliteConnection::connect_with(&self.file).await?;
         let sums = "SELECT count(*), sum(bytes) FROM bench_writes";
         let (rows, bytes): (i64, i64) = sqlx::query_as(sums).fetch_one(&mut connection).await?;
-        lock(&self.marks).insert(number, [rows as f64, bytes as f64]);
+        self.marks.lock().insert(number, [rows as f64, bytes as f64]);
         connection.close().await
     }
 }
@@ -110,7 +111,7 @@ async fn prove(node: &mut Seat, store: &Store, book: Arc<Book>) -> Fallible {
     let (mut report, pages) = (Report::on("chain", "sqlite", false), f64::from(book.pages));
     report.must("pages", all.len() as f64, "executions", pages..=pages);
     report.must("completed", completed as f64, "executions", pages..=pages);
-    let marks = lock(&book.marks).clone();
+    let marks = book.marks.lock().clone();
     for (place, unit) in ["rows", "bytes"].into_iter().enumerate() {
         let cost = |first| (marks[&(first + WINDOW)][place] - marks[&first][place]) / f64::from(WINDOW);
         let [first, last] = book.windows().map(cost);

@@ -1,7 +1,6 @@
 //! Sends the calls of the load, repeats them as an application would, and enters each outcome in the ledger.
 
 use super::ledger::{Change, Ledger, Outcome};
-use super::lock;
 use super::time::{self, Patience};
 use super::work::{self, Kind, Waitpoint};
 use crate::Fallible;
@@ -11,8 +10,9 @@ use leasehold_contract::{CreateExecution, CreateOutcome, EngineResult, Execution
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::state::PublicState::{Cancelled, Completed, Expired, Failed, Skipped};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -69,7 +69,7 @@ impl Clients {
             let (began, sent) = (time::now(), time::wall().0);
             let answer = call().await;
             if op != CLOSING_READ {
-                let mut calls = lock(&self.calls);
+                let mut calls = self.calls.lock();
                 calls.count += 1;
                 calls.times.extend((op != "wait_terminal").then(|| time::since(began).as_secs_f64() * 1000.0));
                 if let Err(error) = &answer {

@@ -1,12 +1,12 @@
 //! Records the responses that the load has received.
 
+use super::time;
 use super::work::Kind;
-use super::{lock, time};
 use leasehold_contract::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_fleet::Fault;
+use parking_lot::Mutex;
 use std::path::Path;
-use std::sync::Mutex;
 
 /// A change of an execution that a node has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,11 +103,11 @@ pub struct Ledger(Mutex<Vec<Entry>>);
 
 impl Ledger {
     pub fn add(&self, op: &'static str, sent: i64, outcome: Outcome) {
-        lock(&self.0).push(Entry { op, sent, at: time::wall().0, outcome, may_be_lost: false });
+        self.0.lock().push(Entry { op, sent, at: time::wall().0, outcome, may_be_lost: false });
     }
 
     pub fn count(&self, wanted: impl Fn(&Entry) -> bool) -> u64 {
-        lock(&self.0).iter().filter(|entry| wanted(entry)).count() as u64
+        self.0.lock().iter().filter(|entry| wanted(entry)).count() as u64
     }
 
     /// Returns true once so much is acknowledged that a fault meets work in every stage.
@@ -116,12 +116,12 @@ impl Ledger {
     }
 
     pub fn entries(&self) -> Vec<Entry> {
-        lock(&self.0).clone()
+        self.0.lock().clone()
     }
 
     /// Writes the entries into a folder, for whoever examines a failure.
     pub fn save(&self, folder: &Path) -> std::io::Result<()> {
-        let lines: Vec<_> = lock(&self.0).iter().map(|entry| format!("{entry:?}\n")).collect();
+        let lines: Vec<_> = self.0.lock().iter().map(|entry| format!("{entry:?}\n")).collect();
         std::fs::write(folder.join("ledger"), lines.concat())
     }
 }

@@ -7,8 +7,8 @@ use super::clients::Clients;
 use super::ledger::{Change, Ledger, Outcome};
 use super::nodes::{self, Nodes, Route};
 use super::operators::Operators;
+use super::time;
 use super::work::{self, Kind, Waitpoint};
-use super::{lock, time};
 use crate::Fallible;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
@@ -16,9 +16,10 @@ use leasehold_backend::{Entropy, SystemEntropy};
 use leasehold_contract::CreateExecution;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -152,7 +153,7 @@ impl Load {
         self.settle().await;
         nodes.stop().await?;
         let audit = Audit::run(nodes.store.clone(), nodes.config, &self.ledger().entries()).await?;
-        Ok((audit, std::mem::take(&mut *lock(&self.clients.calls))))
+        Ok((audit, std::mem::take(&mut *self.clients.calls.lock())))
     }
 }
 

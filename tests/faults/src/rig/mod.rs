@@ -25,7 +25,6 @@ pub mod work;
 
 use crate::Fallible;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The limit on file handles where the system has no hard one. macOS allows no more.
 const HANDLES: u64 = 10_240;
@@ -34,11 +33,6 @@ const HANDLES: u64 = 10_240;
 pub fn raise_handle_limit() -> Fallible {
     let limit = getrlimit(Resource::Nofile);
     Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum.or(Some(HANDLES)), ..limit })?)
-}
-
-/// Locks a mutex, also after a panic of its last holder.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Fails with the first ten problems, if there is one.

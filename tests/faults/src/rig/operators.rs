@@ -4,7 +4,6 @@
 
 use super::clients::{Clients, created};
 use super::ledger::{Change, Outcome};
-use super::lock;
 use super::time::{self, Patience};
 use super::work::{self, Kind};
 use crate::Fallible;
@@ -17,7 +16,8 @@ use leasehold_contract::{
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, LaneId};
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The lane of [`Kind::Manual`], which no fleet serves.
@@ -63,7 +63,7 @@ impl Operators {
                 return Err(format!("a bulk was answered with {answers:?}").into());
             }
             if failures.is_empty() {
-                lock(&self.ids).extend(answers.iter().flatten().map(CreateOutcome::execution_id));
+                self.ids.lock().extend(answers.iter().flatten().map(CreateOutcome::execution_id));
                 return clients.create(turn + 1, plans[0], &items[0]).await.map(drop);
             }
             for failure in failures {
@@ -108,7 +108,7 @@ impl Operators {
 
     /// Chooses one of the latest executions for a change.
     fn choose(&self, latest: usize, change: Change) -> Option<ExecutionId> {
-        let ids = lock(&self.ids);
+        let ids = self.ids.lock();
         let id = *ids.iter().nth_back(self.below(ids.len().clamp(1, latest)))?;
         self.clients.ledger.add("operator", time::wall().0, Outcome::Requested(id, change));
         Some(id)

@@ -1,7 +1,7 @@
 //! Ends a storm, and judges how soon the cluster serves and is balanced again.
 
 use super::process::Process;
-use super::{Cluster, Invariant, NEWS_TIME, NODE_LEASE, NODES_MIN, lock};
+use super::{Cluster, Invariant, NEWS_TIME, NODE_LEASE, NODES_MIN};
 use crate::sim::world::{pass, settle};
 use futures::FutureExt;
 use leasehold_backend::Membership;
@@ -39,7 +39,7 @@ impl Cluster {
     pub async fn calm(self: &Arc<Self>) {
         self.trace(format_args!("calm"));
         {
-            let mut weather = lock(&self.weather);
+            let mut weather = self.weather.lock();
             std::mem::take(&mut weather.over).cancel();
             (weather.rates, weather.trap) = (Rates::NONE, None);
         }
@@ -48,8 +48,8 @@ impl Cluster {
         self.revive();
         settle().await;
         self.unsettle(NODE_LEASE + NEWS_TIME);
-        lock(&self.weather).is_stormy = false;
-        let after_crash = lock(&self.ledger).crashed_at.map(|at| at + NODE_LEASE + AFTER_LAPSE);
+        self.weather.lock().is_stormy = false;
+        let after_crash = self.ledger.lock().crashed_at.map(|at| at + NODE_LEASE + AFTER_LAPSE);
         let due = after_crash.unwrap_or_default().max(self.now() + AFTER_CALM);
         while let Some(ms) = self.awaits_service(due).await {
             pass(&self.clock, ms).await;
@@ -85,7 +85,7 @@ impl Cluster {
 
     /// Lets all nodes but two leave.
     pub async fn shrink(self: &Arc<Self>) {
-        lock(&self.nodes).wanted = NODES_MIN;
+        self.nodes.lock().wanted = NODES_MIN;
         self.open().into_iter().skip(NODES_MIN).for_each(|process| self.leave(process));
         settle().await;
         self.balance().await;

@@ -1,7 +1,7 @@
 //! Carries a caller's calls to one node, and holds them to their deadline.
 
 use super::process::Process;
-use super::{COMMAND_DEADLINE, Cluster, Invariant, lock};
+use super::{COMMAND_DEADLINE, Cluster, Invariant};
 use leasehold_actors::EngineHandle;
 use leasehold_backend::Clock;
 use leasehold_contract::{CancelWait, EngineResult};
@@ -66,7 +66,7 @@ impl Door {
         let mut answer = pin!(self.stand(call.run(&self.engine)));
         let Some(((cluster, process), deadline)) = deadline else { return answer.await };
         let began = cluster.now();
-        let due = || began.max(*lock(&process.thaws_at)).max(lock(&cluster.weather).hangs_until) + deadline;
+        let due = || began.max(*process.thaws_at.lock()).max(cluster.weather.lock().hangs_until) + deadline;
         while cluster.now() <= due() {
             let late = cluster.clock.sleep_until(due() + Duration::from_millis(1));
             tokio::select! {

@@ -1,6 +1,6 @@
 //! Names the invariants of a cluster, keeps its trace, and judges the decisions and moves of its nodes.
 
-use super::{Cluster, lock};
+use super::Cluster;
 use leasehold_actors::sighting::{MoveStep, Observation};
 use leasehold_backend::Clock;
 use leasehold_core::ids::NodeId;
@@ -71,26 +71,26 @@ pub(super) struct Ledger {
 impl Cluster {
     /// Returns the violations so far.
     pub fn found(&self) -> Vec<String> {
-        lock(&self.ledger).found.clone()
+        self.ledger.lock().found.clone()
     }
 
     /// Returns the faults and moves so far, line by line.
     pub fn take_trace(&self) -> String {
-        std::mem::take(&mut lock(&self.ledger).trace)
+        std::mem::take(&mut self.ledger.lock().trace)
     }
 
     pub(super) fn trace(&self, line: fmt::Arguments<'_>) {
-        writeln!(lock(&self.ledger).trace, "{:?} {line}", self.clock.monotonic()).expect("writing to a string");
+        writeln!(self.ledger.lock().trace, "{:?} {line}", self.clock.monotonic()).expect("writing to a string");
     }
 
     /// Counts a fault or a planned event.
     pub(super) fn note(&self, kind: &'static str, detail: &str) {
-        *lock(&self.ledger).faults.entry(kind).or_default() += 1;
+        *self.ledger.lock().faults.entry(kind).or_default() += 1;
         self.trace(format_args!("{kind} {detail}"));
     }
 
     pub(super) fn violate(&self, invariant: Invariant, found: &str) {
-        let mut ledger = lock(&self.ledger);
+        let mut ledger = self.ledger.lock();
         if ledger.found.len() < KEPT_MAX {
             ledger.found.push(invariant.broken(&format!("at {:?} {found}", self.now())));
         }
@@ -98,7 +98,7 @@ impl Cluster {
 
     /// Returns true if all events since a time were planned ones.
     pub(super) fn is_planned_since(&self, began: Duration) -> bool {
-        lock(&self.ledger).planned_since.is_some_and(|since| since <= began)
+        self.ledger.lock().planned_since.is_some_and(|since| since <= began)
     }
 
     /// Notes the error of a call, which is a violation unless a fault has met the call.
@@ -111,7 +111,7 @@ impl Cluster {
 
     /// Notes a change of members or links, which all nodes see within a time.
     pub(super) fn unsettle(&self, within: Duration) {
-        let mut ledger = lock(&self.ledger);
+        let mut ledger = self.ledger.lock();
         ledger.balanced.clear();
         ledger.seen_at = ledger.seen_at.max(self.now() + within);
     }
@@ -120,15 +120,15 @@ impl Cluster {
     pub(super) fn sight(self: &Arc<Self>, sighting: Observation) {
         match sighting {
             Observation::Decided(node, partition, epoch) => {
-                let first = *lock(&self.ledger).deciders.entry((partition, epoch)).or_insert(Some(node));
+                let first = *self.ledger.lock().deciders.entry((partition, epoch)).or_insert(Some(node));
                 if first != Some(node) {
                     let found = format!("{node} decides in epoch {epoch} of {partition}, which belongs to {first:?}");
                     self.violate(Invariant::OneDecider, &found);
                 }
             }
-            Observation::GaveUp(partition, epoch) => _ = lock(&self.ledger).deciders.insert((partition, epoch), None),
+            Observation::GaveUp(partition, epoch) => _ = self.ledger.lock().deciders.insert((partition, epoch), None),
             Observation::Planned(partitions, balances) => {
-                let mut ledger = lock(&self.ledger);
+                let mut ledger = self.ledger.lock();
                 ledger.balancing.retain(|partition| !partitions.contains(partition));
                 for partition in partitions {
                     ledger.balancing.extend(balances.then_some(partition));
@@ -161,7 +161,7 @@ impl Cluster {
             self.violate(Invariant::OneDecider, &format!("{partition} is taken while its giver serves it"));
         }
         // In a storm, faults of the store end lives at any time.
-        let (is_stormy, mut ledger) = (lock(&self.weather).is_stormy, lock(&self.ledger));
+        let (is_stormy, mut ledger) = (self.weather.lock().is_stormy, self.ledger.lock());
         let counts = !is_stormy && self.now() >= ledger.seen_at && ledger.balancing.contains(&partition);
         // A step of the store's clock ends lives too. A receiver with a new identity is another member.
         let is_second = counts && ledger.balanced.insert(partition, receiver) == Some(giver);

@@ -27,10 +27,11 @@ use leasehold_core::ids::NodeId;
 use leasehold_link::Pipes;
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use ledger::Ledger;
+use parking_lot::Mutex;
 use process::Process;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use weather::Weather;
 
@@ -74,10 +75,6 @@ struct Nodes {
     wanted: usize,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Cluster {
     /// Returns a cluster whose nodes start with [`Self::revive`].
     pub fn new(
@@ -104,7 +101,7 @@ impl Cluster {
             weather: Mutex::default(),
             ledger: Mutex::default(),
         });
-        lock(&cluster.nodes).wanted = cluster.any(&[NODES_MIN, NODES_MIN, 3, 3, 3, 4, NODES_MAX]).unwrap_or(NODES_MIN);
+        cluster.nodes.lock().wanted = cluster.any(&[NODES_MIN, NODES_MIN, 3, 3, 3, 4, NODES_MAX]).unwrap_or(NODES_MIN);
         cluster
     }
 
@@ -121,7 +118,7 @@ impl Cluster {
     }
 
     fn living(&self) -> Vec<Arc<Process>> {
-        lock(&self.nodes).all.iter().filter(|process| !process.gone.is_cancelled()).cloned().collect()
+        self.nodes.lock().all.iter().filter(|process| !process.gone.is_cancelled()).cloned().collect()
     }
 
     /// Lists the processes that take calls.
@@ -148,13 +145,13 @@ impl Cluster {
 
     /// Counts the processes that have started.
     pub fn lives(&self) -> usize {
-        lock(&self.nodes).all.iter().filter(|process| process.engine.get().is_some()).count()
+        self.nodes.lock().all.iter().filter(|process| process.engine.get().is_some()).count()
     }
 
     /// Returns the faults by kind.
     pub fn faults(&self) -> BTreeMap<&'static str, u64> {
-        let mut faults = lock(&self.ledger).faults.clone();
-        for (kind, count) in lock(&self.nodes).all.iter().flat_map(|process| process.backend.faults().injected()) {
+        let mut faults = self.ledger.lock().faults.clone();
+        for (kind, count) in self.nodes.lock().all.iter().flat_map(|process| process.backend.faults().injected()) {
             *faults.entry(kind).or_default() += count;
         }
         faults
@@ -163,7 +160,7 @@ impl Cluster {
     /// Starts the processes that are missing.
     pub fn revive(self: &Arc<Self>) {
         let staying = self.living().iter().filter(|process| !process.is_leaving()).count();
-        let wanted = lock(&self.nodes).wanted;
+        let wanted = self.nodes.lock().wanted;
         (staying..wanted).for_each(|_| self.start());
     }
 
@@ -198,7 +195,7 @@ impl Cluster {
                 cluster.sight(sighting);
             }
         }));
-        lock(&self.nodes).all.push(process.clone());
+        self.nodes.lock().all.push(process.clone());
         self.apply_rates();
         self.trace(format_args!("{} starts", process.address));
         self.unsettle(NEWS_TIME);
@@ -233,7 +230,7 @@ impl Cluster {
     fn crash(&self, process: &Process) {
         if process.end(&self.pipes) {
             self.trace(format_args!("{} crashes", process.address));
-            lock(&self.ledger).crashed_at = Some(self.now());
+            self.ledger.lock().crashed_at = Some(self.now());
             self.unsettle(NODE_LEASE + NEWS_TIME);
         }
     }
@@ -245,7 +242,7 @@ impl Cluster {
 
     /// Ends all processes and all weather.
     pub fn end_all(&self) {
-        lock(&self.weather).over.cancel();
+        self.weather.lock().over.cancel();
         self.living().iter().for_each(|process| self.crash(process));
     }
 

@@ -1,14 +1,14 @@
 //! One process of a cluster, with a clock and a connection to the store that can stand still.
 
-use super::lock;
 use leasehold_actors::EngineHandle;
 use leasehold_backend::{Clock, ManualClock, Sleep};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use leasehold_link::Pipes;
 use leasehold_memory::{MemoryBackend, MemoryStore};
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -89,7 +89,7 @@ impl Process {
 
     /// Stops its timers, its links and its calls to the store, as SIGSTOP does.
     pub fn freeze(&self, pipes: &Pipes, until: Duration) {
-        *lock(&self.thaws_at) = until;
+        *self.thaws_at.lock() = until;
         self.clock.stand(true);
         self.backend.freeze();
         pipes.freeze(&self.address);

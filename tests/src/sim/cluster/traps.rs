@@ -1,7 +1,7 @@
 //! Causes a fault at an exact step of a move.
 
+use super::Cluster;
 use super::process::Process;
-use super::{Cluster, lock};
 use leasehold_actors::sighting::MoveStep;
 use std::sync::Arc;
 
@@ -44,13 +44,13 @@ impl Cluster {
     }
 
     fn set_trap(self: &Arc<Self>, step: MoveStep, trap: Trap) {
-        lock(&self.weather).trap = Some((step, trap));
+        self.weather.lock().trap = Some((step, trap));
         self.drain();
     }
 
     pub(super) fn spring(self: &Arc<Self>, step: MoveStep, ends: &[Option<Arc<Process>>; 2]) {
         let [Some(giver), Some(receiver)] = ends else { return };
-        let Some((_, trap)) = lock(&self.weather).trap.take_if(|(awaited, _)| *awaited == step) else { return };
+        let Some((_, trap)) = self.weather.lock().trap.take_if(|(awaited, _)| *awaited == step) else { return };
         match trap {
             Trap::Crash(side, name) => {
                 let victim = [giver, receiver][side];

@@ -2,7 +2,7 @@
 
 use super::process::Process;
 use super::traps::Trap;
-use super::{Cluster, NEWS_TIME, NODE_LEASE, NODES_MAX, NODES_MIN, lock};
+use super::{Cluster, NEWS_TIME, NODE_LEASE, NODES_MAX, NODES_MIN};
 use futures::FutureExt;
 use leasehold_actors::cluster::PlacementOverrides;
 use leasehold_actors::cluster::placement::RULE;
@@ -72,11 +72,11 @@ pub(super) struct Weather {
 impl Cluster {
     /// Lets the store fail at these rates, and causes an event every few seconds.
     pub fn storm(self: &Arc<Self>, rates: Rates) {
-        lock(&self.ledger).planned_since = None;
-        let (cluster, mut weather) = (self.clone(), lock(&self.weather));
+        self.ledger.lock().planned_since = None;
+        let (cluster, mut weather) = (self.clone(), self.weather.lock());
         (weather.rates, weather.is_stormy) = (rates, true);
         tokio::spawn(weather.over.clone().run_until_cancelled_owned(async move {
-            while !lock(&cluster.weather).over.is_cancelled() {
+            while !cluster.weather.lock().over.is_cancelled() {
                 let pause = Duration::from_millis(200 + cluster.below(3000));
                 cluster.clock.sleep(pause).await; // tidy: sleep because time is virtual
                 cluster.revive();
@@ -105,7 +105,7 @@ impl Cluster {
 
     /// Ends a fault after a time, or with the storm.
     fn later(self: &Arc<Self>, ms: u64, end: impl FnOnce(&Self) + Send + 'static) {
-        let (cluster, over) = (self.clone(), lock(&self.weather).over.clone());
+        let (cluster, over) = (self.clone(), self.weather.lock().over.clone());
         let time = self.clock.sleep(Duration::from_millis(ms)); // tidy: sleep because time is virtual
         tokio::spawn(async move {
             over.run_until_cancelled(time).await;
@@ -114,7 +114,7 @@ impl Cluster {
     }
 
     pub(super) fn apply_rates(&self) {
-        let weather = lock(&self.weather);
+        let weather = self.weather.lock();
         for process in self.living() {
             process
                 .backend
@@ -130,7 +130,7 @@ impl Cluster {
             .iter()
             .filter(|process| process.clock.stands())
             .for_each(|process| self.pipes.freeze(&process.address));
-        let (latency_ms, addresses) = (lock(&self.weather).latency_ms, 0..2 * NODES_MAX);
+        let (latency_ms, addresses) = (self.weather.lock().latency_ms, 0..2 * NODES_MAX);
         for from in addresses.clone().filter(|_| latency_ms > 0) {
             addresses
                 .clone()
@@ -183,7 +183,7 @@ impl Cluster {
     /// Holds back one node's calls to the store. Its links go on.
     pub(super) fn hang_store(self: &Arc<Self>, kind: &'static str, process: Arc<Process>, ms: u64) {
         self.note(kind, &format!("{} for {ms} ms", process.address));
-        let mut weather = lock(&self.weather);
+        let mut weather = self.weather.lock();
         weather.hangs_until = weather.hangs_until.max(self.now() + Duration::from_millis(ms));
         drop(weather);
         process.backend.freeze();
@@ -196,22 +196,22 @@ impl Cluster {
 
     /// Lets the store refuse every call for longer than the lease.
     fn lose_store(self: &Arc<Self>) {
-        if std::mem::replace(&mut lock(&self.weather).is_store_gone, true) {
+        if std::mem::replace(&mut self.weather.lock().is_store_gone, true) {
             return;
         }
         let ms = NODE_LEASE.as_millis() as u64 + 100 + self.below(1500);
         self.note("store_gone", &format!("for {ms} ms"));
         self.apply_rates();
         self.later(ms, |cluster| {
-            lock(&cluster.weather).is_store_gone = false;
+            cluster.weather.lock().is_store_gone = false;
             cluster.apply_rates();
         });
     }
 
     /// Adds a node, unless the cluster is full.
     pub(super) fn join(self: &Arc<Self>) {
-        if lock(&self.nodes).wanted < NODES_MAX {
-            lock(&self.nodes).wanted += 1;
+        if self.nodes.lock().wanted < NODES_MAX {
+            self.nodes.lock().wanted += 1;
             self.note("node_joins", "");
             self.revive();
         }
@@ -222,8 +222,8 @@ impl Cluster {
         let open = self.open();
         let Some(process) = self.any(&open).filter(|_| open.len() > 1) else { return };
         self.leave(process);
-        let wanted = lock(&self.nodes).wanted;
-        lock(&self.nodes).wanted = (wanted - 1).max(NODES_MIN);
+        let wanted = self.nodes.lock().wanted;
+        self.nodes.lock().wanted = (wanted - 1).max(NODES_MIN);
         self.revive();
     }
 
@@ -232,11 +232,11 @@ impl Cluster {
         let mut owners = self.open();
         owners.retain(|process| process.engine.get().is_some_and(|at| !at.router().routes().served().is_empty()));
         let Some(process) = self.any(&owners) else { return };
-        if !std::mem::replace(&mut lock(&self.weather).is_draining, true) {
+        if !std::mem::replace(&mut self.weather.lock().is_draining, true) {
             self.note("node_drained", &process.address);
             self.wish_drained(process.node());
             self.later(DRAIN_MS, |cluster| {
-                lock(&cluster.weather).is_draining = false;
+                cluster.weather.lock().is_draining = false;
                 cluster.wish_drained(None);
             });
         }

@@ -7,8 +7,9 @@ use leasehold_backend::{Clock, ManualClock};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_generators::Dice;
 use leasehold_memory::MemoryBackend;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The most violations that are kept of a seed.
@@ -47,12 +48,12 @@ impl Ledger {
     }
 
     pub fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 
     /// Returns a random number below `count`.
     pub fn below(&self, count: u64) -> u64 {
-        self.dice.lock().unwrap_or_else(PoisonError::into_inner).below(count)
+        self.dice.lock().below(count)
     }
 
     /// Returns a number above all earlier ones.

@@ -2,10 +2,10 @@
 
 use super::actor::{KEYS, SINGLETON, UNWATCHED};
 use crate::sim::Outcome;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -76,22 +76,18 @@ impl History {
         Self { began: Instant::now(), events: Mutex::default() }
     }
 
-    fn events(&self) -> MutexGuard<'_, Vec<(Duration, Event)>> {
-        self.events.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn note(&self, event: Event) {
-        self.events().push((self.began.elapsed(), event));
+        self.events.lock().push((self.began.elapsed(), event));
     }
 
     /// Records a start, and returns the instance's number.
     pub fn start(&self, key: &'static str, node: usize, fence: u64) -> u64 {
         self.note(Event::Started { key, node, fence });
-        self.events().len() as u64 - 1
+        self.events.lock().len() as u64 - 1
     }
 
     pub fn judge(&self, outcome: &mut Outcome, is_clustered: bool) {
-        let events = self.events();
+        let events = self.events.lock();
         for (at, event) in events.iter() {
             writeln!(outcome.trace, "{} {event:?}", at.as_millis()).expect("a string has room");
         }

@@ -8,9 +8,10 @@ use leasehold_backend::{Clock, ManualClock};
 use leasehold_contract::ClaimedExecution;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// The time by which a node may misjudge the store's clock.
 const TOLERANCE_MS: u64 = 500;
@@ -99,7 +100,7 @@ impl Account {
     }
 
     pub fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+        self.book.lock()
     }
 
     pub fn trace(&self, line: fmt::Arguments<'_>) {

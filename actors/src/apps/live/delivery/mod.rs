@@ -31,14 +31,14 @@ use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::{Subscribe, ToActor};
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use crate::write::router::unserved;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::partition::{Partition, PartitionFamily};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tracing::{Instrument, Span};
 
@@ -233,12 +233,12 @@ impl Target {
         // Holds the message while it has certainly not started.
         let unsent = &Mutex::new(message);
         let once = |peer: Option<Arc<Peer>>| async move {
-            let mut message = lock(unsent).take();
+            let mut message = unsent.lock().take();
             let answer = match peer {
                 Some(peer) => Box::pin(self.deliver_at(&peer, &mut message, mode)).await,
                 None => self.deliver_here(engine, &mut message, mode).await,
             };
-            **lock(unsent) = message;
+            **unsent.lock() = message;
             answer
         };
         let retrying = async {
@@ -255,7 +255,7 @@ impl Target {
                 let pause = (waited / 30).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
                 // Stopping early gives the caller the cause, and not a timeout that leaves the outcome open.
                 let last_try = (timeout / 10).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
-                let may_retry = self.may_retry(engine, &error, mode, lock(unsent).as_mut());
+                let may_retry = self.may_retry(engine, &error, mode, unsent.lock().as_mut());
                 if waited + pause + last_try >= timeout || !may_retry {
                     return Err(error);
                 }
@@ -274,7 +274,7 @@ impl Target {
             biased;
             answer = retrying => answer,
             () = expired => {
-                Err(if lock(unsent).is_some() { unserved(partition) } else { timed_out(mode, timeout) })
+                Err(if unsent.lock().is_some() { unserved(partition) } else { timed_out(mode, timeout) })
             }
         }
     }

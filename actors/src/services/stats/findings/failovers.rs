@@ -9,7 +9,6 @@ use super::{OP, Scope};
 use crate::engine::EngineHandle;
 use crate::env::incidents::{Incidents, LostCommits, ReplicaLag};
 use crate::services::steps::stranded::waiting_parent;
-use crate::shared::meters::lock;
 use futures::future::try_join_all;
 use leasehold_backend::urgency;
 use leasehold_contract::{EngineResult, Finding, FindingPage, Severity};
@@ -54,7 +53,7 @@ pub(super) async fn update_metric(engine: &EngineHandle) {
     match urgency::needed(Incidents::read(&*env.backend)).await {
         Ok(incidents) => {
             let times = listed(&incidents.losses, env.time.now()).map(|loss| Rfc3339(loss.noticed_at).to_string());
-            *lock(&env.meters.commit_losses) = times.collect();
+            *env.meters.commit_losses.lock() = times.collect();
         }
         Err(error) => env.store_health.note(&error),
     }

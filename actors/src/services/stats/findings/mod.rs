@@ -72,7 +72,6 @@ pub(crate) mod waits;
 mod wording;
 
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use futures::future::{BoxFuture, FutureExt, join_all};
 use leasehold_backend::urgency;
 use leasehold_contract::{EngineResult, EngineStats, Finding, FindingPage, ListFindings, ReadStats, Severity};
@@ -290,7 +289,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
                     *counts.entry(labels(&engine, &found)).or_default() += found.count;
                 }
             }
-            *lock(&meters.findings) = counts;
+            *meters.findings.lock() = counts;
             failovers::update_metric(&engine).await;
             clock.sleep(REST).await;
         }

@@ -11,8 +11,8 @@
 use super::Scope;
 use super::wording::{counted, finding, rough};
 use crate::engine::{EngineHandle, remote_calls};
+use crate::shared::meters::Histogram;
 use crate::shared::meters::runs::{KindKey, OpenRun, usual_ms};
-use crate::shared::meters::{Histogram, lock};
 use leasehold_contract::{EngineResult, Finding, FindingPage, ListFindings, Severity};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ pub(crate) fn runs_here(engine: &EngineHandle, args: &ListFindings) -> Vec<OpenR
     let mut runs = Vec::new();
     for tally in engine.env.meters.tallies().values() {
         let room = RUNS_MAX - runs.len();
-        runs.extend(lock(tally).inventory.runs.silent_for(OVERDUE_MIN_MS, now).filter(is_wanted).take(room));
+        runs.extend(tally.lock().inventory.runs.silent_for(OVERDUE_MIN_MS, now).filter(is_wanted).take(room));
     }
     runs
 }

@@ -7,7 +7,6 @@
 use super::wait_messages::{self, Verdict};
 use super::{OP, Scope};
 use crate::engine::{EngineHandle, remote_calls};
-use crate::shared::meters::lock;
 use crate::shared::meters::waits::{Backlog, Class};
 use leasehold_contract::{EngineResult, FindingPage, ListFindings};
 use leasehold_core::explain::{Cause, Offer, lack_of_workers, lane_stop};
@@ -38,7 +37,7 @@ pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Vec<(Class, Ba
     let now = engine.env.time.now();
     let mut sums = BTreeMap::<_, Backlog>::new();
     for tally in engine.env.meters.tallies().values() {
-        for (class, backlog) in lock(tally).inventory.waits.classes(args.namespace.as_ref(), now) {
+        for (class, backlog) in tally.lock().inventory.waits.classes(args.namespace.as_ref(), now) {
             if sums.len() == CLASSES_MAX {
                 break;
             }

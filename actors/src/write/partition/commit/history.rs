@@ -8,7 +8,6 @@
 
 use super::pending_metrics::PendingMetrics;
 use crate::env::Env;
-use crate::shared::meters::lock;
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::record::{Kinded, Named, Record};
 use leasehold_core::retention::EndedCounts;
@@ -63,7 +62,7 @@ impl History {
 
     /// Returns a change that advances the cutoff to now, at most once per round. The caller must stage it.
     pub fn renew(&mut self, env: &Env, metrics: &PendingMetrics, now: TimestampMs) -> Option<Change> {
-        let mut tally = lock(&metrics.tally);
+        let mut tally = metrics.tally.lock();
         let own = std::mem::take(&mut tally.inventory.new_ends);
         let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
         let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));

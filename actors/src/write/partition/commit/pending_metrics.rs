@@ -5,7 +5,7 @@
 
 use crate::env::Env;
 use crate::shared::meters::table::Metric;
-use crate::shared::meters::{CensusCursor, Note, SharedTally, Tally, lock};
+use crate::shared::meters::{CensusCursor, Note, SharedTally, Tally};
 use crate::write::messages::Submit;
 use leasehold_backend::Taken;
 use leasehold_core::command::schedules::ScheduleFired;
@@ -99,14 +99,14 @@ impl PendingMetrics {
         let entries = note(&submit.command, outcome).map(Entry::Note).into_iter().chain(fired(outcome)).chain([answer]);
         match commit {
             Some(commit) => self.staged.extend(entries.map(|entry| (commit, entry))),
-            None => count(&self.env, &mut lock(&self.tally), entries),
+            None => count(&self.env, &mut self.tally.lock(), entries),
         }
     }
 
     /// Counts the entries up to a commit. This runs before the responses are sent, so a caller sees its own change.
     pub fn durable(&mut self, commit: u64) {
         let entries = self.staged.extract_if(.., |(of, _)| *of <= commit).map(|(_, entry)| entry);
-        count(&self.env, &mut lock(&self.tally), entries);
+        count(&self.env, &mut self.tally.lock(), entries);
         if self.staged.is_empty() {
             self.staged.shrink_to(RETAINED_CAPACITY);
         }
@@ -133,7 +133,7 @@ impl PendingMetrics {
         for (old, new, _) in self.changes().rev() {
             durable.extend(old.as_ref().or(new.as_ref()).map(|execution| (execution.id.uuid(), old.clone())));
         }
-        lock(&self.tally).inventory.finish_page(page, edge, durable);
+        self.tally.lock().inventory.finish_page(page, edge, durable);
     }
 }
 

@@ -90,7 +90,7 @@ impl State {
         let reconcilers = &mut self.reconcilers;
         // Update the metric for the age of the oldest undelivered post.
         if let Some(outbox) = self.generation.work.outbox.if_changed() {
-            crate::shared::meters::lock(&self.commit.metrics.tally).oldest_post = outbox.oldest_post();
+            self.commit.metrics.tally.lock().oldest_post = outbox.oldest_post();
         }
 
         // Hold a receiver of `env.outbound` while work for other partitions is pending. That lets a test wait until no

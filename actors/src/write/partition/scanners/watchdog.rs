@@ -9,7 +9,7 @@
 //! and `no_timer` cover only the part of a backlog that the node has loaded into memory. The settings
 //! `node.ready_window` and `node.due_window` limit how much that is.
 
-use crate::shared::meters::{is_leased, is_queued, lock};
+use crate::shared::meters::{is_leased, is_queued};
 use crate::write::partition::state::State;
 use leasehold_core::index::stored_due;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +45,7 @@ impl State {
 
     /// Returns the number of executions missing from the ready queues, and the number missing a timer.
     fn unindexed(&self) -> (u64, u64) {
-        let tally = lock(&self.commit.metrics.tally);
+        let tally = self.commit.metrics.tally.lock();
         // The counts are not reliable until all stored executions have been counted.
         if !tally.inventory.is_exact() {
             return (0, 0);

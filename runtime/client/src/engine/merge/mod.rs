@@ -18,7 +18,8 @@ use crate::overload::is_busy;
 use creates::Creates;
 use futures::future::{BoxFuture, join_all};
 use leasehold_contract::{ActorMessage, EngineError, EngineResult, SEND_ITEMS_MAX, SendToActor, SentToActor};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// The approximate size of the JSON of a create or a message, without its payload and policy.
@@ -107,7 +108,7 @@ impl<T: Mergeable> Queue<T> {
     }
 
     fn calls(&self) -> MutexGuard<'_, Vec<Pending<T>>> {
-        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
+        self.calls.lock()
     }
 
     /// Returns true if the call is the first in the queue.

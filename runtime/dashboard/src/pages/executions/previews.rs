@@ -10,8 +10,8 @@ use leasehold_core::envelope;
 use leasehold_core::erasure::ERASED_TAG;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 /// The maximum length of a preview, in characters.
 const PREVIEW_CHARS_MAX: usize = 120;
@@ -96,7 +96,7 @@ impl Previews {
 
         let empty = async { Ok(Mutex::new(BTreeMap::<Key, Preview>::new())) };
         let shared = cx.cached("previews", CACHE_MS, empty).await.ok()?;
-        let cache = || shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = || shared.lock();
         let mut previews: BTreeMap<_, _> =
             rows.iter().filter_map(|row| Some((key(row), cache().get(&key(row))?.clone()))).collect();
 

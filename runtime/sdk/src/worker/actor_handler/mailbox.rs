@@ -3,7 +3,6 @@
 //! A [`Receipt`] says whether the actor took a message. Where receipts are unavailable, the order of the tasks decides:
 //! an actor works on one message at a time, so the oldest unanswered task is the suspect.
 
-use super::lock;
 use super::receipt::Receipt;
 use leasehold_actors::fleet::HandlerOutcome;
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, ActorStatus, SupervisionEvent};
@@ -116,7 +115,7 @@ pub(super) async fn deliver(actor: ActorCell, cast: Cast<'_>, mut reply: oneshot
     let mailbox = Mailbox::of(&actor);
     let (unanswered, is_unanswered) = oneshot::channel();
     let (receipt, previous) = {
-        let mut latest = lock(&mailbox.latest);
+        let mut latest = mailbox.latest.lock();
         let (None, receipt) = Receipt::attach(cast) else { return Ended::NotReceived };
         (receipt, latest.replace(is_unanswered))
     };

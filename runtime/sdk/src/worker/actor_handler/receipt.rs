@@ -4,7 +4,6 @@
 //! the actor handles the message. So the message is sent under a private subscriber, whose span records that it was
 //! entered, and enters the sender's real span.
 
-use super::lock;
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -76,7 +75,7 @@ impl Observer {
     }
 
     fn receipt(&self, id: &Id) -> Option<Arc<Receipt>> {
-        lock(&self.receipts).get(id).cloned()
+        self.receipts.lock().get(id).cloned()
     }
 }
 
@@ -85,7 +84,7 @@ impl Subscriber for Observer {
     fn current_span(&self) -> Current {
         let Some(receipt) = SENDING.take() else { return Current::none() };
         let id = self.next_id();
-        lock(&self.receipts).insert(id.clone(), receipt);
+        self.receipts.lock().insert(id.clone(), receipt);
         Current::new(id, &METADATA)
     }
 
@@ -105,7 +104,7 @@ impl Subscriber for Observer {
 
     fn try_close(&self, id: Id) -> bool {
         // The sender's span closes outside the lock.
-        let receipt = lock(&self.receipts).remove(&id);
+        let receipt = self.receipts.lock().remove(&id);
         receipt.is_some()
     }
 

@@ -22,7 +22,7 @@ from functools import partial
 from .. import _tracing
 from .._once import Once
 from .._transport import is_outage
-from .._values import Json, ms
+from .._values import Json
 from ..actors.state import Unreadable
 from ..errors import CodecError, Delay, LeaseholdError, Permanent, Refused
 from ..steps.bugs import is_deliberate, is_uncaught_step_bug
@@ -33,7 +33,7 @@ from ..steps.journal import Journal
 from ..steps.state import RunState, Settings
 from ..task import Backoff, OnBug
 from . import coding, failures
-from .catalogue import UnknownKinds, check_terms
+from .catalogue import check_terms, decline
 from .child_bugs import is_bug_of_child, is_unstorable, park_child
 from .handler import Handler, Middleware, Undecodable
 from .lease import Lease, LeaseLost, is_for_content
@@ -66,7 +66,7 @@ def _awaits_carried(error: BaseException) -> bool:
 def _has_steps(run: RunState) -> bool:
     """Returns true if the workflow has begun a step, in this run or an earlier one."""
     # A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
-    has_waited = run.lease.has_steps_4 and run.lease.task.get("suspension", {}) is not None
+    has_waited = run.lease.task.get("suspension", {}) is not None
     return bool(has_waited or run.journal.is_begun or run.writes or run.bodies.has_late)
 
 
@@ -99,12 +99,12 @@ def _after_failure(
     failures.match_retry_on(lease, handler, error, report)
 
     # This comes first, because a task that returns to the queue must forget no step.
-    if lease.excuses_failure and failures.is_retryable(lease, handler, report):
+    if lease.excuses_failure and failures.is_retryable(lease, report):
         text = "returning %s to the queue, because it failed just after the signal to stop: %s"
         lease.log.warning(text, lease.id, error, exc_info=error)
         return GIVE_BACK
 
-    if run and (cause := _reason_to_park(run, error, report, is_retried=failures.is_retried(lease, handler, report))):
+    if run and (cause := _reason_to_park(run, error, report, is_retried=failures.is_retried(lease, report))):
         failures.log_failure(lease, report, is_last=False)
         run.end(cause)
     elif run:
@@ -145,7 +145,6 @@ class Attempts:
     is_closed: bool = field(default=False, init=False)
     """True once the worker has ended, and reports nothing more."""
     starts: Starts = field(default_factory=Starts)
-    _unknown: UnknownKinds = field(default_factory=UnknownKinds)
     _delayed_on: Once = field(default_factory=Once)
     """The failed steps after which a handler has already raised `Delay` once."""
     _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
@@ -159,8 +158,7 @@ class Attempts:
             report = await self._run_in_slot(lease, turn, is_late=is_late)
             free_slot()
             if report and report.operation == "fail":
-                handler = self.handlers.get(lease.task["execution_kind"])
-                failures.log_failure(lease, report, is_last=not failures.is_retried(lease, handler, report))
+                failures.log_failure(lease, report, is_last=not failures.is_retried(lease, report))
 
             # The slot is already free, so a slow report does not delay the next handler.
             if report is UNSTARTED and not lease.is_lost:
@@ -209,11 +207,12 @@ class Attempts:
         """Decodes the task, loads its journal if it needs one, and runs its handler."""
         kind, steps = lease.task["execution_kind"], lease.task.get("steps")
         if not (handler := self.handlers.get(kind)):
-            return await self._unknown.decline(lease)
+            await decline(lease)
+            return None
         check_terms(lease, handler)
         takes_steps = handler.takes_steps
         if takes_steps and not steps:
-            return later(lease, "the server is too old for steps; upgrade all nodes, and run `leasehold migrate`")
+            return later(lease, "the server cannot read the journal; run `leasehold doctor --deep`")
         try:
             await coding.open_task(lease)
             journal = await self.cache.take(lease) if steps and (takes_steps or steps["length"]) else None
@@ -270,7 +269,7 @@ class Attempts:
             return GIVE_BACK
 
         has_bug = report.error and self._parks_on_bug(handler) and is_bug_of_child(lease, report.error)
-        if has_bug and not failures.is_retried(lease, handler, report):
+        if has_bug and not failures.is_retried(lease, report):
             return await park_child(lease, report, self.settings)
         return report
 
@@ -280,9 +279,6 @@ class Attempts:
         parks_on_bug = self._parks_on_bug(handler)
         is_patient = lease.terms.get("is_undo") or lease.mailbox.get("on_failure") == "pause"
         defaults = (PATIENT_STEPS if is_patient else {}) | self.step_defaults
-        # An older server does not send the execution's timeout, so use the one that the handler declares.
-        if not lease.terms and (timeout := handler.options.get("timeout")):
-            lease.timeout_at = lease.claimed_at + ms(timeout, "timeout")
         if lease.task["attempt_index"] > 0:
             lease.frames.void_labels = journal.void_labels()
 
@@ -392,18 +388,15 @@ class Attempts:
             # The API key may not be allowed to send the method's messages or to write the state. Each further run would
             # be rejected too, so the task fails.
             is_beyond_key = is_finish and (is_for_content(refusal) or refusal.code == "scope_missing")
-            if report.operation == "fail" or is_outage(refusal) or (refusal.status in (401, 403) and not is_beyond_key):
+            is_denied = refusal.status in (401, 403) and not is_beyond_key
+            if report.operation in ("fail", "give_back") or is_outage(refusal) or is_denied:
                 raise
 
             # A follower may be the cause, so the first message gets another chance alone.
             if is_finish and len(report.arguments["messages"]) > 1:
                 return False
-            if report.operation == "give_back":
-                # An older server lacks that call.
-                await lease.call("delay", {"delay_until": lease.claimed_at})
-            else:
-                reason = f"the server rejected the {report.operation} request: {refusal}"
-                failure = failed(Permanent(reason, category="handler_result"))
-                failures.log_failure(lease, failure, is_last=True)
-                await self._report(lease, failure)
+            reason = f"the server rejected the {report.operation} request: {refusal}"
+            failure = failed(Permanent(reason, category="handler_result"))
+            failures.log_failure(lease, failure, is_last=True)
+            await self._report(lease, failure)
         return True

@@ -1,10 +1,8 @@
 """Merges a worker's concurrent calls into few requests.
 
 `Batcher.call` queues a call. `_gather` waits until the event loop stops producing further calls, and splits the queue
-into requests. Each uses the compact `exchange` route if it can, and otherwise the `batch` route.
-
-A busy worker would otherwise send one HTTP request for each completion, step and poll. A poll's *prefetch* is the
-number of tasks that it claims ahead of free slots.
+into requests for the `exchange` route. A busy worker would otherwise send one HTTP request for each completion, step
+and poll.
 """
 
 from __future__ import annotations
@@ -19,8 +17,7 @@ from typing import Any
 
 from .._transport import Transport, is_outage
 from .._values import Json, loads_verbatim
-from .exchange import BeforeRetry, Calls, Exchange, answer_of, has_poll, items_of
-from .polls import refuses_prefetch
+from .exchange import BeforeRetry, exchange
 
 CALLS_MAX = 512
 
@@ -59,7 +56,7 @@ class Batcher:
     """The operations that the server accepts in a batch."""
 
     def __init__(self, transport: Transport) -> None:
-        self._transport, self._exchange = transport, Exchange(transport)
+        self._transport = transport
         self._context = copy_context()
         """The worker's own. A request must not inherit the variables of the handler whose call came first."""
         self._queue: deque[_Call] = deque()
@@ -80,19 +77,16 @@ class Batcher:
         return call.answer
 
     async def alone(self, operation: str, arguments: Json, before_retry: BeforeRetry = None) -> Any:
-        """Sends a call in a request of its own, where a poll may wait. A poll is repeated by its own loop."""
-        calls = [(operation, arguments)]
-        # The route of a single poll takes no prefetch.
-        send = self._together if "prefetch" in arguments else self._exchange.send
-        answers = await send(calls, before_retry)
-        if not answers:
-            repeat = operation != "poll_tasks"
-            return await self._transport.call(
-                operation, arguments, repeat=repeat, before_retry=before_retry, read=loads_verbatim
-            )
-        if isinstance(answers[0], Exception):
-            raise answers[0]
-        return answers[0]
+        """Sends a call in a request of its own, where a poll may wait.
+
+        Only polls and completions have a compact form. Other calls take their own routes, with their own size limits.
+        """
+        if operation in ("complete", "poll_tasks"):
+            (answer,) = await exchange(self._transport, [(operation, arguments)], before_retry)
+            return answer
+        return await self._transport.call(
+            operation, arguments, repeat=True, before_retry=before_retry, read=loads_verbatim
+        )
 
     def close(self) -> None:
         self.is_closed = True
@@ -132,16 +126,6 @@ class Batcher:
         if any(call.operation == "write_steps" for call in calls):
             self._writing = task
 
-    async def _together(self, calls: Calls, before_retry: BeforeRetry = None) -> list[Any]:
-        """Sends calls in one request, and returns a response or an error for each."""
-        if answers := await self._exchange.send(calls, before_retry):
-            return answers
-        body = {"items": items_of(calls)}
-        answer = await self._transport.call(
-            "batch", body, repeat=not has_poll(calls), before_retry=before_retry, read=loads_verbatim
-        )
-        return [answer_of(item) for item in answer["items"]]
-
     async def _send(self, calls: list[_Call]) -> None:
         def before_retry() -> None:
             for call in calls:
@@ -151,7 +135,8 @@ class Batcher:
         try:
             if len(calls) == 1:
                 return calls[0].settle(await self.alone(calls[0].operation, calls[0].arguments(), before_retry))
-            answers = await self._together([(call.operation, call.arguments()) for call in calls], before_retry)
+            together = [(call.operation, call.arguments()) for call in calls]
+            answers = await exchange(self._transport, together, before_retry)
             for call, answer in zip(calls, answers, strict=True):
                 call.settle(answer)
         except Exception as error:
@@ -159,13 +144,9 @@ class Batcher:
 
     def _after_error(self, calls: list[_Call], error: Exception) -> None:
         """Fails the calls of a request, or sends those again that the error may not concern."""
-        polls = [call for call in calls if call.operation == "poll_tasks"]
         if len(calls) == 1 or is_outage(error):
             for call in calls:
                 call.settle(error)
-        elif polls and refuses_prefetch(error):
-            polls[0].settle(error)
-            self._start([call for call in calls if call is not polls[0]])
         else:
             for call in calls:  # One malformed call spoils the request, so each gets its own answer.
                 self._start([call])

@@ -18,7 +18,7 @@ from functools import partial
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from .. import _older
+from .._pauses import doubling_pauses
 from .._values import Json, Misfit, Verbatim, decode, dumps, fitted, members_of
 from ..codec.calls import STORED, Coder, encode_request
 from ..codec.envelope import MARK
@@ -81,7 +81,8 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
         return arguments
 
     waiter = partial(_WaitingTask, lease, operation)
-    pause, actor = 0.0, lease.mailbox.get("name")
+    actor = lease.mailbox.get("name")
+    pauses, has_waited = doubling_pauses(0.05, 5), False
     while True:
         try:
             request = await encode_request(lease.codec, lease.store_id, operation, arguments, actor, waiter)
@@ -89,15 +90,17 @@ async def encoded(lease: Lease, operation: str, arguments: Json) -> Json:
             if lease.is_lost or lease.has_lapsed:
                 error._lease_call = operation
                 raise
-            if not pause:
+            if not has_waited:
                 lease.log.warning("%s is waiting for the codec: %s", lease.id, error)
                 await _show(lease, error)
         else:
-            if pause:
+            if has_waited:
                 await _show(lease, None)
             return request
+
+        has_waited = True
         with waiter().waiting():
-            await asyncio.sleep(pause := min(pause * 2 or 0.05, 5))
+            await asyncio.sleep(next(pauses))
 
 
 def _decode(lease: Lease, work: Callable[[Coder], T]) -> Awaitable[T]:
@@ -246,9 +249,5 @@ async def park(lease: Lease, error: CodecError, *, takes_steps: bool) -> bool:
 async def _show(lease: Lease, error: Exception | str | None) -> None:
     """Reports the cause of a wait, or with `None` its end, so that `leasehold explain` can show it."""
     report = str(error) if error else ""
-    try:
+    with suppress(Refused):  # The log has the cause too.
         await lease.call("progress", {"cause": "codec_failing", "message": fitted(report, 4096)})
-    except Refused as refusal:  # The log has the cause too.
-        if refusal.cause == "unknown_field":
-            with suppress(Refused):
-                await lease.call("progress", {"message": fitted(_older.codec_message(report), 4096)})

@@ -8,7 +8,7 @@ The prefetch is *earned*: it starts at 0, and grows by at most one with each tas
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from time import monotonic
 
@@ -56,10 +56,8 @@ def timing_thread(lease: Lease) -> Iterator[None]:
 
 
 class Earning:
-    def __init__(self, slots: int, is_offered: Callable[[], bool]) -> None:
+    def __init__(self, slots: int) -> None:
         self._slots = slots
-        self.is_offered = is_offered
-        """Returns true while the server is known to fill a prefetch only with tasks that may wait."""
         self._starts: dict[Lease, float] = {}
         """The time at which each running task got its slot, oldest first."""
         self.reset()
@@ -91,7 +89,7 @@ class Earning:
     @property
     def prefetch(self) -> int:
         """The number of tasks to claim ahead: about `AHEAD` seconds of work, within the limits on bytes and tasks."""
-        if self._mean_time - self._mean_handover > SLOW_FROM or not self.is_offered():
+        if self._mean_time - self._mean_handover > SLOW_FROM:
             return 0
         by_time = self._quick_slots() * AHEAD / max(self._mean_time, 1e-6)
         by_size = BYTES_MAX / max(self._mean_size, 1)

@@ -6,11 +6,8 @@ bug fix. A task's *terms* are the settings that the server sends with it, such a
 
 from __future__ import annotations
 
-from .. import _older
 from .._options import retried_as
-from .._values import Json
 from ..errors import Permanent, Transient
-from ..task import policy_of
 from .handler import Handler, Undecodable
 from .lease import Lease
 from .outcome import Report, decisive
@@ -21,11 +18,11 @@ def match_retry_on(lease: Lease, handler: Handler, error: BaseException, report:
 
     Warns if `retry_on` lists no such class.
     """
-    if report.arguments["failure_class"] != "transient" or is_retryable(lease, handler, report):
+    if report.arguments["failure_class"] != "transient" or is_retryable(lease, report):
         return
     category = report.arguments["failure_category"]
     base = retried_as(decisive(error), category, handler.options.get("retry_on", ()))
-    if base in _terms(lease, handler)["retryable_categories"]:
+    if base in lease.terms["retryable_categories"]:
         report.arguments["failure_category"] = base
     else:
         lease.warn_once(
@@ -33,25 +30,25 @@ def match_retry_on(lease: Lease, handler: Handler, error: BaseException, report:
         )
 
 
-def is_retryable(lease: Lease, handler: Handler | None, report: Report) -> bool:
+def is_retryable(lease: Lease, report: Report) -> bool:
     """Returns false for a permanent error, and for one that `retry_on` excludes."""
     failure = report.arguments
-    listed = _terms(lease, handler).get("retryable_categories")
+    listed = lease.terms.get("retryable_categories")
     # The server retries an undecodable payload whatever is listed.
     is_listed = not listed or failure["failure_category"] in listed or isinstance(report.error, Undecodable)
     return failure["failure_class"] == "transient" and is_listed
 
 
-def is_retried(lease: Lease, handler: Handler | None, report: Report) -> bool:
+def is_retried(lease: Lease, report: Report) -> bool:
     """Returns true if the error is retryable and the task has retries left."""
-    has_retries: bool = lease.task["retry_count"] < _terms(lease, handler).get("max_retries", 0)
-    return has_retries and is_retryable(lease, handler, report)
+    has_retries: bool = lease.task["retry_count"] < lease.terms["max_retries"]
+    return has_retries and is_retryable(lease, report)
 
 
 def log_failure(lease: Lease, report: Report, *, is_last: bool) -> None:
     error = report.error
     subject = lease.id, lease.task["execution_kind"], error
-    if report.arguments["failure_category"] == "deadlock" and _older.is_newer_message(lease.mailbox):
+    if report.arguments["failure_category"] == "deadlock":
         # The server runs it again, or passes the error to its asker.
         lease.log.info("%s (%s) was aborted to resolve a deadlock: %s", *subject)
     elif is_last:
@@ -59,8 +56,3 @@ def log_failure(lease: Lease, report: Report, *, is_last: bool) -> None:
     else:
         trace = None if isinstance(error, Permanent | Transient) else error
         lease.log.warning("%s (%s) failed: %s", *subject, exc_info=trace)
-
-
-def _terms(lease: Lease, handler: Handler | None) -> Json:
-    """An older server sends no terms, so the handler's own options stand in for them."""
-    return lease.terms or policy_of(handler.options if handler else {}).get("retry_policy", {})

@@ -34,7 +34,6 @@ import base64
 import itertools
 import logging
 import math
-import random
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
@@ -43,6 +42,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
 from .._once import Once
+from .._pauses import doubling_pauses
 from .._transport import advised_pause, is_outage
 from .._values import Json
 from ..codec.envelope import Codec
@@ -68,7 +68,7 @@ OVERDUE_PAUSE = 0.5
 SIGNAL_WINDOW = 5
 """The seconds after SIGTERM or SIGINT in which a handler may fail because its subprocess got the same signal."""
 
-_OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint")
+_OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget")
 """The calls that stop retrying at a lapse, because a running handler waits for them. All others are *patient*."""
 
 _OUTCOMES = ("complete", "finish_messages", "fail")
@@ -112,18 +112,11 @@ class Lease:
         # `is_decoded` becomes true once the values in `task` have passed through the codec.
         self.codec, self.is_decoded = codec, False
         self.task, self._batcher, self._log, self._warned = task, batcher, log, warned
-        self.terms: Json = task.get("terms") or {}
-        """The execution's timeout, deadline, retries and similar settings. An older server sends none."""
+        self.terms: Json = task["terms"]
+        """The execution's timeout, deadline, retries and similar settings."""
         self.mailbox: Json = task.get("actor") or {}
         """Set for an actor's message, and for a task that runs in order with others of the same key."""
         self.timeout_at: float = self.terms.get("attempt_timeout_at", math.inf)
-
-        # The version of the steps protocol that the server supports. Version 2 adds `steps.close` and `gave_up`
-        # entries, version 3 adds `undoes` and more options for children, and version 4 marks a suspension as a step.
-        steps_version = (task.get("steps") or {}).get("version") or 1
-        self.has_steps_2 = steps_version >= 2
-        self.has_steps_3 = steps_version >= 3
-        self.has_steps_4 = steps_version >= 4
 
         self.id: str = task["id"]
         self.key = str(next(_keys))
@@ -522,7 +515,7 @@ class Lease:
         self, operation: str, arguments: Json, size: int, before_retry: BeforeRetry = None, *, is_patient: bool
     ) -> Any:
         """Sends a call, with a growing pause between tries. Raises `LeaseLost` if the server rejects the lease."""
-        pause = 0.02
+        pauses = doubling_pauses(0.02, 1)
         while True:
             if operation == "renew" and self.is_renewal_paused:
                 return None
@@ -563,11 +556,10 @@ class Lease:
 
             if before_retry and operation != "renew":
                 before_retry()
-            await asyncio.sleep(max(random.uniform(pause / 2, pause), advice))
+            await asyncio.sleep(max(next(pauses), advice))
             if self._batcher.is_closed:
                 raise LeaseLost
             if self.timing and operation not in _REPORTS and not (self.reason or self.is_lost):
                 # Before the start, a retry that arrived after the limit would time out a task that never ran.
                 self.timing.waited += time.monotonic() - began
                 self.timing.check()
-            pause = min(pause * 2, 1)

@@ -30,8 +30,7 @@ async def let_go(lease: Lease, grace: float, run: RunState | None = None) -> Non
     """
     end = grace_end = time.monotonic() + grace
     pause = UNWIND_TIME
-    # A server before version 2 of the steps protocol cannot extend a workflow's lingering lease.
-    is_kept = lease.lingers and (lease.has_steps_2 or not run)
+    is_kept = lease.lingers
 
     while True:
         if lease.work:

@@ -19,7 +19,6 @@ from typing import Any
 
 from pydantic_core import to_json
 
-from .. import _older
 from .._values import Composed, Json, Verbatim, decode, present
 from ..actors.activation import Activation, Ended, current
 from ..actors.definition import Method
@@ -34,8 +33,8 @@ from .outcome import Report, failed, is_rejection
 BATCH_TIME = 0.1
 """The seconds after which no further follower starts."""
 
-ITEMS_MAX = 96
-"""The changes of reminders in one batch. An older server counts the tells too."""
+REMINDERS_MAX = 96
+"""The changes of reminders in one batch."""
 
 TELL_BYTES_MIN = 256
 """The least that the server counts for a tell."""
@@ -78,7 +77,7 @@ class MethodHandler(Handler):
 
         snapshot = json.loads(part["stored"])
         before = Stored.of(snapshot)
-        front = {"execution_id": lease.task["execution_id"], "sent_at": part.get("sent_at")}
+        front = {"execution_id": lease.task["execution_id"], "sent_at": part["sent_at"]}
         ends = [await self._end(run, front, before, partial(self._value, lease, run, middleware))]
         if self.method.is_pure:
             await _follow(run, ends, json.loads(part.get("followers", "[]")), handlers)
@@ -109,7 +108,7 @@ class MethodHandler(Handler):
 
         A misuse that the activation has recorded as its `fault` fails the message even if the method caught the error.
         """
-        activation = run.actor.activation = Activation(self.method, stored, run, message.get("sent_at"))
+        activation = run.actor.activation = Activation(self.method, stored, run, message["sent_at"])
         token = current.set(activation)
         try:
             value = await call()
@@ -150,14 +149,9 @@ def _size(run: RunState, end: Ended) -> int:
     return run.lease.codec._inline_size(len(end.message.data)) + end.tells * TELL_BYTES_MIN
 
 
-def _items(run: RunState, end: Ended) -> int:
-    """Returns what a message's outcome counts toward `ITEMS_MAX`."""
-    return end.reminders if _older.is_newer_message(run.lease.mailbox) else end.reminders + end.tells
-
-
 async def _follow(run: RunState, ends: list[Ended], followers: list[Json], handlers: Mapping[str, Handler]) -> None:
     """Appends the outcomes of followers, up to the first that must run as a front."""
-    until, items, size = time.monotonic() + BATCH_TIME, _items(run, ends[0]), _size(run, ends[0])
+    until, reminders, size = time.monotonic() + BATCH_TIME, ends[0].reminders, _size(run, ends[0])
     for follower in followers:
         handler, id = handlers.get(follower["execution_kind"]), follower["execution_id"]
         # A message that the actor has sent to itself ends the batch.
@@ -172,6 +166,8 @@ async def _follow(run: RunState, ends: list[Ended], followers: list[Json], handl
         except (Exception, SystemExit) as error:
             run.lease.log.debug("%s is left out of its batch: %r", id, error)
             return
-        if (items := items + _items(run, end)) > ITEMS_MAX or (size := size + _size(run, end)) > BYTES_MAX:
+        reminders += end.reminders
+        size += _size(run, end)
+        if reminders > REMINDERS_MAX or size > BYTES_MAX:
             return
         ends.append(end)

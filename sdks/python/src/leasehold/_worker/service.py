@@ -20,11 +20,12 @@ import os
 import secrets
 import socket
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from .._once import Once
+from .._pauses import doubling_pauses
 from .._transport import PATIENCE, Transport, advised_pause, is_outage
 from .._values import Json, present
 from ..errors import LeaseholdError
@@ -37,7 +38,7 @@ from .earning import Earning
 from .keeper import Keeper
 from .keeper_process import STALL, capped_advice
 from .lease import Lease
-from .polls import PollIds, may_have_claimed, refuses_prefetch
+from .polls import may_have_claimed, new_poll_id, repeated_poll_id
 from .retirement import Retirement
 from .schedules import Schedules
 from .slots import CREDITS_MAX, Credits, Slots, Turn
@@ -63,6 +64,9 @@ HELD_PAUSE = 0.02
 FINISH_WAIT = 0.01
 """The most seconds for which a poll waits to share a request with the report of an actor's message."""
 
+OUTAGE_PAUSES = 0.04, 1
+"""The first and the longest pause between two tries to reach the server, in seconds."""
+
 STUCK_MAX = 60
 """The seconds for which cancelled handlers may hold all slots of a worker without a supervisor."""
 
@@ -83,7 +87,6 @@ class Service:
         self._loop = asyncio.get_running_loop()
         self._batcher = Batcher(transport)
         self._instance = f"{socket.gethostname()[:64]}-{os.getpid()}-{secrets.token_hex(4)}"
-        self._poll_ids = PollIds()
 
         # Actors have slots of their own, so that handlers which wait for them cannot take all.
         self._slots = {
@@ -109,7 +112,7 @@ class Service:
         """A worker with one slot earns none, so that it always starts the most urgent task."""
         worker = self._worker
         if worker._prefetch is None and worker._slots > 1:
-            return Earning(worker._slots, lambda: self._poll_ids.takes_prefetch)
+            return Earning(worker._slots)
         return worker._prefetch or 0
 
     @property
@@ -146,7 +149,6 @@ class Service:
         self._keeper = Keeper(self._transport.servers(), *times, retirement.link if retirement else None, self._log)
 
         chores = [self._chore(self._tick()), self._chore(self._keeper.stand_in(self._batcher))]
-        chores.append(self._chore(self._poll_ids.watch_version(self._transport)))
         chores.append(self._chore(self._starts.stalls.watch()))
         try:
             if retirement:
@@ -162,11 +164,16 @@ class Service:
                     lane,
                 )
 
+            # Only the polls wait for the version, so that an outage does not hold up an application's start.
+            chores.append(check := self._chore(self._check_version()))
+
             # Declare the schedules before the first poll, so that a rejected set stops the worker before it claims
             # anything.
             schedules = Schedules(worker, self._transport)
             pause = await schedules.declare()
-            polling = [self._chore(self._poll(slots, waits=waits)) for slots in self._slots for waits in (True, False)]
+            polling = [
+                self._chore(self._poll(slots, check, waits=waits)) for slots in self._slots for waits in (True, False)
+            ]
             self._polling = polling
             chores += [*polling, self._chore(self._stay_listed()), self._chore(schedules.keep_declared(pause))]
             self._log.info("worker %s polls %s", worker.name, ", ".join(worker.lanes))
@@ -252,8 +259,35 @@ class Service:
         offer = {"worker_id": worker.name, "worker_instance_id": self._instance, "lanes": lanes}
         return present(**offer, capabilities=worker._offered(actors=has_actors) or None)
 
-    async def _poll(self, slots: Slots, *, waits: bool) -> None:
+    async def _check_version(self) -> None:
+        """Waits until the server tells its version. Raises if it is too old for this SDK."""
+        pauses, has_warned = doubling_pauses(*OUTAGE_PAUSES), False
+        while self._claims:
+            try:
+                too_old = await self._transport.version_error()
+            except LeaseholdError as error:
+                if not is_outage(error):
+                    raise
+                if not has_warned:
+                    self._log.warning("%s. The worker keeps trying", error)
+                has_warned = True
+                await self._wait_to_retry(error, pauses)
+                continue
+
+            if too_old:
+                raise too_old
+            if has_warned:
+                self._log.info("the server is reachable again")
+            return
+
+    async def _wait_to_retry(self, error: LeaseholdError, pauses: Iterator[float]) -> None:
+        advice = capped_advice(advised_pause(error), self._worker._lease_ms / 1000)
+        await asyncio.sleep(max(next(pauses), advice))
+
+    async def _poll(self, slots: Slots, version_check: asyncio.Task[None], *, waits: bool) -> None:
         """Sends one poll after another. Without `waits`, this is the second loop, which needs a backlog."""
+        await asyncio.wait([version_check])  # If it fails, the worker is stopping.
+
         room_min = 1  # The free places that the next poll needs.
         is_busy = False  # The last response suggested that more tasks are ready.
         is_full = False  # The last response used all its credits.
@@ -308,8 +342,8 @@ class Service:
 
         at_most = self._retirement.tasks_left if self._retirement else CREDITS_MAX
         slots.ask(credits, is_busy=is_busy, at_most=at_most)
-        id = self._poll_ids.first()
-        outages = 0
+        id, pauses = new_poll_id(), doubling_pauses(*OUTAGE_PAUSES)
+        is_retry = False
         stalls = self._starts.stalls
         stalled_before = 0.0
         wait_ms = 0
@@ -327,7 +361,7 @@ class Service:
 
         while self._claims:
             # A suspect waits only for a retry that may recover tasks, because its crash would cost them a reclaim.
-            if outages and self._suspects.pause and unanswered_since == math.inf:
+            if is_retry and self._suspects.pause and unanswered_since == math.inf:
                 slots.release(credits)
                 break
 
@@ -337,25 +371,20 @@ class Service:
                     batcher.call("poll_tasks", request) if joins else batcher.alone("poll_tasks", request())
                 )
             except LeaseholdError as error:
-                if credits.prefetch and refuses_prefetch(error):
-                    self._poll_ids.takes_prefetch = False
-                    slots.release(credits)
-                    return []
                 if not is_outage(error):
                     raise
 
-                if waits and not outages:
+                if waits and not is_retry:
                     self._log.warning("%s. The worker keeps trying", error)
-                outages += 1
+                is_retry = True
                 if may_have_claimed(error):
                     unanswered_since = min(unanswered_since, sent)
                 is_busy = joins = False
-                backoff = min(0.02 * 2 ** min(outages, 10), 1)
-                await asyncio.sleep(max(backoff, capped_advice(advised_pause(error), lease_ms / 1000)))
-                id = self._poll_ids.repeat(id)
+                await self._wait_to_retry(error, pauses)
+                id = repeated_poll_id(id)
                 continue
             slots.release(credits)
-            if waits and outages:
+            if waits and is_retry:
                 self._log.info("the server is reachable again")
 
             # The response may have gone unread while the loop was blocked. If it took a third of the lease, its tasks
@@ -376,7 +405,7 @@ class Service:
             self._keeper.hold(leases)
 
         admitted = list(filter(self._admits, leases))
-        turns = dict(zip(admitted, slots.enter(admitted, self._is_limited), strict=True))
+        turns = dict(zip(admitted, slots.enter(admitted, _is_limited), strict=True))
         no_slot = self._no_slot()
         if self._retirement and slots.earning:
             for turn in turns.values():
@@ -409,13 +438,6 @@ class Service:
             self._throttles[slots].note_return(lease.timing)
         slots.leave(lease)
 
-    def _is_limited(self, lease: Lease) -> bool:
-        """Returns true if a wait in this worker would break a task's rate, or use up its time."""
-        if lease.terms:
-            return any(map(lease.terms.get, ("quota_policy_id", "attempt_timeout_at", "deadline_at", "start_by")))
-        handler = self._worker._handlers.get(lease.task["execution_kind"])
-        return handler is not None and any(map(handler.options.get, ("quota", "timeout", "deadline")))
-
     async def _attempt(self, slots: Slots, lease: Lease, turn: Turn, is_late: bool) -> None:
         """Runs one claimed task to its end. An actor's message may need several turns under the same lease."""
         self.has_met_mailboxes |= bool(lease.mailbox)
@@ -423,7 +445,7 @@ class Service:
             if not await self._suspects.wait_until_alone(lease):
                 turn = self._no_slot()
             while await self.attempts.run(lease, turn, lambda: self._free_slot(slots, lease), is_late=is_late):
-                (turn,) = slots.enter([lease], self._is_limited)
+                (turn,) = slots.enter([lease], _is_limited)
         except Exception:
             lease.log.exception("cannot run %s, so its lease will expire", lease.id)
         finally:
@@ -466,6 +488,11 @@ class Service:
                     "cannot register this worker in the server's worker list, but it still runs tasks: %s", error
                 )
             await asyncio.sleep(10)
+
+
+def _is_limited(lease: Lease) -> bool:
+    """Returns true if a wait in this worker would break a task's rate, or use up its time."""
+    return any(map(lease.terms.get, ("quota_policy_id", "attempt_timeout_at", "deadline_at", "start_by")))
 
 
 def _is_stuck(lease: Lease) -> bool:

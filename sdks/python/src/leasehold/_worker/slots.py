@@ -118,7 +118,7 @@ class Slots:
             room = max(free, room if is_busy else credits.total)
         share = (self.count + self.prefetch + 1) // 2 if is_busy and self.is_large else CREDITS_MAX
         credits.total = min(max(room, 1), share, at_most, CREDITS_MAX)
-        credits.prefetch = max(credits.total - free, 0) if self.earning and self.earning.is_offered() else 0
+        credits.prefetch = max(credits.total - free, 0) if self.earning else 0
         self._polls.add(credits)
 
     def release(self, credits: Credits) -> None:

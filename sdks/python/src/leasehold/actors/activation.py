@@ -44,12 +44,12 @@ class Ended(NamedTuple):
 class Activation:
     """One call of an actor's method. Its tells, reminders and state are stored together when the method returns."""
 
-    def __init__(self, method: Method, stored: Stored, run: RunState, sent_at: int | None) -> None:
+    def __init__(self, method: Method, stored: Stored, run: RunState, sent_at: int) -> None:
         lease = run.lease
         self.method = method
         self.lease = lease
         self.address = Address(method.actor.model, lease.task["actor"]["key"])
-        self.sent_at: int = lease.mailbox["now"] if sent_at is None else sent_at
+        self.sent_at = sent_at
 
         # The defaults, such as a `uuid4`, that an earlier run of this message generated for the state.
         drawn = run.journal.records.get(DEFAULTS)

@@ -39,10 +39,7 @@ class SendOptions(MessageOptions, total=False):
     """The options of a client's message."""
 
     refuse_different: bool
-    """Raises `Refused` if the idempotency key stands for a message with another argument, lane or policy.
-
-    It needs a server of 0.4.0 or later.
-    """
+    """Raises `Refused` if the idempotency key stands for a message with another argument, lane or policy."""
     within: Any
     """A database connection, whose transaction stores the message. It is for `tell` and `submit`."""
     schema: str

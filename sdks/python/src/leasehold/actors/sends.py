@@ -30,9 +30,6 @@ GATHER_MAX = 0.02
 REQUESTS_MAX = 32
 """The requests that are open at once. It is more than for submits, because each may wait for results."""
 
-_SEVERAL_KEYS = "send_to_actor with several keys"
-"""The name under which the transport remembers that an older server takes only one key in a request."""
-
 
 class Sends(Outbox):
     """The `mailbox` of each create is its key."""
@@ -55,11 +52,10 @@ class Sends(Outbox):
                 return []
             if own.mailbox in self._busy or len(self._open) >= REQUESTS_MAX:
                 return self._waiting.setdefault(own, self._transport.io().event())
-            may_share = not self._transport.servers().lacks(_SEVERAL_KEYS)
-            if may_share and not own.is_apart and (pause := self._gather_time()):
+            if not own.is_apart and (pause := self._gather_time()):
                 return self._waiting.setdefault(own, self._transport.io().event(pause))
             creates = [create for create in self._queue if create.mailbox == own.mailbox]
-            if may_share and not creates[0].is_apart:
+            if not creates[0].is_apart:
                 creates += self._companions(creates)
             batch = self._fitting(creates)
             taken = set(batch)
@@ -113,7 +109,7 @@ class Sends(Outbox):
             for create in firsts.values():
                 self._waiting.pop(create).set()
 
-    async def _answer(self, batch: list[Create], *, repeat: bool) -> None:
+    async def _answer(self, batch: list[Create]) -> None:
         is_shared = any(one.mailbox != batch[0].mailbox for one in batch)
         await (self._answer_keys if is_shared else self._answer_key)(batch)
 
@@ -129,8 +125,6 @@ class Sends(Outbox):
             if (isinstance(error, OutcomeUnknown) and not is_unconfirmed(error)) or is_overload(error):
                 fail(batch, error)
                 return
-            if isinstance(error, Refused) and error.cause == "unknown_field" and error.field == "key":
-                self._transport.servers().note_lack(_SEVERAL_KEYS)
             for one in batch:
                 one.is_apart = True
                 one.may_be_stored |= is_unconfirmed(error)

@@ -48,7 +48,7 @@ class UnkeyedStep(Step):
 
     _run: RunState = field(repr=False, compare=False)
 
-    def key(self) -> NoReturn:
+    def idempotency_key(self) -> NoReturn:
         fault = f"the idempotency key of {self.name!r} may belong to another inner agent of an earlier try"
         reason = f"{fault}; start the agents in the same branches as before, or rename the tool to get new keys"
         _on_loop(self._run, partial(self._run.end, Misuse(reason)))
@@ -63,7 +63,7 @@ class InnerNames:
 
     def __init__(self, run: RunState, outer: Step) -> None:
         self._run = run
-        self._outer_key = Step.key(outer)
+        self._outer_key = outer._key()
         self._tasks = run.branches.in_bodies[outer.name, outer.retry_count]
         self._agents: list[Agent] = []
         self._taken: set[str] = set()

@@ -41,9 +41,6 @@ class _ToolStep(Step):
     def idempotency_key(self) -> str:
         return inner.idempotency_key() if (inner := self._inner_step()) else super().idempotency_key()
 
-    def key(self) -> str:
-        return inner.key() if (inner := self._inner_step()) else super().key()
-
     def _inner_step(self) -> Step | None:
         """Returns the step of the inner agent's tool that is calling, or `None` if the caller is not such a tool."""
         ctx = get_current_run_context()

@@ -193,7 +193,7 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
     def get_default_run_id(self) -> str | None:
         """Returns an id for the agent's run that is the same on each run of the handler."""
         state, steps = shared(), Steps.current()
-        return step_of(steps._run, state.names.take(f"{self.name}/run")).key() if state and steps else None
+        return step_of(steps._run, state.names.take(f"{self.name}/run"))._key() if state and steps else None
 
     def get_default_conversation_id(self, run_id: str) -> str | None:
         """Derives the conversation's id from that of the run, so that it is stable too."""

@@ -13,8 +13,6 @@ counts the values under each encryption key, `reencrypt` moves actors' states an
   with the codec can read the message, truncated to about 2,700 bytes.
 * The actor fields that you list in `Codec(public=...)` are stored as unencrypted, read-only copies. To change one,
   change the actor's encrypted state.
-* If a newer SDK created a flow, or a child execution with the `spread` option, which places it in another partition
-  than its parent, a 0.3.0 SDK that submits it again may not recognise it as a duplicate.
 * `usage` makes at least six requests per execution. Each call of `remove_unused` reads all executions, actors and
   schedules twice.
 """

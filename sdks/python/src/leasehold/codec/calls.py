@@ -204,8 +204,8 @@ class Coder:
             try:
                 new = self.value(read(holder, name, place))
             except CodecError as error:
-                # Leave two kinds of reasons as they are. An older engine truncates the reason of a `kept` entry, and
-                # the reason for a cancellation never passed through a codec.
+                # Leave two kinds of reasons as they are. A `kept` entry may have been stored with a truncated reason,
+                # and the reason for a cancellation never passed through a codec.
                 if place.role == "reason" and (holder.get("kind") == "kept" or holder.get("outcome") == "cancelled"):
                     return None
                 if for_worker or place.role != "reason":

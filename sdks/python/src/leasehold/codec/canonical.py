@@ -26,14 +26,6 @@ def canonical(data: bytes) -> bytes:
         return data
 
 
-def released_spelling(data: bytes) -> bytes:
-    """Returns the bytes of which version 0.3.0 made its digests. It spells `20.0` and `20` differently."""
-    try:
-        return json.dumps(json.loads(data.decode()), sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()
-    except (ValueError, RecursionError):
-        return data
-
-
 def _spelled(value: Any, depth: int) -> str:
     """Returns the canonical text of a value from `_DECODER`, in which `bytes` are numbers."""
     if depth > _DEPTH_MAX:

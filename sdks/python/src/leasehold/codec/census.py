@@ -79,12 +79,11 @@ def usage(client: Client) -> Usage:
 
 def _reminders(reader: Reader) -> Iterator[tuple[str, str | None]]:
     """Yields each reminder's holder and key. No read returns a reminder's argument, so the server names its key."""
-    default = None if reader.store_id() else _UNKNOWN_KEY  # An older server names no key.
     for mailbox in reader.mailboxes():
         if mailbox["reminders"]:
             address = address_of(mailbox)
             for reminder in json.loads(reader.read("describe_mailbox", **address))["reminders"]:
-                yield place_of("reminder", *address.values(), reminder["name"]), reminder.get("codec_key") or default
+                yield place_of("reminder", *address.values(), reminder["name"]), reminder.get("codec_key")
 
 
 def _holders(reader: Reader) -> Iterator[tuple[str, Iterable[bytes]]]:

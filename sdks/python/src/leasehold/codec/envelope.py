@@ -23,7 +23,8 @@ from typing import Protocol
 
 from .._values import dumps
 from ..errors import CodecError, Unreachable
-from .canonical import canonical, released_spelling
+from .canonical import canonical
+from .digests_0_3 import spelling_of_0_3
 from .notes import USED, note_of
 from .stores import NAME, Store
 from .transfers import before_call
@@ -128,9 +129,9 @@ class Codec:
         return b'%s,"digests":%s}' % (encoded[:-1], dumps(digests)) if digests else encoded
 
     def _keyed_digests(self, data: bytes, salt: bytes) -> list[str]:
-        """Returns the layers' digests of a payload, in today's canonical spelling and in that of version 0.3.0."""
+        """Returns the layers' digests of a payload, in the canonical spelling and in that of version 0.3.0."""
         digesters = [layer.digests for layer in self._layers if hasattr(layer, "digests")]
-        spellings = dict.fromkeys([canonical(data), released_spelling(data)] if digesters else [])
+        spellings = dict.fromkeys([canonical(data), spelling_of_0_3(data)] if digesters else [])
         return [digest for spelling in spellings for digests in digesters for digest in digests(spelling, salt)]
 
     def _inline(self, data: bytes, salt: bytes) -> bytes:

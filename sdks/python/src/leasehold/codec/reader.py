@@ -56,12 +56,12 @@ class Reader:
                 return
             arguments[cursor] = following
 
-    def store_id(self) -> str | None:
-        """Returns the id of the engine's store, or `None` from an older server.
+    def store_id(self) -> str:
+        """Returns the id of the engine's store.
 
         It does not use the client's cached id, because another engine may now be at the same address.
         """
-        id: str | None = json.loads(self.read("whoami")).get("store_id")
+        id: str = json.loads(self.read("whoami"))["store_id"]
         return id
 
     def mailboxes(self) -> Iterator[Json]:

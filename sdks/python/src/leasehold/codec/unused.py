@@ -68,14 +68,7 @@ def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False
         raise ValueError("the client's codec has no store; create the client with the codec that your workers use")
     before = datetime.now(UTC) - timedelta(milliseconds=ms(older_than, "older_than"))
     reader = Reader(client)
-    if not (owner := reader.store_id()):
-        if adopt:
-            raise ValueError("adopt needs a server that reports its store id; upgrade the server to 0.4.0 or later")
-        log.warning(
-            "no objects were removed, because the server does not report its store id; "
-            "upgrade the server to 0.4.0 or later"
-        )
-        return []
+    owner = reader.store_id()
     if adopt and not dry_run:
         take_over(store, owner)
 
@@ -146,7 +139,8 @@ class _Sweep:
             return _Verdict.FOREIGN
         if any(time > self.before for time in (written_at, noted_at) if time):
             return _Verdict.KEEP if noted_at else _Verdict.NOTE_USED
-        # An object that is newer than its mark is marked anew, because version 0.3.0 writes objects without a note.
+        # An object that is newer than its mark is marked anew, because a writer that cannot reach the
+        # server leaves no note.
         if noted_at is None or (written_at and written_at > noted_at) or not self._is_marked(name):
             return _Verdict.MARK
         return _Verdict.DELETE if written_at and len(listed.notes) == 1 else _Verdict.DROP_NOTE

@@ -38,9 +38,6 @@ database's outbox after the last commit.
 If the default database has no outbox either, `enqueue` logs a warning and sends the task directly after the commit.
 During an outage it retries for up to 10 seconds before the commit and 90 seconds after it, and then raises an error.
 
-Processes with version 0.4.0 of the SDK can run at the same time, but do not read or write the outbox. Their
-`get_result` finds a task only after it has reached the server.
-
 Tasks can reach the server in any order. `deadline` and `start_within` count from when the server receives the task. If
 your web processes use a namespace-scoped API key, also set `namespace` in `OPTIONS`, so that the worker submits to the
 same namespace. The server keeps each idempotency key for seven days, even if `retention` is shorter. On Valkey or

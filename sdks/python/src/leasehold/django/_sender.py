@@ -17,7 +17,7 @@ from typing import Any
 
 from .. import _inbox
 from .._io import drive
-from .._overload import Backoff, advised_pause
+from .._overload import RetryWindow, advised_pause
 from .._placement import FRESH
 from .._transport import DEADLINE, Servers, is_outage
 from .._values import Json
@@ -88,12 +88,12 @@ class Sender:
 
     def retry(self, call: Callable[[], None], limit: float) -> None:
         """Repeats a call through an outage of up to `limit` seconds."""
-        backoff = Backoff(limit)
+        window = RetryWindow(limit)
         while True:
             try:
                 return call()
             except LeaseholdError as error:
-                if not (is_outage(error) and drive(backoff.wait(self._transport.io(), advised_pause(error)))):
+                if not (is_outage(error) and drive(window.wait(self._transport.io(), advised_pause(error)))):
                     raise
                 log.warning("retrying the enqueue of a task that is not in the outbox: %s", error)
 

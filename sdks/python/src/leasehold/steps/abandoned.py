@@ -13,7 +13,6 @@ import asyncio
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from .._worker.threads import users_line
 from .entries import Entry, Need, Rerun, lift_entry, other_kind
 
 if TYPE_CHECKING:
@@ -63,7 +62,7 @@ class Abandoned:
         """
         run = self._run
         lease = run.lease
-        if lease.has_steps_2 and not run.ending and 0 < (self._journal.ended_by(name) or 0) < self._inherited_step:
+        if not run.ending and 0 < (self._journal.ended_by(name) or 0) < self._inherited_step:
             lease.doubts += 1
             if lease.doubts <= DOUBTS_MAX:
                 run.end(Rerun())
@@ -79,16 +78,9 @@ class Abandoned:
         if not self._unrecorded or run.ending:
             return
 
-        names = self._unrecorded
+        run.writes.extend([Entry({"kind": "gave_up", "name": name}) for name in self._unrecorded])
+        self._last_recorded = self._unrecorded[-1]
         self._unrecorded = []
-        if run.lease.has_steps_2:
-            run.writes.extend(Entry({"kind": "gave_up", "name": name}) for name in names)
-            self._last_recorded = names[-1]
-        else:
-            fault = (
-                "but the server is too old to record that, so a later run may take a different path; upgrade the server"
-            )
-            run.lease.warn_once(line := users_line(), f"%s continues%s without step %r, {fault}", line, names[0])
 
     def unstored(self) -> Need | None:
         """Records the abandoned steps, and returns a need until the journal has them all."""

@@ -25,7 +25,6 @@ Name = str | tuple[object, ...]
 """A text, or a text with ids: `("page", 7)` is `page/7`. Each name is used once in a run."""
 
 _CHILD_REMEDY = "make the child return the output type that its task declares"
-_NEEDS_FORMAT_6 = "group, start_within and start_by on a child of %s need store format 6; finish the upgrade to 0.4.0"
 
 
 def _child_request(task: Task[Any, Any], payload: Any, options: Mapping[str, Any]) -> Request:
@@ -171,11 +170,9 @@ class ChildSteps:
         child: Json = request.body() | ({"detached": True} if detached else {})
         if trace := _tracing.current():
             child["policy"] = {"trace_context": trace, **child.get("policy", {})}
-        if not run.lease.has_steps_3 and request.options.keys() & {"group", "start_within", "start_by"}:
-            run.lease.warn_once(None, _NEEDS_FORMAT_6)
 
         # If this step was forgotten after it had created a child, name that child so that the server can reuse it.
-        former = run.journal.former_children.get(name) if run.lease.has_steps_2 else None
+        former = run.journal.former_children.get(name)
         members = present(kind="spawn", name=name, child=child, of=former, undo=undo)
         return Entry(members, child_size=2 * size if undo else size, needs_now=request.needs_now)
 

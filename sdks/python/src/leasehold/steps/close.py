@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import Any
 
 from .._values import Misfit, decode
-from .._worker.outcome import later
 from .entries import Entry, Misuse, Need, other_kind
 from .journal import NAME_BYTES_MAX
 from .state import RunState
@@ -38,10 +37,6 @@ async def close(run: RunState, name: str, topic: str, returns: Any) -> list[byte
                 name,
                 f"the topic must be 1 to {NAME_BYTES_MAX} bytes long, "
                 f"and the step name at most {NAME_BYTES_MAX - 21} bytes",
-            )
-        elif not run.lease.has_steps_2:
-            run.end(
-                later(run.lease, "steps.close needs a newer server; upgrade all nodes, and run `leasehold migrate`")
             )
         await run.until(name, lambda: run.write(Entry({"kind": "close", "name": name, "topic": topic})))
     await run.until(name, closed)

@@ -58,8 +58,7 @@ class Fallbacks:
     def note_give_up(self, name: str) -> None:
         """Notes that the handler has abandoned a step, which makes the next step that it calls a fallback."""
         stored = self._journal.given_up.get(name)
-        if self._run.lease.has_steps_2:
-            self._given_up_at = max(self._given_up_at, stored.seq if stored else self._journal.length + 1)
+        self._given_up_at = max(self._given_up_at, stored.seq if stored else self._journal.length + 1)
 
     def mark(self) -> Need | None:
         """Queues a marker for each fallback that the journal does not show yet. The next body must wait for them."""

@@ -28,9 +28,6 @@ from .results import result_of
 from .state import RunState
 from .tries import Step, Tries, step_of
 
-PENDING_MS = 3_600_000
-"""The life of a waitpoint that is made before its suspension."""
-
 RESTART_DELAY_MS = 5000
 """The delay before a wait with several waitpoints starts again, after notifying the senders has failed."""
 
@@ -53,7 +50,7 @@ async def _read_last(lease: Lease) -> Json | None:
 
 async def has_begun(run: RunState, name: str) -> bool:
     """Returns true if an earlier run has suspended the execution for the wait `name`."""
-    pointer = step_of(run, name).key()
+    pointer = step_of(run, name)._key()
     if name in run.journal.records or SAVED_WAIT + pointer in run.journal.records:
         return True
 
@@ -75,7 +72,7 @@ def _save_outcome(run: RunState, suspension: Json) -> None:
         and (outcome := outcome_of(suspension, pointer))
         and suspension["created_at"] >= run.journal.rewound_at
         and name not in records
-        and not any(step_of(run, stored).key() == pointer for stored in reversed(records))
+        and not any(step_of(run, stored)._key() == pointer for stored in reversed(records))
     ):
         run.write(Entry({"kind": "result", "name": name}, encode(outcome)))
 
@@ -124,8 +121,8 @@ class Suspension:
             finally:
                 run.end_body(self)
 
-        self._known = outcome_of(task.get("suspension"), step.key())
-        if earlier := run.journal.records.get(SAVED_WAIT + step.key()):
+        self._known = outcome_of(task.get("suspension"), step._key())
+        if earlier := run.journal.records.get(SAVED_WAIT + step._key()):
             self._known = self._known or decode(earlier.value)
         if not (self._known or run.ending):
             # Build the request only to validate it, so that a time without a zone is rejected now.
@@ -140,7 +137,7 @@ class Suspension:
     async def _try(self, step: Step) -> Encoded:
         """Serves as the step's body. Returns the wait's outcome, or suspends the execution."""
         try:
-            outcome = self._known or outcome_of(await self._suspend(step.key()), step.key())
+            outcome = self._known or outcome_of(await self._suspend(step._key()), step._key())
         except Refused as refusal:
             if refusal._lease_call and not is_for_content(refusal):
                 raise
@@ -155,9 +152,7 @@ class Suspension:
         lease = self._lease
         now = (await lease.repeat("server_time_ms", {}))["server_time_ms"] if "timeout" in self._wait.options else 0
         request = self._wait._suspension(self._name, now)
-        request["continuation_metadata_pointer"] = pointer
-        if lease.has_steps_4:
-            request["is_step"] = True
+        request |= {"continuation_metadata_pointer": pointer, "is_step": True}
 
         interrupted = self._interrupted(pointer)
         if interrupted or self._wait.options.get("tell"):
@@ -187,11 +182,6 @@ class Suspension:
         except asyncio.CancelledError:
             await self._handle_cancellation(request, None)
             raise
-        except Refused as refusal:
-            if not is_for_content(refusal):
-                raise
-            # If the request is invalid for another reason, the fallback reports that.
-            return await self._notify_before_format_7(request)
 
         try:
             if not opened["additional_waitpoints"]:
@@ -209,7 +199,7 @@ class Suspension:
             if not opened["additional_waitpoints"]:
                 await self._send(request)
                 raise
-            self._log_restart()
+            lease.log.exception("the notification of wait %r in %s failed; the wait starts again", self._name, lease.id)
             return await self._finish(opened, request | {"resume_policy": {"resume_delay_ms": RESTART_DELAY_MS}})
         return await self._finish(opened, request | {"notification": "sent"})
 
@@ -301,30 +291,10 @@ class Suspension:
                 warning = "cannot close the cancelled wait %r; it still accepts signals, but nothing reads them: %s"
                 lease.log.warning(warning, self._name, error)
 
-    async def _notify_before_format_7(self, request: Json) -> Json | None:
-        """Suspends in one call. Only a single waitpoint can be created and sent out before that call."""
-        if len(request["waitpoints"]) == 1:
-            pending = await self._tell_first(request["waitpoints"][0]["fresh"])
-            return await self._release(request | {"waitpoints": [pending]})
-
-        suspended = await self._release(request)
-        try:
-            if suspended:
-                await self._notify(suspended)
-        except Exception:
-            self._log_restart()
-            resume = {"trigger_type": "auto_resume", "resume_delay_ms": RESTART_DELAY_MS}
-            await self._lease.repeat("resume_execution", {"execution_id": self._lease.id, **resume})
-        return suspended
-
     async def _notify(self, primary: Json) -> None:
         """Passes the waitpoints to the wait's `tell` function."""
         if tell := self._wait.options.get("tell"):
             await invoke(tell, [self._waitpoint(one) for one in (primary, *primary.get("additional_waitpoints", ()))])
-
-    def _log_restart(self) -> None:
-        lease = self._lease
-        lease.log.exception("the notification of wait %r in %s failed; the wait starts again", self._name, lease.id)
 
     async def _release(self, request: Json) -> Json | None:
         """Suspends the execution and returns its waitpoints. If the wait has already ended, keeps the lease instead."""
@@ -349,29 +319,10 @@ class Suspension:
             try:
                 return dict(await self._lease.call("suspend", request))
             except Refused as refusal:
-                if refusal.cause == "unknown_field" and refusal.field == "subject" and request.pop("subject", None):
-                    warning = "%s: the wait's subject is ignored, because the server is too old; upgrade the server"
-                    self._lease.warn_once("", warning)
-                    continue
                 if refusal.cause != "timeout_in_past":
                     raise
             request["timeout_at"] = (await self._lease.repeat("server_time_ms", {}))["server_time_ms"] + lead
             lead = 2 * lead + 1000  # The request itself may be slow.
-
-    async def _tell_first(self, fresh: Json) -> Json:
-        """Creates a waitpoint ahead of its suspension, and notifies the sender.
-
-        Returns how the suspension refers to it.
-        """
-        lease = self._lease
-        created = (await lease.call("create_waitpoint", {**fresh, "expires_in_ms": PENDING_MS}))["Created"]
-        try:
-            await self._notify(fresh | created)
-        except Exception:
-            abandoned = {"execution_id": lease.id, "waitpoint_id": created["waitpoint_id"], "because": "abandonment"}
-            await lease.repeat("close_waitpoint", abandoned)
-            raise
-        return {"use_pending": {"waitpoint_id": created["waitpoint_id"]}}
 
     def _waitpoint(self, issued: Json) -> Waitpoint:
         return Waitpoint(self._lease.id, issued["waitpoint_id"], issued["waitpoint_key"], issued["waitpoint_token"])

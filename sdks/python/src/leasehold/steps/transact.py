@@ -109,7 +109,7 @@ class Transaction:
         return await in_thread(lambda: drive(work()))
 
     def _proof(self, sql: Sql, step: Step) -> Proof:
-        return (SqliteProof if sql.dialect == "sqlite" else PostgresProof)(sql, self._lease.task, step.key())
+        return (SqliteProof if sql.dialect == "sqlite" else PostgresProof)(sql, self._lease.task, step._key())
 
     async def _commit(self, step: Step) -> Encoded:
         """Runs one transaction: the fence, then the body and its proof unless a proof exists, and then the commit."""

@@ -75,10 +75,13 @@ class Step:
 
     def idempotency_key(self) -> str:
         """Returns a key for outside services. All tries have the same key, also if a restore repeats the work."""
-        return self._seed.key(self.name, self._forgotten_results) if self._seed else self.key()
+        return self._seed.key(self.name, self._forgotten_results) if self._seed else self._key()
 
-    def key(self) -> str:
-        """Returns the key of releases before 0.5.0, which a restore can change. Use `idempotency_key` in new code."""
+    def _key(self) -> str:
+        """Identifies the step in stored waits and proofs, and is the idempotency key if the execution has no seed.
+
+        Stored data depends on the formula, so it must not change.
+        """
         return key_of(self._execution_id, self._created_at, self._generation, self.name)
 
 
@@ -168,7 +171,7 @@ class Tries:
                 if prepare:
                     run.fallbacks.mark()  # A wait may suspend only when no write is left.
                     await prepare(found)
-                if self._is_shielded and run.lease.has_steps_2 and not run.writes.has_journal:
+                if self._is_shielded and not run.writes.has_journal:
                     # After a cancel, the server waits only for the bodies of an execution that has a journal.
                     run.writes.require_journal()
                     await run.until(self._name, lambda: None if run.writes.has_journal else Need("write"))
@@ -193,8 +196,6 @@ class Tries:
                 f"undoes refers to {undone!r}, which has no result in this run; "
                 "name a step in the same scope that has already returned"
             )
-        if not run.lease.has_steps_3:
-            return "undoes needs a store of format 6; upgrade all nodes to 0.4.0, and run `leasehold migrate`"
         return None
 
     def _next(self) -> Step | bytes | Need | None:
@@ -342,10 +343,8 @@ class Tries:
 
         # A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
         pause = entry.members.get("sleep_ms", 0) / 1000
-        # `terms` are the task's time limits. `spare_time` is half of what its timeout leaves, and `hold_max` is the
-        # longest that a park may be delayed.
-        may_stay = run.lease.terms and not run.settings.skips_time
-        is_short = may_stay and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
+        # `spare_time` is half of what the task's timeout leaves, and `hold_max` is the longest delay of a park.
+        is_short = not run.settings.skips_time and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
         # A backoff already counts as a wait, so that its entry and the park share a write.
         need = Need("any", name, [("error", name)], run.loop.time() + hold_max(run.lease) if is_short else 0)
         record = run.journal.records.get(name)

@@ -1,9 +1,10 @@
 //! A network link with a round trip and a bandwidth, which can fall silent. It loses no bytes.
 
-use crate::rig::{lock, time};
+use crate::rig::time;
 use leasehold_services::{Connection, Tap, TcpProxy};
+use parking_lot::Mutex;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, Once, mpsc};
+use std::sync::{Arc, Condvar, Once, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -38,8 +39,8 @@ struct Shared {
 impl Shared {
     /// Blocks until the link has carried a piece.
     fn carry(&self, direction: Direction, piece: &[u8]) {
-        drop(self.resumed.wait_while(lock(&self.state), |state| state.is_silent));
-        let mut state = lock(&self.state);
+        drop(self.resumed.wait_while(self.state.lock(), |state| state.is_silent));
+        let mut state = self.state.lock();
         let Some(rate) = state.bytes_per_second else { return };
         let begin = state.taken_until[direction as usize].max(time::now());
         let end = begin + Duration::from_secs(piece.len() as u64) / rate;
@@ -49,7 +50,7 @@ impl Shared {
     }
 
     fn trip(&self) -> Duration {
-        lock(&self.state).trip
+        self.state.lock().trip
     }
 }
 
@@ -64,7 +65,7 @@ impl Link {
         let shared = Arc::new(Shared::default());
         let link = shared.clone();
         let proxy = TcpProxy::tapped(port, move || {
-            lock(&link.state).connections += 1;
+            link.state.lock().connections += 1;
             Some(Wire { link: link.clone(), login: Once::new(), responses: Mutex::default() })
         })?;
         Ok(Self { proxy, shared })
@@ -75,27 +76,27 @@ impl Link {
     }
 
     pub fn set_trip(&self, trip: Duration) {
-        lock(&self.shared.state).trip = trip;
+        self.shared.state.lock().trip = trip;
     }
 
     /// Limits each direction, for all connections together.
     pub fn set_bandwidth(&self, bytes_per_second: u32) {
-        lock(&self.shared.state).bytes_per_second = Some(bytes_per_second);
+        self.shared.state.lock().bytes_per_second = Some(bytes_per_second);
     }
 
     /// Holds all bytes back until [`Self::resume`].
     pub fn silence(&self) {
-        lock(&self.shared.state).is_silent = true;
+        self.shared.state.lock().is_silent = true;
     }
 
     pub fn resume(&self) {
-        lock(&self.shared.state).is_silent = false;
+        self.shared.state.lock().is_silent = false;
         self.shared.resumed.notify_all();
     }
 
     /// Counts the connections that were ever opened.
     pub fn connections(&self) -> usize {
-        lock(&self.shared.state).connections
+        self.shared.state.lock().connections
     }
 }
 
@@ -125,7 +126,7 @@ impl Tap for Wire {
     }
 
     fn response(&self, connection: &Connection, bytes: &[u8]) -> io::Result<()> {
-        let mut responses = lock(&self.responses);
+        let mut responses = self.responses.lock();
         let responses = match &mut *responses {
             Some(responses) => responses,
             none => none.insert(deliver(connection.try_clone()?)),
@@ -137,7 +138,7 @@ impl Tap for Wire {
     }
 
     fn responses_ended(&self, connection: &Connection) -> io::Result<()> {
-        if lock(&self.responses).take().is_some() { Ok(()) } else { connection.cut() }
+        if self.responses.lock().take().is_some() { Ok(()) } else { connection.cut() }
     }
 }
 

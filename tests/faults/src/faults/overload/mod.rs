@@ -25,10 +25,10 @@ pub(crate) mod worker;
 use crate::options::Faults;
 use crate::report::{Report, line};
 use crate::rig::options::BackendName::{self, Postgres, Redis, Sqlite};
-use crate::rig::{lock, time};
+use crate::rig::time;
 use crate::{Fallible, block_on};
 use outage::Outage;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::thread;
 use tempfile::TempDir;
 
@@ -73,20 +73,20 @@ pub(super) fn names() -> impl Iterator<Item = String> {
 /// Plays each chosen case once, whatever fails.
 pub(super) fn run(asked: &Faults) -> Fallible {
     let chosen = Mutex::new(CASES.iter().filter(|case| asked.chooses(&name(case))));
-    let next = || lock(&chosen).next();
+    let next = || chosen.lock().next();
     let failures = Mutex::new(Vec::new());
     thread::scope(|scope| {
         for _ in 0..asked.jobs.get() {
             scope.spawn(|| {
                 while let Some(case) = next() {
                     if let Err(error) = play(case, asked.json) {
-                        lock(&failures).push(format!("{}: {error}", name(case)));
+                        failures.lock().push(format!("{}: {error}", name(case)));
                     }
                 }
             });
         }
     });
-    let failures = lock(&failures).join("\n");
+    let failures = failures.lock().join("\n");
     if failures.is_empty() { Ok(()) } else { Err(failures.into()) }
 }
 

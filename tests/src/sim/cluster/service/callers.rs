@@ -2,7 +2,7 @@
 
 use super::FLOWS;
 use super::workers::{LASTING, LONG, Lane, Place, SHORT, Workers};
-use crate::sim::cluster::{Cluster, Door, Invariant, lock};
+use crate::sim::cluster::{Cluster, Door, Invariant};
 use crate::sim::kept;
 use bytes::Bytes;
 use leasehold_backend::{Clock, Entropy};
@@ -10,8 +10,9 @@ use leasehold_contract::{CreateExecution, CreateOutcome, EngineError, FollowExec
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::state::PublicState;
 use leasehold_generators::Reply;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -81,7 +82,7 @@ impl Callers {
     /// Submits into each partition that is about to move.
     pub fn submit_into_moves(self: &Arc<Self>) {
         let (callers, (offers, mut offered)) = (self.clone(), mpsc::unbounded_channel());
-        lock(&self.cluster.ledger).offers = Some(offers);
+        self.cluster.ledger.lock().offers = Some(offers);
         tokio::spawn(async move {
             while let Some(partition) = offered.recv().await {
                 if partition.holds_executions() {
@@ -101,7 +102,7 @@ impl Callers {
     }
 
     fn note(&self, id: ExecutionId, change: impl FnOnce(&mut Job)) {
-        change(lock(&self.jobs).entry(id).or_default());
+        change(self.jobs.lock().entry(id).or_default());
     }
 
     async fn pause(&self, ms: Option<u64>) {
@@ -186,14 +187,14 @@ impl Callers {
 
     /// Returns true once every caller has seen its execution end.
     pub fn are_done(&self) -> bool {
-        lock(&self.jobs).values().all(|job| job.awaited.is_some() && job.followed.is_some())
+        self.jobs.lock().values().all(|job| job.awaited.is_some() && job.followed.is_some())
     }
 
     /// Every execution is completed, and its caller has seen that and each acknowledged frame once.
     pub async fn judge(&self, workers: &Workers) {
         let (cluster, completed) = (&self.cluster, Some(PublicState::Completed));
         let stored = kept::executions(&cluster.inspector, FLOWS).await;
-        for (id, job) in lock(&self.jobs).iter() {
+        for (id, job) in self.jobs.lock().iter() {
             let (state, appended) = (stored.get(id).map(|found| found.vector().public_state()), workers.appended(*id));
             let has_frames = job.frames.is_sorted_by(|one, next| one < next)
                 && appended.iter().all(|frame| job.frames.contains(frame));

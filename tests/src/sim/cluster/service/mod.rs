@@ -7,7 +7,7 @@ mod callers;
 mod workers;
 
 use super::calm::{AFTER_LAPSE, LOOK_MS};
-use super::{Cluster, Invariant, NODE_LEASE, lock};
+use super::{Cluster, Invariant, NODE_LEASE};
 use crate::checker;
 use crate::harness::act::cancellation;
 use crate::sim::subscriber::Subscriber;
@@ -46,7 +46,7 @@ impl Act {
         let world = World::clustered(seed, CONFIG).await;
         let cluster = world.cluster().expect("the world has several nodes").clone();
         {
-            let mut weather = lock(&cluster.weather);
+            let mut weather = cluster.weather.lock();
             (weather.rates, weather.latency_ms) = (SLOW, 1 + cluster.below(3));
         }
         cluster.apply_rates();
@@ -77,7 +77,7 @@ impl Act {
 
     /// Nodes join, leave and are drained.
     async fn planned_events(&mut self) {
-        lock(&self.cluster.ledger).planned_since = Some(self.cluster.now());
+        self.cluster.ledger.lock().planned_since = Some(self.cluster.now());
         self.submits = true;
         self.callers.submit_into_moves();
         for lane in [SHORT, SHORT, LONG, LONG, LONG] {
@@ -104,7 +104,7 @@ impl Act {
         }
         self.workers.release(SHORT);
         self.run(700).await;
-        lock(&self.cluster.ledger).planned_since = None;
+        self.cluster.ledger.lock().planned_since = None;
         self.run(200).await;
     }
 
@@ -114,14 +114,14 @@ impl Act {
             self.cluster.crash_in_move();
             self.run(1200).await;
         }
-        lock(&self.cluster.weather).trap = None;
-        if lock(&self.cluster.ledger).crashed_at.is_none() {
+        self.cluster.weather.lock().trap = None;
+        if self.cluster.ledger.lock().crashed_at.is_none() {
             self.cluster.crash_any();
         }
         if self.cluster.below(2) == 0 {
             self.cluster.revive();
         }
-        let crashed_at = lock(&self.cluster.ledger).crashed_at.unwrap_or_default();
+        let crashed_at = self.cluster.ledger.lock().crashed_at.unwrap_or_default();
         self.await_service(crashed_at + NODE_LEASE + AFTER_LAPSE).await;
         self.cluster.revive();
         crashed_at
@@ -195,7 +195,7 @@ pub async fn play(outcome: &mut Outcome) {
         act.run(LOOK_MS).await;
     }
     act.workers.release(LONG);
-    lock(&act.cluster.ledger).offers = None;
+    act.cluster.ledger.lock().offers = None;
     let due = act.cluster.now() + ENDS_WITHIN;
     while !act.callers.are_done() && act.cluster.now() < due {
         act.run(LOOK_MS).await;

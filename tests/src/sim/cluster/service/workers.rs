@@ -1,16 +1,17 @@
 //! Runs fleets on the nodes, and judges their slots and leases.
 
 use crate::sim::cluster::process::Process;
-use crate::sim::cluster::{Cluster, Invariant, NODE_LEASE, lock};
+use crate::sim::cluster::{Cluster, Invariant, NODE_LEASE};
 use futures::FutureExt;
 use leasehold_actors::fleet::{FleetHandle, FleetOptions, FleetProfile, Handler, HandlerContext, HandlerOutcome};
 use leasehold_backend::{Clock, LoggedEvent};
 use leasehold_contract::{Frame, FrameId, Task};
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -90,19 +91,19 @@ impl Workers {
 
     /// Returns the acknowledged frames of an execution.
     pub fn appended(&self, id: ExecutionId) -> BTreeSet<Place> {
-        lock(&self.appended).get(&id).cloned().unwrap_or_default()
+        self.appended.lock().get(&id).cloned().unwrap_or_default()
     }
 
     fn serving(&self) -> Vec<Arc<Fleet>> {
         let serves = |fleet: &&Arc<Fleet>| !fleet.process.gone.is_cancelled() && !fleet.process.is_leaving();
-        lock(&self.fleets).iter().filter(serves).cloned().collect()
+        self.fleets.lock().iter().filter(serves).cloned().collect()
     }
 
     /// Starts fleets on two new processes of three, and on one in any case.
     pub async fn staff(self: &Arc<Self>) {
         for process in self.cluster.open() {
-            let is_new = !lock(&self.seen).iter().any(|seen| Arc::ptr_eq(seen, &process));
-            lock(&self.seen).extend(is_new.then(|| process.clone()));
+            let is_new = !self.seen.lock().iter().any(|seen| Arc::ptr_eq(seen, &process));
+            self.seen.lock().extend(is_new.then(|| process.clone()));
             if self.serving().is_empty() || is_new && self.cluster.below(3) > 0 {
                 self.start(&process, SHORT).await;
                 self.start(&process, LONG).await;
@@ -112,11 +113,11 @@ impl Workers {
 
     async fn start(self: &Arc<Self>, process: &Arc<Process>, lane: Lane) {
         let engine = process.engine.get().expect("an open process has started").clone();
-        let instance = WorkerInstanceId::try_new(format!("fleet-{}", lock(&self.fleets).len())).expect("a name");
+        let instance = WorkerInstanceId::try_new(format!("fleet-{}", self.fleets.lock().len())).expect("a name");
         let options = FleetOptions::new(WorkerId::new(lane.name), instance, vec![LaneId::new(lane.name)]);
         let prefetch = PREFETCH * self.cluster.below(2) as u32;
         let fleet = Arc::new(Fleet { process: process.clone(), lane, prefetch, running: AtomicU64::new(0) });
-        lock(&self.fleets).push(fleet.clone());
+        self.fleets.lock().push(fleet.clone());
         // The process holds its handlers, and this holds the process.
         let (workers, fleet) = (Arc::downgrade(self), Arc::downgrade(&fleet));
         let handler: Arc<dyn Handler> = Arc::new(move |task: Task, context: HandlerContext| {
@@ -146,7 +147,7 @@ impl Workers {
         };
         let is_done = context.token().run_until_cancelled(work).await.is_some();
         if !process.gone.is_cancelled() && (fleet.lane == LONG || cluster.is_planned_since(began)) {
-            lock(&self.kept).insert(task.claimed.lease_id, process.clone());
+            self.kept.lock().insert(task.claimed.lease_id, process.clone());
             if context.is_lease_lost() {
                 cluster.violate(Invariant::LeasesKept, &format!("{} has lost {id}", process.address));
             }
@@ -158,7 +159,7 @@ impl Workers {
         let (claimed, began) = (&task.claimed, self.cluster.now());
         match context.append_frames(vec![Frame::new("frame")]).await {
             Ok(outcome) => {
-                let mut appended = lock(&self.appended);
+                let mut appended = self.appended.lock();
                 appended.entry(claimed.execution_id).or_default().insert((claimed.attempt_index, outcome.stream_id));
             }
             Err(error) => self.cluster.planned_error(Invariant::NoErrors, began, "append_frame", &error),
@@ -181,7 +182,7 @@ impl Workers {
 
     /// No lease has lapsed in the store whose handler ran to its end in a process that did not crash.
     pub fn judge_leases(&self, log: &[LoggedEvent]) {
-        let (kept, survived) = (lock(&self.kept), |at: &Arc<Process>| at.is_leaving() || !at.gone.is_cancelled());
+        let (kept, survived) = (self.kept.lock(), |at: &Arc<Process>| at.is_leaving() || !at.gone.is_cancelled());
         for event in log.iter().map(|logged| &logged.event) {
             for fact in &event.facts {
                 if let Fact::Lease { what: LeaseFact::Expired, lease_id, .. } = fact

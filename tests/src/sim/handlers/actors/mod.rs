@@ -15,7 +15,8 @@ use history::History;
 use leasehold_contract::{Retention, SetRetention};
 use leasehold_generators::Dice;
 use leasehold_memory::MemoryStore;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 
 /// The cases that a long run must meet, or its judges had nothing to judge.
 pub const ACTOR_CASES: &[&str] = &[
@@ -45,7 +46,7 @@ struct Bank {
 impl Bank {
     /// Judges the commits since the last call, and returns the history up to now.
     fn history(&self) -> MutexGuard<'_, History> {
-        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut history = self.history.lock();
         for part in self.store.take_commits() {
             history.apply(&part.changes);
         }
