@@ -21,6 +21,7 @@ from django.conf import settings as django_settings
 
 from leasehold import AsyncClient, Client, Worker
 from leasehold._io import drive
+from leasehold._transport import SEPARATOR
 from leasehold.testing import find_binary
 
 PATIENCE = 180
@@ -158,11 +159,22 @@ def serve(folder, **settings):
         yield json.loads(server.line('"url":'))["url"]
 
 
+class Exchange(dict):
+    """The JSON head of a request to `/v1/exchange`. `bytes()` gives the whole body, with any changes to the head."""
+
+    def __init__(self, body):
+        head, _, self._tail = body.partition(SEPARATOR)
+        super().__init__(json.loads(head))
+
+    def __bytes__(self):
+        return json.dumps(self).encode() + SEPARATOR + self._tail
+
+
 @pytest.fixture
 def mock_server():
     """Serves `answer(path, body)`, which returns a status, a body and perhaps headers.
 
-    It lacks the optional routes, unless it `is_raw`. Each body then stays bytes.
+    It parses each body and has no `/v1/placement`, unless it `is_raw`. Each body then stays bytes.
     """
     servers = []
 
@@ -170,10 +182,13 @@ def mock_server():
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self):
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-                if not is_raw and self.path.endswith(("/v1/exchange", "/v1/placement")):
-                    reply = 404, {"error": "no route"}
+                if is_raw:
+                    reply = answer(self.path, body or None)
+                elif self.path.endswith("/v1/placement"):
+                    reply = 404, {"code": "not_found", "error": "the mock has no partitions"}
                 else:
-                    reply = answer(self.path, body or None if is_raw else json.loads(body or "null"))
+                    is_exchange = self.path.endswith("/v1/exchange")
+                    reply = answer(self.path, Exchange(body) if is_exchange else json.loads(body or "null"))
                 status, content, *headers = reply
                 with suppress(ConnectionError):  # A worker that stops hangs up on its poll.
                     self.send_response(status)
@@ -199,6 +214,7 @@ def mock_server():
 
 def forward(url, path, body, *, headers=()):
     """Lets a mock server pass a request on to a real one. It drops the headers of the answer, except those named."""
+    body = bytes(body) if isinstance(body, Exchange) else body
     is_raw = isinstance(body, bytes)
     content = {"body": body, "headers": {"Content-Type": "application/json"}} if is_raw else {"json": body}
     try:
@@ -207,6 +223,17 @@ def forward(url, path, body, *, headers=()):
         return 502, b""
     kept = {name: response.headers[name] for name in headers if name in response.headers}
     return (response.status, response.data, kept) if kept else (response.status, response.data)
+
+
+def calls_in(path, body):
+    """Returns the operations that a request combines, or else the last part of its path."""
+    if not path.endswith(("/v1/exchange", "/v1/batch")):
+        return [path.rpartition("/")[2]]
+    return ["complete"] * len(body.get("completions", ())) + [name for item in body["items"] for name in item]
+
+
+def polls(body):
+    return [item["poll_tasks"]["request"] for item in (body or {}).get("items", ()) if "poll_tasks" in item]
 
 
 def finishes(path, body):

@@ -46,7 +46,7 @@ async def customers(case, steps):
         client = root.with_options(base_url=f"{url}/{case['id']}/{customer}")
 
         async def account() -> str:
-            return await client.post("/tool", cast_to=str, body={"key": Step.current().key()})
+            return await client.post("/tool", cast_to=str, body={"key": Step.current().idempotency_key()})
 
         own = {"model": "m", "context": "shared", case["differs"]: customer}
         answer = await globals()[library](client, own["model"], account, own["context"])

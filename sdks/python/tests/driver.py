@@ -63,7 +63,7 @@ def start_worker(start):
         "all": {
             "scenario": scenario,
             "plain": plain,
-            Task("hook", getattr(leasehold, "Failure", dict)): hook,  # The driver also runs on 0.2.0.
+            Task("hook", leasehold.Failure): hook,
             Task("typed", Count, int): typed,
             Task("echo", bytes, bytes): echo,
         },

@@ -146,7 +146,7 @@ class Interpreter:
 
     async def body(self, line, steps, step):
         effect = line.get("effect", line["run"])
-        count = await self.ask(effect=effect, key=step.key(), step=step.name, attempt=self.ctx.attempt)
+        count = await self.ask(effect=effect, key=step._key(), step=step.name, attempt=self.ctx.attempt)
         if "emit" in line:
             await done(self.ctx.emit(line["emit"]))
         if "gate" in line:

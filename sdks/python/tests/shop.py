@@ -48,7 +48,7 @@ def completion(request):
 
 def note(text):
     with Path("effects").open("a") as effects:
-        print(text, Step.current().key(), file=effects)
+        print(text, Step.current().idempotency_key(), file=effects)
     return text
 
 

@@ -151,26 +151,6 @@ def test_a_malformed_message_fails_no_other_key(leasehold):
     assert [type(answer) for answer in asyncio.run(send(AsyncClient(leasehold.url)))] == [str, Refused, str]
 
 
-def test_an_older_server_gets_each_key_alone_for_a_while(leasehold, mock_server):
-    def older(path, body):
-        if body and any("key" in item for item in body["items"]):
-            refused.append(body)
-            return 400, {"code": "invalid_input", "error": "items[2]: unknown field `key`, expected `method`"}
-        return forward(leasehold.url, path, body)
-
-    async def send(client):
-        calls = [client.actor(Log, key).ask(Log.add, amount) for amount in (1, 10) for key in "ab"]
-        return await asyncio.gather(*calls)
-
-    async def twice(client):
-        return [await send(client), await send(client)]
-
-    refused = []
-    leasehold.start(serving())
-    assert asyncio.run(twice(AsyncClient(mock_server(older)))) == [[1, 1, 11, 11], [12, 12, 22, 22]]
-    assert len(refused) == 1
-
-
 def operations(body):
     return [name for item in json.loads(body.partition(b"\x1e")[0])["items"] for name in item]
 

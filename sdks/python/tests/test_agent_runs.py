@@ -175,7 +175,7 @@ def test_the_tools_of_inner_agents_keep_their_keys_in_a_child(leasehold, caplog,
 
     async def inner(name):
         def account() -> None:
-            keys.add((name, Step.current().idempotency_key(), Step.current().key()))
+            keys.add((name, Step.current().idempotency_key()))
 
         agent = Agent(Model(), name="inner", tools=[account], capabilities=[Durable()] if is_durable else [])
         await agent.run("Hi", deps=is_equal or name)
@@ -199,7 +199,7 @@ def test_the_tools_of_inner_agents_keep_their_keys_in_a_child(leasehold, caplog,
     with pytest.raises(AssertionError, match="another inner agent") if is_unsure else nullcontext():
         start(leasehold, handler, worker=worker).result()
     assert sorted(name for name, *_ in keys) == (["a"] if is_unsure else ["a", "b"])
-    assert len({key for _, *pair in keys for key in pair}) == 2 * len(keys)
+    assert len({key for _, key in keys}) == len(keys)
     assert "skipped the stored step" not in caplog.text
 
 

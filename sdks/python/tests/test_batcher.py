@@ -15,10 +15,10 @@ class Server:
         self.sizes, self.answers = [], asyncio.Event()
 
     async def call(self, operation, body, **options):
-        self.sizes.append(size := len(body.get("items", [body])))
+        self.sizes.append(size := len(body["head"]["items"]) if operation == "exchange" else 1)
         if len(self.sizes) == 1:
             await self.answers.wait()
-        return {"items": [{"outcome": "done", "answer": {}}] * size}
+        return [{}] * size if operation == "exchange" else {}
 
 
 async def turns():

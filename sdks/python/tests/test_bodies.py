@@ -168,7 +168,7 @@ def test_a_body_that_a_lost_worker_has_cut_off_is_undone_although_a_sibling_has_
     tries, winners = [], []
 
     def book(step):
-        tries.append(step.key())
+        tries.append(step.idempotency_key())
         return len(tries) > 1 or hotel.book()
 
     def sold_out():

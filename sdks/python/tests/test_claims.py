@@ -5,7 +5,7 @@ import threading
 from uuid import uuid4
 
 import pytest
-from conftest import PATIENCE, eventually, forward, start, working
+from conftest import PATIENCE, eventually, start, working
 
 from leasehold import Client, Schedule, Task, Worker
 
@@ -30,13 +30,8 @@ def test_a_worker_declares_its_tasks_and_names_limits_that_an_execution_lacks(le
     assert caplog.text.count("runs without the retries, quota that the task 'fetch' declares") == 1
 
 
-@pytest.mark.parametrize("is_old", [False, True])
-def test_an_unknown_kind_has_ten_minutes_from_its_first_give_back(leasehold, mock_server, caplog, is_old):
-    def relay(path, body):
-        is_new = path.endswith(("/decline", "/v1/tasks"))
-        return (404, {"error": "no route"}) if is_old and is_new else forward(leasehold.url, path, body)
-
-    worker, run = Worker(url=mock_server(relay)), leasehold.client.submit("remind", delay=900)
+def test_an_unknown_kind_has_ten_minutes_from_its_first_give_back(leasehold, caplog):
+    worker, run = Worker(), leasehold.client.submit("remind", delay=900)
     worker.on("other")(lambda: None)
     leasehold.advance(900)
     with working(worker):

@@ -78,16 +78,6 @@ def test_a_read_token_opens_one_execution(tmp_path):
             list(reader.execution(other.id).follow())
 
 
-def test_an_older_server_is_one_sentence(mock_server):
-    def older(path, _):
-        if path == "/v1/capabilities":
-            return 200, {"identity": {"version": {"major": 0, "minor": 1, "patch": 0}}}
-        return 404, {"error": f"no route: {path}"}
-
-    with pytest.raises(Refused, match=r"has version 0\.1\.0, which is too old .* upgrade it to"):
-        Client(mock_server(older)).put_schedule(Schedule("s", "t", every=60))
-
-
 def test_a_missing_binary_is_one_sentence_and_nothing_is_downloaded(monkeypatch, tmp_path):
     monkeypatch.setenv("LEASEHOLD_BINARY", str(tmp_path / "none"))
     with pytest.raises(LeaseholdError, match=r"LEASEHOLD_BINARY is .*none, which is not an executable"):
@@ -249,14 +239,11 @@ def test_many_payloads_need_a_key_each(leasehold):
     assert [(run.is_duplicate, run.result()) for run in runs] == [(True, 2), (False, 4)]
 
 
-@pytest.mark.parametrize("is_old", [False, True])
-def test_a_replacing_submit_is_repeated_only_under_a_token(mock_server, is_old):
+def test_a_replacing_submit_is_repeated_only_under_a_token(mock_server):
     tokens = []
 
     def answer(path, body):
         tokens.append(body["policy"].get("submit_token"))
-        if is_old and tokens[-1]:
-            return 400, {"error": "unknown member", "code": "invalid_policy_json"}
         return (502, b"") if body["payload"] == "lost" else (201, {"Created": {"id": "a"}})
 
     client = Client(mock_server(answer))
@@ -264,7 +251,8 @@ def test_a_replacing_submit_is_repeated_only_under_a_token(mock_server, is_old):
     first, tokens[:] = tokens[0], []
     with pytest.raises(OutcomeUnknown):
         client.submit("t", "lost", replacing="k")
-    assert tokens == [None] if is_old else tokens == [tokens[0]] * 4 and tokens[0] not in (None, first)
+    assert tokens == [tokens[0]] * 4
+    assert tokens[0] not in (None, first)
 
 
 def test_the_submits_of_a_key_keep_their_order_while_they_read_the_time(mock_server):
@@ -327,6 +315,6 @@ def test_clients_workers_and_their_keepers_use_a_given_proxy(leasehold, mock_ser
     with working(worker):
         assert Client(proxy=proxy).submit("t").result(PATIENCE)
         eventually(lambda: f"{leasehold.url}/v1/tasks" in targets)
-    assert {f"{leasehold.url}/v1/{path}" for path in ("executions", "batch", "tasks")} <= set(targets)
+    assert {f"{leasehold.url}/v1/{path}" for path in ("executions", "exchange", "batch", "tasks")} <= set(targets)
     with pytest.raises(ValueError, match=r"^the proxy option must have the form"):
         Client(proxy="socks5://127.0.0.1:1")

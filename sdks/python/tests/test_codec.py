@@ -80,7 +80,7 @@ def test_digests_are_those_of_the_canonical_spelling(case):
     assert _unkeyed_digest(case["value"].encode()) == case["unkeyed"]
 
 
-def test_a_payload_also_lists_the_digests_that_the_released_sdk_wrote():
+def test_a_payload_also_lists_the_digests_that_version_0_3_has_stored():
     canonical_ones, released = (ENCRYPTION.digests(text, b"k") for text in (b'{"a":1,"b":20}', b'{"a":1,"b":20.0}'))
     assert json.loads(as_payload(Codec(ENCRYPTION), '{"b":20.0,"a":1}'))["digests"] == canonical_ones + released
     assert json.loads(as_payload(Codec(ENCRYPTION), '{"b":20,"a":1}'))["digests"] == canonical_ones
@@ -111,7 +111,7 @@ def test_only_a_codec_without_layers_writes_a_digest_without_a_key(tmp_path):
 )
 def test_a_replay_charges_again_only_for_another_large_payload(before, after, change, count, spread, tmp_path, caplog):
     def pay(_, steps):
-        steps.run("charge", lambda step: charges.append(step.key()))
+        steps.run("charge", lambda step: charges.append(step.idempotency_key()))
         raise Permanent("no stock")
 
     codecs, charges, payload = kinds_of_codec(tmp_path), [], SPELLINGS["same"]
@@ -166,7 +166,7 @@ def test_a_repeat_in_another_spelling_is_the_same_submit_and_the_same_flow(befor
 )
 def test_a_replayed_parent_keeps_its_child_when_encryption_is_switched(first, second, count, spread, caplog):
     def pay(_, steps):
-        steps.run("charge", lambda step: charges.append(step.key()))
+        steps.run("charge", lambda step: charges.append(step.idempotency_key()))
         raise Permanent("no stock")
 
     # The plain worker can read, since it must go on with an encrypted child.
@@ -190,7 +190,7 @@ def test_a_replayed_parent_keeps_its_child_over_rotations_unless_the_payload_cha
         return Codec(Encryption({name: name * 64 for name in names}, current=names[-1]), store=Folder(tmp_path))
 
     def pay(_, steps):
-        steps.run("charge", lambda step: charges.append(step.key()))
+        steps.run("charge", lambda step: charges.append(step.idempotency_key()))
         raise Permanent("no stock")
 
     worker, charges, text = Worker(codec=ring("a")), [], "x" * 40_000

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 import urllib3
-from conftest import PATIENCE, eventually, forward, serve, start
+from conftest import PATIENCE, eventually, serve, start
 
 from leasehold import Actor, Client, ExecutionFailed, Permanent, Refused, Schedule, Task, Wait, Worker, method
 from leasehold.codec import Codec, Encryption, Folder, Reencrypted, Usage, reencrypt, remove_unused, usage
@@ -202,19 +202,6 @@ def test_objects_without_an_owner_go_only_after_an_adoption(engine, shelf, caplo
     assert ("2 objects have no owner" in caplog.text, usage(client).unowned) == (True, 2)
     assert (month_later(shelf, client, adopt=True), usage(client).unowned) == ([], 0)
     assert (month_later(shelf, client), shelf.names(), "notes.txt" in shelf.objects) == ([unused], [used], True)
-
-
-def test_an_older_server_gets_large_values_and_loses_none(engine, shelf, mock_server, caplog):
-    def older(path, body):
-        return (200, {"kind": "open"}) if path == "/v1/whoami" else forward(engine.url, path, body)
-
-    with Client(mock_server(older), codec=Codec(store=shelf)) as client:
-        client.submit("t", LARGE)
-        Codec(store=shelf).encode(b"1" * 40_000)
-        assert month_later(shelf, client) == month_later(shelf, client) == []
-        assert (len(shelf.objects), "upgrade the server" in caplog.text) == (2, True)
-        with pytest.raises(ValueError, match="upgrade the server"):
-            month_later(shelf, client, adopt=True)
 
 
 def test_a_transaction_takes_a_large_value_while_the_server_is_away(shelf, tmp_path, mock_server):

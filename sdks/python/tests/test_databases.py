@@ -116,10 +116,6 @@ def test_a_submit_within_sqlite_carries_its_options(tmp_path):
                 lane="mail", tags={"shop.order": "1"}, debounce=Debounce("k", 30, 60, after_end=True), **options
             )
         assert run.result() == ["größe", {"shop.order": "1"}, 1]
-        connection.execute("BEGIN IMMEDIATE")
-        connection.execute("PRAGMA user_version = 7")
-        with pytest.raises(ValueError, match="need a store of format 5"):
-            submit(idempotency_key="k", keep_key=True)
 
 
 @pytest.mark.parametrize("begin", ["BEGIN", "SAVEPOINT own"])

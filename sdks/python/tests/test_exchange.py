@@ -1,4 +1,4 @@
-"""The counts of submits and of the compact exchange, and the way back to the older routes."""
+"""The counts of submits and of the compact exchange, and a proxy that blocks the exchange."""
 
 import asyncio
 import json
@@ -8,7 +8,7 @@ from itertools import groupby
 import pytest
 from conftest import PATIENCE, eventually, forward, start, working
 
-from leasehold import Client, Task, Worker
+from leasehold import Client, Refused, Task, Worker
 
 
 def partitions(runs):
@@ -51,7 +51,10 @@ def test_submits_need_no_usable_partitions(leasehold, mock_server, placement):
     assert count(leasehold) == 16
 
 
-def test_a_task_costs_at_most_300_bytes_down_150_up_and_one_asyncio_task(leasehold, mock_server):
+def test_a_task_costs_at_most_300_bytes_down_150_up_and_one_asyncio_task(leasehold, mock_server, monkeypatch):
+    # A worker that the machine holds up gives its prefetched tasks back, and they travel again.
+    monkeypatch.setattr("leasehold._worker.slots.EARNED_WAIT_MAX", PATIENCE)
+
     def counting(path, body):
         status, answer = forward(leasehold.url, path, body)
         if b'"renew"' not in (body or b""):  # Renewals count the time that a slow machine takes.
@@ -103,18 +106,29 @@ def test_a_large_worker_has_two_polls_open_and_claims_no_more_than_its_slots(lea
         assert (credits[:3], both.broken, count(leasehold, state="waiting")) == ([64, 32, 32], False, 32)
 
 
-@pytest.mark.parametrize("status", [403, 404, 503])
-def test_a_worker_takes_the_older_routes_behind_a_proxy_that_lacks_the_exchange(leasehold, mock_server, status):
-    def older(path, body):
-        paths.append(path)
-        return (status, b"<html>") if path == "/v1/exchange" else forward(leasehold.url, path, body)
+def blocked_worker(leasehold, mock_server, status, is_blocked):
+    def proxy(path, body):
+        paths.add(path)
+        return (status, b"<html>") if path == "/v1/exchange" and is_blocked() else forward(leasehold.url, path, body)
 
-    paths, runs = [], Client().submit_many("t", range(5))
-    worker = Worker(url=mock_server(older, is_raw=True), slots=2)
+    paths = set()
+    worker = Worker(url=mock_server(proxy, is_raw=True))
     worker.on("t")(lambda number: -number)
+    return worker, paths
+
+
+def test_a_proxy_that_forbids_the_exchange_stops_a_worker(leasehold, mock_server):
+    worker, _ = blocked_worker(leasehold, mock_server, 403, lambda: True)
+    with pytest.raises(Refused, match="any proxy in between lets /v1/exchange through"):
+        asyncio.run(worker.serve())
+
+
+@pytest.mark.parametrize(("status", "warning"), [(404, "lets /v1/exchange through"), (503, "returned HTTP 503")])
+def test_a_worker_waits_for_the_exchange_and_takes_no_other_route(leasehold, mock_server, caplog, status, warning):
+    worker, paths = blocked_worker(leasehold, mock_server, status, lambda: warning not in caplog.text)
     with working(worker):
-        assert [run.result(PATIENCE) for run in runs] == [0, -1, -2, -3, -4]
-    assert paths.count("/v1/exchange") == 1
+        assert Client().submit("t", 1).result(PATIENCE) == -1
+    assert not [path for path in paths if path.endswith(("/poll-tasks", "/complete"))]
 
 
 @pytest.mark.parametrize("is_late", [False, True])

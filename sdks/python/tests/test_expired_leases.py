@@ -5,8 +5,7 @@ from collections import Counter
 from contextlib import suppress
 
 import pytest
-from conftest import PATIENCE, eventually, forward, working
-from test_outages import polls
+from conftest import PATIENCE, eventually, forward, polls, working
 
 from leasehold import Actor, Client, Interrupted, Permanent, Worker
 
@@ -22,7 +21,7 @@ class Outage:
         self.worker = Worker(url=mock_server(self.relay), lease=2)
 
     def relay(self, path, body):
-        for poll in polls(path, body):
+        for poll in polls(body):
             poll["lease_ttl_ms"] = 600_000  # Stands for the server's grace.
         return (502, b"") if self.is_down else forward(self.url, path, body)
 

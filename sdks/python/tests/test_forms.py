@@ -46,7 +46,7 @@ def test_rows_keys_partitions_and_lanes_equal_those_of_rust():
     for case in vectors("partitions"):
         assert _inbox.partition_of(case["namespace"], case["key"], case["count"]) == case["partition"]
     for case in vectors("step_keys"):
-        assert Step(case["name"], 0, case["execution_id"], case["created_at"], case["generation"]).key() == case["key"]
+        assert Step(case["name"], 0, case["execution_id"], case["created_at"], case["generation"])._key() == case["key"]
 
 
 def test_an_error_crosses_a_process_pool():

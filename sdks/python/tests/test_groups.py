@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from conftest import PATIENCE, start
 
-from leasehold import Child, Client, Refused, Schedule, Task, Worker
+from leasehold import Child, Client, Schedule, Task, Worker
 from leasehold.testing import Engine
 
 LATER = datetime(2100, 1, 1, tzinfo=UTC)
@@ -32,16 +32,6 @@ def test_cancel_all_keeps_its_cursor_through_an_outage(mock_server):
     with Client(mock_server(answer)) as client:
         assert client.cancel_all(group="g") == 5
     assert requests == [(None, 0), ("a", 5000), *[("b", 5000)] * 6]
-
-
-def test_cancel_all_names_the_remedy_on_an_older_server(mock_server):
-    def answer(path, _):
-        if path.endswith("/cancel"):
-            return 404, {"code": "route_not_found", "error": "no route for POST /v1/groups/cancel"}
-        return 200, {"identity": {"version": {"major": 0, "minor": 3, "patch": 0}}}
-
-    with Client(mock_server(answer)) as client, pytest.raises(Refused, match=r"too old.*upgrade it"):
-        client.cancel_all(group="g")
 
 
 def test_call_is_refused_if_it_omits_the_namespace_of_its_client(mock_server):
@@ -105,11 +95,6 @@ def test_within_carries_the_options_or_refuses_a_store_that_would_ignore_them(tm
         engine.client.cancel_all(group="g")
         engine.advance()
         assert member.status()["public_state"] == "cancelled"
-        within.execute("BEGIN IMMEDIATE")
-        within.execute("PRAGMA user_version = 8")
-        for options in {"group": "g"}, {"start_by": LATER}, {"after_failure": Task("a", start_within=1)}:
-            with pytest.raises(ValueError, match="format 6"):
-                engine.client.submit("t", within=within, **options)
 
 
 def test_wrong_options_name_their_remedy(leasehold):

@@ -57,6 +57,3 @@ def test_within_refuses_a_hook_that_the_inbox_would_drop(tmp_path):
         engine.client.submit("t", within=within, after_failure=alert)
         with pytest.raises(ValueError, match="priority"):
             engine.client.submit("t", within=within, after_failure=Task("a", priority=9001))
-        within.execute("PRAGMA user_version = 7")
-        with pytest.raises(ValueError, match="format 5"):
-            engine.client.submit("t", within=within, after_failure=alert)

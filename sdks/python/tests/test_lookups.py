@@ -57,12 +57,6 @@ def test_a_reservation_waits_for_a_missing_budget_and_gets_nothing_from_an_empty
         run.result()
 
 
-def test_an_older_server_gets_only_the_id(mock_server):
-    refusal = 400, {"code": "invalid_input", "error": "unknown field `name`"}
-    client = Client(mock_server(lambda _, body: (200, body) if body and "name" not in body else refusal))
-    assert client.create_quota("seats") == {"quota_policy_id": limit_id("seats", "quota")}
-
-
 def test_a_key_finds_its_execution(leasehold):
     client = Client(leasehold.url, namespace="shop")
     for key in {"singleton": 7}, {"idempotency_key": 7}:

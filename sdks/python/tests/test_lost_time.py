@@ -1,11 +1,10 @@
 """Time in which a proxy refuses a task's calls does not count against its timeout."""
 
-import json
 import threading
 from collections import Counter
 
 import pytest
-from conftest import PATIENCE, forward, working
+from conftest import PATIENCE, calls_in, forward, working
 
 from leasehold import Client, Worker
 
@@ -23,8 +22,7 @@ def test_only_the_hung_handler_times_out_during_a_burst(leasehold, mock_server, 
     def relay(path, body):
         if path.endswith("/progress") and progress_refusals:
             return progress_refusals.pop()
-        is_write = path.endswith(("/complete", "/steps", "/frames"))
-        is_write |= any(name in json.dumps(body) for name in ('"complete"', '"write_steps"'))
+        is_write = {"complete", "steps", "write_steps", "frames"} & {*calls_in(path, body)}
         return refusal if is_write and not is_over.is_set() else forward(leasehold.url, path, body)
 
     worker = Worker(url=mock_server(relay), lease=600)

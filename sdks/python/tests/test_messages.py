@@ -51,7 +51,11 @@ def test_told_methods_that_ask_each_other_all_run_without_an_alarm(
 
 def test_a_step_that_a_yield_has_undone_repeats_under_a_new_key(leasehold: Engine) -> None:
     def reserve(self: Wallet, to: str, steps: SyncSteps) -> None:
-        steps.run("hold", lambda step: held.append(step.key()) or step.key(), undo=lambda key: Child("release", key))
+        steps.run(
+            "hold",
+            lambda step: held.append(step.idempotency_key()) or step.idempotency_key(),
+            undo=lambda key: Child("release", key),
+        )
         steps.ask("credit", Wallet.at(to), Wallet.add, 5, undo=None)
 
     held, released = list[str](), list[str]()
@@ -221,19 +225,6 @@ def test_a_worker_declares_the_schemas_of_its_actors(leasehold: Engine) -> None:
     start(leasehold, Auction, Wallet)
     tasks = eventually(lambda: leasehold.client.call("list_tasks")["items"])
     assert {(task["actor"]["name"], task["actor"]["schema"]) for task in tasks} == {("auction", 3), ("wallet", 1)}
-
-
-def test_an_older_server_gets_the_declaration_without_actors(leasehold: Engine, mock_server: Any) -> None:
-    def older(path: str, body: Any) -> Any:
-        if body and "actors" in body:
-            message = "unknown field `actors`. Known: namespace, tasks"
-            return 400, {"error": f"invalid_input: {message}", "code": "invalid_input", "message": message}
-        return forward(leasehold.url, path, body)
-
-    worker = Worker(url=mock_server(older))
-    worker.actor(Auction)
-    with working(worker):
-        assert len(eventually(lambda: leasehold.client.call("list_tasks")["items"])) == 3
 
 
 def test_an_ask_that_would_overtake_a_tell_parks_before_it_is_sent(leasehold: Engine) -> None:

@@ -6,7 +6,7 @@ import time
 from collections import Counter
 
 import pytest
-from conftest import PATIENCE, eventually, forward, working
+from conftest import PATIENCE, eventually, forward, polls, working
 
 from leasehold import Client, Worker
 
@@ -99,7 +99,7 @@ def test_a_task_whose_response_sat_unread_does_not_start_late(leasehold, mock_se
     is_claimed = threading.Event()
 
     def relay(path, body):
-        if not path.endswith("/poll-tasks"):
+        if not polls(body):
             return forward(leasehold.url, path, body)
         is_polling.set()
         assert is_submitted.wait(PATIENCE)

@@ -4,7 +4,7 @@ import asyncio
 import queue
 
 import pytest
-from conftest import PATIENCE, forward, start, working
+from conftest import PATIENCE, start, working
 
 from leasehold import Wait, Worker
 from leasehold.steps import suspend
@@ -39,25 +39,6 @@ def test_the_next_worker_sends_the_same_waitpoints_and_keeps_earlier_votes(lease
     assert sent.get(timeout=PATIENCE) == first
     leasehold.client.signal(first[-1], "approved")
     assert (run.result(), len(calls)) == (keys, 2)
-
-
-@with_keys
-def test_a_wait_notifies_its_senders_through_an_older_server(leasehold, mock_server, keys):
-    sent, refused = queue.Queue(), []
-
-    def relay(path, body):
-        if "notification" not in (body or {}):
-            return forward(url, path, body)
-        refused.append(body["notification"])
-        return 400, {"code": "invalid_input", "error": "unknown field `notification`"}
-
-    url, leasehold.url = leasehold.url, mock_server(relay)
-    leasehold.stub("t", waiting_for(keys, sent.put))
-    leasehold.start(Worker())
-    run = leasehold.client.submit("t")
-    for waitpoint in sent.get(timeout=PATIENCE):
-        leasehold.client.signal(waitpoint, "approved")
-    assert (run.result(), refused) == (keys, ["started"])
 
 
 def hanging(sent):

@@ -1,25 +1,18 @@
 """Finished work outlives an outage, a repeated poll recovers its tasks, and a surplus read comes back later."""
 
 import asyncio
-import json
 import threading
 import time
 from collections import Counter
 
 import pytest
-from conftest import PATIENCE, eventually, forward, journal, serve, working
+from conftest import PATIENCE, calls_in, eventually, forward, journal, polls, serve, working
 
 from leasehold import Actor, AsyncClient, Client, ExecutionFailed, Permanent, Unreachable, Wait, Worker
 
 
 def busy(subject, ms):
     return 429, {"error": "busy", "code": "resource_exhausted", "retry_after_ms": ms, "facts": {"subject": subject}}
-
-
-def polls(path, body):
-    if path.endswith("/poll-tasks"):
-        return [body]
-    return [item["poll_tasks"]["request"] for item in (body or {}).get("items", ()) if "poll_tasks" in item]
 
 
 @pytest.fixture(scope="module")
@@ -33,7 +26,7 @@ def test_finished_work_is_reported_after_its_lease_has_run_out(url, mock_server,
     is_down, runs, lane = threading.Event(), Counter(), f"outage-{fault[0]}"
 
     def answer(path, body):
-        for poll in polls(path, body):
+        for poll in polls(body):
             poll["lease_ttl_ms"] = 600_000  # Stands for the server's grace.
         is_spared = fault[0] == 429 and path.endswith(("/frames", "/suspend"))
         return fault if is_down.is_set() and not is_spared else forward(url, path, body)
@@ -107,7 +100,7 @@ def test_a_handler_that_returns_after_its_time_limit_is_not_completed(url, mock_
     renewals = []
 
     def answer(path, body):
-        renewals.append(path.endswith("/renew") + json.dumps(body).count('"renew":'))
+        renewals.append(calls_in(path, body).count("renew"))
         status, data = forward(url, path, body)
         # The server stands for one that defers the timeout after an outage.
         return status, data.replace(b'"terms":{', b'"terms":{"attempt_timeout_at":1,')
@@ -145,7 +138,7 @@ def test_unreported_outcomes_stop_the_claims_but_not_the_stop(url, mock_server, 
     refused, runs = [], []
 
     def answer(path, body):
-        if path.endswith("/complete") or '"complete"' in json.dumps(body):
+        if "complete" in calls_in(path, body):
             refused.append(path)
             return busy("node", 0)
         return forward(url, path, body)
@@ -166,8 +159,8 @@ def test_a_poll_without_an_answer_is_repeated_and_gets_its_task(url, mock_server
 
     def answer(path, body):
         status, data = forward(url, path, body)
-        if path.endswith("/poll-tasks") and not lost and json.loads(data)["tasks"]:
-            lost.append(body["request_id"])
+        if polls(body) and not lost and b'"execution_kind"' in data:
+            lost.append(polls(body)[0]["request_id"])
             return 502, b""
         return status, data
 
@@ -177,21 +170,6 @@ def test_a_poll_without_an_answer_is_repeated_and_gets_its_task(url, mock_server
         assert Client(url).submit("t", lane="lost").result(PATIENCE) == "done"
     assert lost[0].startswith("706f6c6c-")
     assert lost[0].endswith("00000001")
-
-
-def test_an_older_server_gets_polls_without_an_id(mock_server):
-    seen = []
-
-    def answer(path, body):
-        seen.extend(polls(path, body))
-        if path == "/v1/capabilities":
-            return 200, {"identity": {"version": {"major": 0, "minor": 3, "patch": 0}}}
-        return (200, {"tasks": []}) if polls(path, body) else (404, {"error": "no route"})
-
-    worker = Worker(url=mock_server(answer))
-    worker.on("t")(lambda: None)
-    with working(worker):
-        eventually(lambda: seen and "request_id" not in seen[-1])
 
 
 def test_a_surplus_read_is_sent_again_after_the_advised_pause(mock_server):

@@ -7,7 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from conftest import PATIENCE, forward, working
+from conftest import PATIENCE, calls_in, forward, working
 
 from leasehold import AsyncClient, Client, OutcomeUnknown, Refused, Unreachable, Worker
 from leasehold._io import AsyncIo, BlockingIo
@@ -159,7 +159,7 @@ def test_a_long_retry_after_does_not_hold_a_report(leasehold, mock_server, pause
     reported = threading.Event()
 
     def relay(path, body):
-        if path.endswith("/complete") or '"complete"' in json.dumps(body):
+        if "complete" in calls_in(path, body):
             if refusals:
                 return refusals.pop()
             reported.set()

@@ -77,9 +77,8 @@ def test_some_options_keep_the_generated_key(relay, run_with, options):
     assert len({create["idempotency_key"] for create in relay.creates[16:]}) == 16
 
 
-@pytest.mark.parametrize("members", [{}, {"now_ms": 1, "keeps_ended": False}], ids=["older", "brief retention"])
-def test_a_server_that_may_not_keep_ended_executions_gets_keys(leasehold, relay, run_with, members):
-    relay.change = lambda placement: {"partitions": placement["partitions"], **members}
+def test_a_server_that_may_not_keep_ended_executions_gets_keys(leasehold, relay, run_with):
+    relay.change = lambda placement: placement | {"keeps_ended": False}
     relay.faults = [lose]
     run_with(submit_16(), relay.url)
     assert (relay.requests, count(leasehold)) == (["placement", "bulk", "bulk"], 16)

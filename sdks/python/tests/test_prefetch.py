@@ -33,25 +33,20 @@ def clock(monkeypatch):
 
 
 class Relay:
-    """Records the requests of a worker. It holds the first poll until the worker has read the server's version."""
+    """Records the requests of a worker."""
 
     def __init__(self, leasehold, mock_server, *, change=lambda path, body: None, **options):
         self._url, self._change = leasehold.url, change
         self.polls, self.returns = [], []
         self.worker = Worker(url=mock_server(self._answer, is_raw=True), **{"slots": SLOTS, "lease": 600} | options)
-        self._has_version = threading.Event()
 
     def _answer(self, path, body):
-        if path in ("/v1/exchange", "/v1/batch"):
-            assert self._has_version.wait(PATIENCE)
+        if path == "/v1/exchange":
             items = json.loads(body.partition(b"\x1e")[0])["items"]
             self.polls += [item["poll_tasks"] for item in items if "poll_tasks" in item]
         elif path.endswith("/give-back"):
             self.returns.append(path)
-        answer = self._change(path, body) or forward(self._url, path, body)
-        if path == "/v1/capabilities":
-            self._has_version.set()
-        return answer
+        return self._change(path, body) or forward(self._url, path, body)
 
     def prefetches(self):
         return [poll["prefetch"] for poll in self.polls if "prefetch" in poll]
@@ -118,7 +113,7 @@ def test_the_prefetch_follows_time_size_count_and_running_handlers(clock):
             self.task, self.terms = {"payload": bytes(size)}, {"max_reclaim_count": 10}
 
     def earned(tasks, seconds, *claimed):
-        earning = Earning(SLOTS, lambda: True)
+        earning = Earning(SLOTS)
         for _ in range(tasks):
             earning.begin(claim := Claim(*claimed))
             clock.now += seconds
@@ -249,32 +244,6 @@ def test_a_limited_task_that_finds_no_slot_goes_back_at_once(leasehold, mock_ser
         gate.set()
         await_drain(leasehold)
     assert sorted(begun) == list(range(50))
-
-
-def test_a_server_before_0_4_gets_no_prefetch(leasehold, mock_server, clock):
-    def older(path, _):
-        return path == "/v1/capabilities" and (200, {"identity": {"version": {"major": 0, "minor": 3, "patch": 0}}})
-
-    leasehold.client.submit_many("t", [None] * 60)
-    drain(leasehold, relay := Relay(leasehold, mock_server, change=older), nothing)
-    assert (relay.credits_max(), relay.prefetches()) == (SLOTS, [])
-
-
-@pytest.mark.parametrize("has_exchange", [True, False])
-def test_a_node_that_refuses_the_prefetch_loses_no_report(leasehold, mock_server, clock, has_exchange):
-    def older(path, body):
-        if path == "/v1/exchange" and not has_exchange:
-            return 404, {"error": "no route"}
-        refusal = 400, {"code": "invalid_input", "error": "items: unknown field `prefetch`, expected `request`"}
-        return b'"prefetch"' in (body or b"") and refusal
-
-    async def handler(number):
-        begun.append(number)
-
-    begun = []
-    leasehold.client.submit_many("t", range(60))
-    drain(leasehold, relay := Relay(leasehold, mock_server, change=older), handler)
-    assert (sorted(begun), count(leasehold, "completed"), len(relay.prefetches())) == (list(range(60)), 60, 1)
 
 
 def test_the_repeat_of_a_lost_poll_recovers_its_prefetch(leasehold, mock_server, clock):

@@ -96,17 +96,10 @@ def test_a_full_store_and_a_refused_key_fail_no_step(leasehold, mock_server):
     assert "error" not in [entry["kind"] for entry in run.steps()]
 
 
-@pytest.mark.parametrize("is_old", [False, True])
-def test_an_approval_has_its_subject_unless_the_server_is_older(leasehold, mock_server, caplog, is_old):
-    def relay(path, body):
-        if is_old and "subject" in (body or {}):
-            return 400, {"code": "invalid_input", "error": "unknown field `subject`"}
-        return forward(leasehold.url, path, body)
-
-    worker = Worker(url=mock_server(relay))
+def test_an_approval_has_its_subject(leasehold):
+    worker = Worker()
     worker.on("t")(lambda subject, steps: steps.wait("vote", Wait.approval(subject=subject)))
     runs = leasehold.client.submit_many("t", [{"cents": 5}, "ü" * 3000])
     with working(worker):
         short, long = [eventually(lambda run=run: run.explain().get("approval")).get("subject", "") for run in runs]
-    assert (short, long[:1]) == (("", "") if is_old else ('{"cents":5}', "ü"))
-    assert caplog.text.count("subject is ignored") == is_old
+    assert (short, long[:1]) == ('{"cents":5}', "ü")

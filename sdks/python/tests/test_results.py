@@ -1,4 +1,4 @@
-"""The result comes with the end, and the way back to the older calls."""
+"""The result comes with the end, also for a limited API key and behind a proxy that drops headers."""
 
 import pytest
 from conftest import PATIENCE, forward, start
@@ -33,7 +33,7 @@ def test_a_result_is_one_request(leasehold, mock_server, run_with, output, value
     assert routes == ["result?wait_ms"]
 
 
-@pytest.mark.parametrize("headers", [STATE, STATE[:1], []], ids=["current", "0.4.0", "proxy"])
+@pytest.mark.parametrize("headers", [STATE, STATE[:1], []], ids=["both headers", "only the state", "no header"])
 def test_an_erased_result_is_an_error_and_an_empty_one_is_not(leasehold, mock_server, run_with, headers):
     url = mock_server(lambda path, body: forward(leasehold.url, path, body, headers=headers))
     id = start(leasehold, lambda: None).id
@@ -72,27 +72,6 @@ def test_a_result_outlasts_an_outage(mock_server, run_with):
 
     routes = []
     assert (run_with(twice, mock_server(answer)), routes) == ([7, 7], ["result?wait_ms"] * 3)
-
-
-@pytest.mark.parametrize(
-    "older",
-    [
-        (400, {"code": "invalid_input", "error": "unknown parameter wait_ms"}),
-        (404, {"code": "result_not_found", "error": "it has no result"}),
-        (200, 7),
-    ],
-)
-def test_an_older_server_gets_the_older_calls_for_a_while(leasehold, mock_server, run_with, older):
-    def answer(path, body):
-        routes.append(route(path))
-        return older if "wait_ms" in path else forward(leasehold.url, path, body)
-
-    async def twice(client):
-        return [await client.execution(id).result(PATIENCE) for _ in range(2)]
-
-    routes, id = [], start(leasehold, lambda: 7).id
-    assert run_with(twice, mock_server(answer)) == [7, 7]
-    assert routes == ["result?wait_ms", *["wait?timeout_ms", "result"] * 2]
 
 
 def test_a_key_that_may_not_read_results_still_sees_the_failure(leasehold, mock_server, run_with):

@@ -199,7 +199,7 @@ def test_the_row_of_a_body_that_committed_without_a_result_fails_its_step(leaseh
         def body(tx: sqlite3.Connection) -> None:
             (execution,) = tx.execute("SELECT execution FROM leasehold_fences").fetchone()
             step = Step.current()
-            rows.append((step and step.key(), execution))
+            rows.append((step and step._key(), execution))
             raise OSError
 
         steps.transact("book", connect, body, on_error=plant)

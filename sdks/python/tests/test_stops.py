@@ -6,7 +6,7 @@ import threading
 from collections import Counter
 from contextlib import suppress
 
-from conftest import PATIENCE, eventually, forward, working
+from conftest import PATIENCE, calls_in, eventually, forward, working
 
 from leasehold import Actor, Client, Interrupted, Worker
 
@@ -87,7 +87,7 @@ def test_a_429_on_each_kind_of_call_changes_no_outcome(leasehold, mock_server):
     runs = Counter()
 
     def relay(path, body):
-        calls = {name for item in body["items"] for name in item} if path == "/v1/batch" else {path.split("/")[-1]}
+        calls = set(calls_in(path, body))
         tries.update(calls)
         if any(tries[call] <= 2 for call in calls):
             return 429, b"slow down", {"Retry-After": "0"}

@@ -2,8 +2,7 @@
 
 import threading
 
-from conftest import PATIENCE, eventually, forward, working
-from test_outages import polls
+from conftest import PATIENCE, eventually, forward, polls, working
 
 from leasehold import Actor, Client, Worker
 
@@ -22,12 +21,12 @@ def test_a_suspect_waits_for_the_open_polls_without_losing_its_time(leasehold, m
     may_answer = threading.Event()
 
     def relay(path, body):
-        for poll in polls(path, body):
+        for poll in polls(body):
             events.append("poll")
             if "carts" in poll["lanes"] and not may_answer.is_set():
                 assert may_answer.wait(PATIENCE)
                 events.append("response")
-                return 200, {"tasks": []}
+                return 200, {"items": [{"outcome": "polled", "answer": []}]}
         return forward(leasehold.url, path, body)
 
     worker = Worker(url=mock_server(relay), lease=600)

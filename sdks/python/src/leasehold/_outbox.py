@@ -2,9 +2,9 @@
 
 There is no timer and no background task. Each caller queues its creates, and then either takes the next batch from the
 queue and sends it for everyone, or waits. When a request ends, the callers that it has answered wake up, and one other
-caller gets the *turn* to send. So a batch contains whatever arrived during the previous request.
+caller gets the turn to send. So a batch contains whatever arrived during the previous request.
 
-A *create* is the request for one new execution. This outbox is only a queue in memory, and is not related to the outbox
+A `Create` is the request for one new execution. This outbox is only a queue in memory, and is not related to the outbox
 table of the Django integration.
 """
 

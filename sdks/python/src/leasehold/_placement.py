@@ -1,11 +1,10 @@
-"""Makes creates without an idempotency key safe to retry, and chooses their partitions.
+"""Makes submits without an idempotency key safe to retry, and chooses their partitions.
 
-If the server keeps finished executions long enough for a retry to find them, such a create gets a client-generated id.
-Otherwise it gets a generated key, which costs the store an additional row. Consecutive creates share a partition,
+If the server keeps finished executions long enough for a retry to find them, such a submit gets a client-generated id.
+Otherwise it gets a generated key, which costs the store an additional row. Consecutive submits share a partition,
 because a store reads and writes neighbouring rows more cheaply.
 
-A *create* is the request for one new execution. Without an id or a key, a retry after a lost response would create the
-execution twice.
+Without an id or a key, a retry after a lost response would create the execution twice.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Reads a type's Pydantic schema once, to find the ways in which its values can change on their way through JSON.
 
-`_losses.py` runs a slow check only for a type that can need it. The main case is aliases: Pydantic can write a field
-under one key and read it under another, so that a stored value would silently lose the field. A *node* is one dict of
-Pydantic's core schema.
+It walks the nodes of Pydantic's core schema. `_losses.py` runs a slow check only for a type that can need it. The main
+case is aliases: Pydantic can write a field under one key and read it under another, so that a stored value would
+silently lose the field.
 """
 
 from __future__ import annotations

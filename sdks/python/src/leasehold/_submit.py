@@ -1,4 +1,4 @@
-"""Turns a client's submits into *creates*, the requests for new executions, and sends them.
+"""Turns a client's submits into requests for new executions, and sends them.
 
 They normally go through the client's outbox, an in-memory queue that merges concurrent submits into bulk requests. With
 `within=`, they are inserted into the engine's inbox table, in the application's own transaction.

@@ -1,6 +1,6 @@
 """Sends calls to the server: chooses an address, and decides whether a failed call may be retried.
 
-A *round* tries each address once. Further rounds follow while connections break, partitions move or the server is
+A call first tries each address once. Further rounds follow while connections break, partitions move or the server is
 overloaded. Once a write may have taken effect, a later temporary error is reported as `OutcomeUnknown`.
 """
 

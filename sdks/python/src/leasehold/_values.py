@@ -261,4 +261,4 @@ MAILBOX_MARK = '{"step":"'
 """Begins the payload of the stream frame that withdraws a retried step's output in an actor. Readers hide it."""
 
 FALLBACK = "leasehold.wait/fallback/"
-"""A fallback marker's name is this prefix and a journal position. All SDKs hide the results under this prefix."""
+"""A fallback marker's name is this prefix and a journal position. Lists of steps leave such results out."""

@@ -21,7 +21,7 @@ from .errors import BudgetExceeded, Delay, Interrupted
 from .limits import limit_id
 
 if TYPE_CHECKING:
-    from .agents._calls import Shared
+    from .agents._handler_state import Shared
 
 T = TypeVar("T")
 

@@ -1,6 +1,6 @@
 """Implements `Client.events`, a feed of the changes in the engine, such as claims and completions.
 
-The feed can be resumed from a *cursor*. The server sends a new cursor now and then, in a `checkpoint` item.
+The feed can be resumed from a cursor. The server sends a new cursor now and then, in a `checkpoint` item.
 """
 
 from __future__ import annotations

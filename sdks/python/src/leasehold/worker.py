@@ -43,6 +43,8 @@ class Worker:
     * At a stop, handlers have `grace` to end. A supervisor gives a cancelled handler the same time.
     * `journal_cache` is the memory in bytes for journals between runs.
     * `step_defaults` and `on_bug` apply where a task has none of its own.
+
+    It stops with the error `server_too_old` if the server's release is before this SDK's.
     """
 
     def __init__(

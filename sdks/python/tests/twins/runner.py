@@ -46,7 +46,7 @@ class Twin:
     def note(self, text):
         """Records an effect with its idempotency key."""
         step = Step.current()
-        self.effects.append((text, step and step.key()))
+        self.effects.append((text, step and step.idempotency_key()))
         return text
 
     def vote(self):

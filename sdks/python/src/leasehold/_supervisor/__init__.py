@@ -1,8 +1,7 @@
 """Runs a worker in child processes, so that a handler that ignores its cancellation can be killed.
 
-Python cannot stop a thread, or a call that blocks the event loop. A worker is *frozen* during such a call. Its *keeper*
-is a helper process that renews its leases. A *session* is the Unix session that contains a worker process and its
-subprocesses.
+Python cannot stop a thread, or a call that blocks the event loop. A worker is *frozen* during such a call. Each worker
+process has a Unix session of its own, which also contains its subprocesses.
 
 ```text
 pool       starts, replaces and stops the processes

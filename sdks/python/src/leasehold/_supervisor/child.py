@@ -1,7 +1,7 @@
 """The entry point of a worker process that the supervisor has spawned.
 
 It starts a Unix session, so that the supervisor can later kill the worker together with all its subprocesses. It also
-starts the *guard*, a watchdog process that does this if the supervisor itself dies.
+starts a watchdog process, `guard.py`, that does this if the supervisor itself dies.
 """
 
 from __future__ import annotations

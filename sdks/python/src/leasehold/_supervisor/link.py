@@ -1,9 +1,8 @@
 """The socket between the supervisor and one process. Each message is a line with a word and its details.
 
 The supervisor is the parent process that starts, replaces and kills worker processes. It learns from these messages
-when a process should *retire*, which means to stop claiming so that it can be replaced. A worker is *frozen* while a
-handler blocks its event loop or holds the GIL. Its *keeper*, a helper process that renews its leases, then reports for
-it. A task is *overdue* if it still runs after its cancellation and the worker's `grace`.
+when a process should stop claiming, so that it can be replaced. While a handler blocks the worker's event loop or holds
+the GIL, the process that renews its leases reports for it.
 """
 
 from __future__ import annotations

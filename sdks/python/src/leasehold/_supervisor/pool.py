@@ -1,8 +1,7 @@
 """The supervisor's main loop, which keeps `--processes` worker processes running and passes a stop on to them.
 
-It replaces a process that crashes, is killed, or *retires*. A retiring process has stopped claiming, because it reached
-a limit or has an *overdue* handler, one that still runs after its cancellation and grace period. It finishes its
-healthy tasks while its replacement is already working.
+It replaces a process that crashes, is killed, or stops claiming because it has reached a limit or has a handler that
+ignores its cancellation. Such a process finishes its healthy tasks while its replacement is already working.
 """
 
 from __future__ import annotations

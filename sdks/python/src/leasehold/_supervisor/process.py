@@ -1,8 +1,7 @@
 """Tracks one worker process for the supervisor, and decides when it must be killed.
 
-A worker reports its state several times a second. It is *frozen* if it stays silent, because a handler blocks its event
-loop or holds the GIL. To *retire* is to stop claiming, so that the process can be replaced. The *guard* is a watchdog
-in the process's Unix session, which ends that session if the supervisor dies.
+A worker reports its state several times a second. It stays silent while a handler blocks its event loop or holds the
+GIL.
 
 Times are on the pool's clock, which skips pauses of the whole machine.
 """

@@ -21,6 +21,6 @@ threads     runs blocking handlers, and carries their calls to the event loop
 retirement  ends a supervised worker at its limits, or when `overdue` finds a handler that does not stop
 ```
 
-To *give back* a task is to return it to its queue without using a retry. A workflow *parks* when it gives up its lease
-to wait. A task's *terms* are the limits that the server sends with it, such as its timeout and its retries.
+To *give back* a task is to return it to its queue without using a retry. A task's *terms* are the limits that the
+server sends with it, such as its timeout and its retries.
 """

@@ -4,9 +4,7 @@
 handler with or without the step runtime, and sends the resulting `Report` (`_report`). Most functions return none
 instead of a report if the lease has already ended, for example because the workflow has parked.
 
-A `Report` is the call that ends a task's lease, such as `complete`, `fail` or `give_back`. A lease *lapses* when it
-expires on this machine's clock without a response. It *lingers* after a cancellation, while the server waits for the
-task's code to stop. *Followers* are an actor's later messages that run under the first message's lease.
+A `Report` is the call that ends a task's lease, such as `complete`, `fail` or `give_back`.
 """
 
 from __future__ import annotations
@@ -200,7 +198,7 @@ class Attempts:
             return UNSTARTED
         if report and lease.has_lapsed and lease.reason:
             # The lapse has cut the handler off. A task that may run only once must not come back.
-            return GIVE_BACK if lease.terms.get("max_reclaim_count") else None
+            return GIVE_BACK if lease.terms["max_reclaim_count"] else None
         return report
 
     async def _outcome(self, lease: Lease) -> Report | None:

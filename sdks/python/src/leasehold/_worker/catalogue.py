@@ -1,8 +1,7 @@
 """Declares a worker's tasks to the server, and declines the tasks of other kinds.
 
-The server's *catalogue* lists which kinds the workers can run, with their lanes, options and payload schemas. With it,
-the server can decide whether a task that this worker does not know should wait for another worker or fail. A task's
-*terms* are the settings that the server sends with it, such as its retries.
+The server's catalogue lists which kinds the workers can run, with their lanes, options and payload schemas. With it,
+the server can decide whether a task that this worker does not know should wait for another worker or fail.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Passes a task and the calls under its lease through the worker's codec.
 
-The codec encrypts values, and moves large ones to its own *store*, which is object storage and not the engine's store.
-Either can fail: a key may be missing, or the storage may be down. That is not the task's fault, so it must use no
-retry. An upload is retried under the lease, and a task that cannot be decoded is postponed.
+The codec encrypts values, and moves large ones to object storage. Either can fail: a key may be missing, or the storage
+may be down. That is not the task's fault, so it must use no retry. An upload is retried under the lease, and a task
+that cannot be decoded is postponed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Sizes the prefetch of a worker that has no `prefetch` setting.
 
-The *prefetch* is the number of tasks that a worker claims ahead of its free slots. It saves very short handlers a round
-trip to the server between tasks. For slow handlers it would only keep tasks from idle workers.
+Claiming tasks ahead of free slots saves very short handlers a round trip to the server between tasks. For slow handlers
+it would only keep tasks from idle workers.
 
 The prefetch is *earned*: it starts at 0, and grows by at most one with each task that finishes quickly.
 """
@@ -42,7 +42,7 @@ def may_wait(lease: Lease) -> bool:
         return False
     if terms.get("attempt_timeout_at") and not terms.get("timeout_allows_prefetch"):
         return False
-    return not task.get("lease_reclaim_count") and terms.get("max_reclaim_count", 0) >= RECLAIMS_MIN
+    return not task.get("lease_reclaim_count") and terms["max_reclaim_count"] >= RECLAIMS_MIN
 
 
 @contextmanager

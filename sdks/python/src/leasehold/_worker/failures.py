@@ -1,7 +1,7 @@
 """Predicts whether the server will retry a failure, and logs it: as a warning if so, and otherwise as an error.
 
 The worker needs the prediction before it reports, to choose the log level and to decide whether a workflow parks for a
-bug fix. A task's *terms* are the settings that the server sends with it, such as its retries.
+bug fix.
 """
 
 from __future__ import annotations

@@ -8,8 +8,6 @@ logs why and renews on its event loop (`stand_in`), so a blocking handler can th
 
 After 2 s of blocking, the keeper gives unstarted tasks with a time limit back (not on Windows), and the worker then
 claims fewer at a time. After 5 s it logs the running tasks.
-
-A lease *lapses* if no renewal is confirmed before it expires on this machine's clock.
 """
 
 from __future__ import annotations

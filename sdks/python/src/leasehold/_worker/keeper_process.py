@@ -21,10 +21,8 @@ The keeper gives it back only if it has read all that was written until then, an
 
 It imports little before its first renewal, so it starts quickly.
 
-This is the *keeper*. It is a separate process so that leases are renewed even while the parent, a worker, is *frozen*
-by a handler that blocks its event loop or holds the GIL. A lease has *lapsed* if it expired without a response from the
-server. A cancelled lease *lingers* while the server holds back retries and undos for it. A handler is *overdue* if it
-still runs a grace period after its cancellation.
+The keeper is a separate process so that leases are renewed even while the parent, a worker, is held up by a handler
+that blocks its event loop or holds the GIL.
 """
 
 from __future__ import annotations

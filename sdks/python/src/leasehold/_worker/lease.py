@@ -5,10 +5,10 @@ finished work is not lost, and stops the handler once another worker may have th
 
 A lease can end early in two ways. It is *lost* once the server has rejected it. It has *lapsed* if it expired on this
 machine's clock without a response. A lapse is only a suspicion, which a later renewal can undo. After a cancellation or
-a timeout, a lost lease may also *linger*: the server holds back undos and retries until the worker confirms that the
+a timeout, a lost lease may also linger: the server holds back undos and retries until the worker confirms that the
 task's code has stopped (see `linger.py`).
 
-A lapse cancels an `async def` handler. A *blocking* handler, a plain `def`, runs in a thread that cannot be stopped. So
+A lapse cancels an `async def` handler. A blocking handler, a plain `def`, runs in a thread that cannot be stopped. So
 it keeps running, and its result or current step is stored afterwards, unless it raises, reads `ctx.cancelled` or calls
 `ctx` or `steps` before the renewal.
 
@@ -19,9 +19,6 @@ Two rules avoid wasting work and retries at a shutdown:
 * Under `worker.run()`, a handler that fails within 5 s of the signal returns to its queue, because the signal may have
   killed its subprocess. This does not apply if the error is in a step, is permanent or is excluded by `retry_on`, or if
   `max_reclaim_count` is 0.
-
-The *keeper* is a helper process that renews leases even while a handler blocks this process. *Frames* are the pieces of
-output that a handler writes to its execution's stream.
 
 Calls pass through four layers: `call` adds the lease's ids, `repeat` applies the codec, `repeat_uncoded` accounts for
 the time, and `_repeat` retries.
@@ -271,7 +268,7 @@ class Lease:
 
         That does not apply to a task that may run only once.
         """
-        return time.monotonic() < self.signalled_at + SIGNAL_WINDOW and bool(self.terms.get("max_reclaim_count"))
+        return time.monotonic() < self.signalled_at + SIGNAL_WINDOW and bool(self.terms["max_reclaim_count"])
 
     @property
     def keeps_result(self) -> bool:

@@ -3,9 +3,7 @@
 The task is the *front*, the first message in the mailbox. If its method is pure, the task also carries *followers*,
 later messages that run under the same lease. A follower that cannot run is left out, and becomes the next front.
 
-A *pure* method only computes on the state, so a batch of such messages can be stored with one commit. A *tell* is a
-message that a method sends without waiting for its result. A *rejection* is the application's own `Permanent` error,
-which fails one message without pausing the mailbox.
+A pure method only computes on the state, so a batch of such messages can be stored with one commit.
 """
 
 from __future__ import annotations

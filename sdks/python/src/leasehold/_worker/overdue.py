@@ -1,8 +1,7 @@
 """Finds the cancelled handlers, bodies and threads that have outlasted their grace.
 
 Python cannot stop a thread, and a coroutine can ignore its cancellation. A supervised worker uses this module to notice
-such *overdue* work, so that its process can be replaced. A lease has *lapsed* if it expired on this machine's clock
-without a response from the server.
+such *overdue* work, so that its process can be replaced.
 """
 
 from __future__ import annotations

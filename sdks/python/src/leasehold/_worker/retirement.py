@@ -1,7 +1,7 @@
 """Retires a supervised worker: it stops claiming, and exits once only overdue handlers are left.
 
-A handler is *overdue* if it still runs a grace period after its cancellation. Its lease is *spent* if it also has no
-call in flight, so that killing the process loses nothing.
+The lease of a handler that ignores its cancellation is *spent* once it has no call in flight, so that killing the
+process loses nothing.
 
 The supervisor, the parent process, then starts a replacement. A worker retires when it reaches `--max-tasks` or
 `--max-memory`, or has an overdue handler, which only the end of the process can stop.

@@ -1,6 +1,6 @@
 """Declares a worker's schedules to the server when it starts, and again every minute.
 
-Schedules are declared as a whole set for each *owner*, the name of a service. The server retires the schedules that a
+Schedules are declared as a whole set for each owner, which names a service. The server retires the schedules that a
 newer set no longer has, so deleting one from the code is enough to stop it.
 """
 

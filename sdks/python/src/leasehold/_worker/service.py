@@ -1,15 +1,11 @@
 """Runs a worker from its start to its shutdown.
 
-`Service.run` starts the background tasks, called *chores*: the polls, the keeper's heartbeat, and the repeated
-declarations of the worker, its tasks and its schedules. An error in any chore stops the worker. Each claimed task gets
-an asyncio task (`_attempt`).
+`Service.run` starts the background tasks (`_chore`): the polls, the keeper's heartbeat, and the repeated declarations
+of the worker, its tasks and its schedules. An error in any of them stops the worker. Each claimed task gets an asyncio
+task (`_attempt`).
 
 Tasks and actors have separate `Slots`, and each has two poll loops. The first long-polls. The second runs only while a
 large worker has a backlog, so that one response is in transit while the other is processed.
-
-The *keeper* is a helper process that renews the leases. A poll asks for one *credit* per task, and the *prefetch* is
-the number of tasks that are claimed ahead of free slots. A *suspect* is a task that may have crashed earlier workers. A
-supervised worker *retires* by claiming no more, so that its process can be replaced.
 """
 
 from __future__ import annotations

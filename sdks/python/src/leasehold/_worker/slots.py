@@ -1,10 +1,10 @@
 """Assigns slots to claimed tasks by priority and then by arrival, and computes how many tasks a poll may claim.
 
-A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may wait here without a slot. It is
-either the user's setting, or earned (see `earning.py`).
+Each running handler has a *slot*. A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may
+wait here without a slot. It is either the user's setting, or earned (see `earning.py`).
 
-A *slot* is the right to run one handler. A poll can bring more tasks than there are free slots, so the rest wait here,
-or are given back if waiting would harm them.
+A poll can bring more tasks than there are free slots, so the rest wait here, or are given back if waiting would harm
+them.
 """
 
 from __future__ import annotations

@@ -2,9 +2,6 @@
 
 After the event loop has been blocked, the next handler may block it again. So `Starts` first lets pending reports reach
 the server, and `Throttle` makes polls claim fewer tasks. Without time limits, neither slows a worker down.
-
-A *report* is the call that stores a finished task's outcome. The *keeper* is a helper process that can send a report
-for a blocked worker. A task *goes back late* if it waited so long for its start that it is given back.
 """
 
 from __future__ import annotations

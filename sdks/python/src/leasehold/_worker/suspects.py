@@ -3,7 +3,7 @@
 A crash costs every task in the worker a reclaim. So suspects start one at a time, and only the guilty one uses up its
 reclaims. `docs/design/workers.md#poison-tasks` explains the times.
 
-A *reclaim* is what the server counts when a lease expires and the task runs again. A task fails once it has used up its
+The server counts a reclaim when a lease expires and the task runs again. A task fails once it has used up its
 `max_reclaim_count`.
 """
 
@@ -36,7 +36,7 @@ WAIT_MAX = 15
 
 def _reclaims(lease: Lease) -> tuple[int, int]:
     """Returns the reclaims that the task has used, and its limit."""
-    return lease.task.get("lease_reclaim_count") or 0, lease.terms.get("max_reclaim_count", 10)
+    return lease.task.get("lease_reclaim_count") or 0, lease.terms["max_reclaim_count"]
 
 
 def _crashes_as_suspect(lease: Lease) -> int:

@@ -2,9 +2,6 @@
 
 The server counts a limit from the claim, so a task that has waited in this worker goes back to get its full time.
 All times here are on the monotonic clock, which the lease keeper shares. The wall clock may be wrong.
-
-The *keeper* is a helper process that renews leases. A *stall* or *freeze* is a period in which a handler blocks the
-event loop. A task's *terms* are the settings that the server sends with it, such as its timeout.
 """
 
 from __future__ import annotations

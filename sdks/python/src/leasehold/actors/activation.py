@@ -1,8 +1,8 @@
 """Collects the changes that one call of a durable actor's method makes, and detects its misuse.
 
-The state, the *tells* (messages that the method sends) and the changes to its reminders are stored together when the
-method returns, and dropped if it raises. A method with steps may run several times, and later runs skip the bodies of
-finished steps. A change inside a body would thus be lost, so it is a *misuse*, which fails the message.
+The state, the messages that the method sends and the changes to its reminders are stored together when the method
+returns, and dropped if it raises. A method with steps may run several times, and later runs skip the bodies of finished
+steps. A change inside a body would thus be lost, so it fails the message.
 """
 
 from __future__ import annotations

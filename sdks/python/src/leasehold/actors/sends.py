@@ -5,7 +5,7 @@ only briefly for the requests of others.
 
 Messages to one key must arrive in the order of the calls, and a busy client should not need a request for each. `Sends`
 extends `Outbox`, the queue that merges submits, in which the callers take turns to send a batch for all. A `Create` is
-one message here. An *ask* waits for its result, and a *tell* does not.
+one message here.
 """
 
 from __future__ import annotations

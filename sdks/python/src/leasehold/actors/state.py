@@ -3,9 +3,9 @@
 A changing default such as `uuid4` is safe in a top-level field of an actor's state. The SDK detects it, and stores the
 generated value before the method's first step.
 
-In this file `schema` is the version number of the state. A default is *unstable* if each read generates another value,
-and `drawn` holds the values that an earlier run generated. Code with other fields may have written the state, so
-unknown top-level fields are preserved, and a state that would lose a nested field is rejected.
+In this file `schema` is the version number of the state. For defaults that differ at each read, `drawn` holds the
+values that an earlier run generated. Code with other fields may have written the state, so unknown top-level fields are
+preserved, and a state that would lose a nested field is rejected.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Describes the branch of a handler that starts an agent, so that a later run of the handler can recognise it.
 
-A *branch* is an asyncio task of the handler. Its id derives from its function and its position in the order of
-creation, and from those of the tasks that created it.
+The id of a branch derives from its function and its position in the order of creation, and from those of the tasks that
+created it.
 
 Parallel branches may reach their agents in another order after a resume. Each agent's branch is therefore stored
 with its steps, and `_matching.py` uses it to find them again. Here `task` always means an asyncio task.

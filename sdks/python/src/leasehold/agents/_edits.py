@@ -1,7 +1,7 @@
 """Describes what one try of a tool does to its context, so that the next try can undo it or notice a repeat.
 
-The *context* is the application's object that tools may change. A failed try's changes can stay in it when a parallel
-tool has stored them. `_overlaps.py` uses these functions to keep the retry from applying them twice.
+A failed try's changes can stay in the agent's context when a parallel tool has stored them. `_overlaps.py` uses these
+functions to keep the retry from applying them twice.
 
 An *edit* is a JSON object with these keys:
 

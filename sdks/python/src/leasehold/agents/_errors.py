@@ -1,9 +1,9 @@
 """Decides which errors of a provider are retried, and keeps the class of an error across its step.
 
 The journal stores a failed step's category and reason, but not its exception. Applications and agent libraries still
-expect to catch a class such as `BadRequestError`, also after a resume. So `note_class` appends a *note*, a JSON
-description of the exception, to the reason. `restored` reads it, and builds a `StepFailed` that is also an instance of
-the original class.
+expect to catch a class such as `BadRequestError`, also after a resume. So `note_class` appends a JSON description of
+the exception to the reason. `restored` reads it, and builds a `StepFailed` that is also an instance of the original
+class.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A step's body must normally leave the actor's state alone, because a later run skips the body and would lose the change.
 The SDK checks this by comparing digests of the state. A tool's step stores its changes to the context, so those parts
-are *lent* to the tool, which excludes them from the comparison while the step runs.
+are lent to the tool, which excludes them from the comparison while the step runs.
 """
 
 from collections.abc import Iterator

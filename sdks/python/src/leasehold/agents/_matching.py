@@ -11,9 +11,9 @@ If that leaves a doubt, the execution parks, unless those runs have fixed instru
 * `_changed` takes the most similar stored run with the same prompt, unless another branch is about to claim it.
 * `_with_new_prompt` decides between a changed prompt and a new run.
 
-Matching the wrong run would give an agent another agent's responses, and matching none would repeat its tools.
-A *branch* is an asyncio task of the handler. To *claim* here means to take a stored agent run's number, and has nothing
-to do with leases. A stored run is *answered* if the journal has its input. Raising `Misuse` parks the execution.
+Matching the wrong run would give an agent another agent's responses, and matching none would repeat its tools. `claim`
+takes a stored agent run's number, and has nothing to do with leases. A stored run counts as answered if the journal has
+its input. Raising `Misuse` parks the execution.
 """
 
 from __future__ import annotations

@@ -124,7 +124,7 @@ class Copies:
         `known` holds the original agent's tools as last seen, to notice when the application changes them.
         """
         if not self.scope.is_inner:
-            self.scope.calls.holds_text = self.checks_output or bool(own.output_guardrails)
+            self.scope.calls.models.holds_text = self.checks_output or bool(own.output_guardrails)
         if list(map(id, tools := original(own).tools)) != list(map(id, known)):  # The application has changed them.
             known[:] = own.tools[:] = tools
         self._adopt(own)

@@ -1,8 +1,7 @@
 """Decides which errors of the OpenAI Agents SDK and its clients are retried.
 
-A step retries a `Transient` and fails on a `Permanent`, so provider errors are converted to those. A *refusal* is a
-provider's rejection that a retry would only get again. The *engine's errors* are Leasehold's own, such as `Delay`. The
-library wraps a tool's errors in `UserError`, so this module also unwraps them.
+A step retries a `Transient` and fails on a `Permanent`, so provider errors are converted to those. The library wraps a
+tool's errors in `UserError`, so this module also unwraps them.
 """
 
 from __future__ import annotations

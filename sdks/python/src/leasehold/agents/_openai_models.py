@@ -1,8 +1,8 @@
 """Runs each model call of the OpenAI Agents SDK as a step, so that a resumed agent does not pay for it again.
 
 The library asks for a whole response. The step may still stream it from the provider, to pass the text on to the
-execution's readers. A stream that may be incomplete raises `Doubtful`, and `Calls.model` then repeats the call without
-streaming. An *inner* agent is one that another agent calls as a tool. Its text is never shown.
+execution's readers. A stream that may be incomplete raises `Doubtful`, and `ModelCalls.call` then repeats the call
+without streaming. The text of an agent that another agent calls as a tool is never shown.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from openai.types.responses import Response
 
 from .._values import Json
 from ..errors import Permanent, StepFailed
-from ._calls import Write
+from ._model_calls import Write
 from ._openai_errors import complete, unfinished, verdict_on
 from ._openai_scope import ORIGINAL, Scope, original
 from ._streams import Doubtful
@@ -112,7 +112,7 @@ class _Call:
             # Turn off the client's own retries, whose pauses would occupy a worker slot. An agent that runs inside one
             # step keeps them, because a retry of that step would start the whole agent over.
             with provider_managed_retries_disabled(disabled=True) if scope.calls.steps else nullcontext():
-                return _loaded(await scope.calls.model(scope.label("model"), self._ask, model=key))
+                return _loaded(await scope.calls.models.call(scope.label("model"), self._ask, model=key))
         except StepFailed as failure:
             complete(failure)
             raise
@@ -125,7 +125,7 @@ class _Call:
                 "resumes an agent whose session history has changed since it started; "
                 "the model gets the current history"
             )
-            scope.calls._ctx._lease.warn_once("", f"%s {fault}")
+            scope.calls.ctx._lease.warn_once("", f"%s {fault}")
         listen = self._listen or (partial(_show, write) if write and not scope.is_inner else None)
         try:
             async with limit:
@@ -180,7 +180,7 @@ class _Call:
         assert response
         # A budget needs the token count, so a stream without one is repeated where that is harmless.
         may_repeat = not (self._has_effects or self._listen or self._settings.include_usage is False)
-        if not usage.total_tokens and self._scope.calls._budget is not None and may_repeat:
+        if not usage.total_tokens and self._scope.calls.budget is not None and may_repeat:
             raise Doubtful
         return ModelResponse._from_provider_output(
             output=response.output or items,

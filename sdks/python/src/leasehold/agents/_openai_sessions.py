@@ -122,9 +122,9 @@ class Session:
 
     async def add_items(self, items: list[Any], *, wrapper: Wrapper = None) -> None:
         """Adds items to the history once, however often the handler runs."""
-        ctx, name = self._calls._ctx, self._calls.names.peek(self._scope.label("history/add"))
+        ctx, name = self._calls.ctx, self._calls.names.peek(self._scope.label("history/add"))
         kept = self._kept_adds() if self._calls.steps else None
-        key = ctx.id, ctx._lease.task["created_at"], self._calls._name, name
+        key = ctx.id, ctx._lease.task["created_at"], self._calls.name, name
 
         async def add() -> None:
             await self._call("add_items", wrapper, items)
@@ -192,5 +192,5 @@ class Session:
 
     async def _count(self, tokens: int) -> None:
         """Charges a compaction to the budget. Nothing is reserved first, because most calls compact nothing."""
-        if tokens and (budget := self._calls._budget) is not None:
-            await Reserved(self._calls._ctx._lease, budget, uuid4().hex)._settle_paid(tokens=tokens)
+        if tokens and (budget := self._calls.budget) is not None:
+            await Reserved(self._calls.ctx._lease, budget, uuid4().hex)._settle_paid(tokens=tokens)

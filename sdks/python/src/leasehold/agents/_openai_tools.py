@@ -28,7 +28,7 @@ from agents.tool_context import ToolContext
 
 from .._values import Json
 from ..errors import Permanent
-from ._calls import nested_approval
+from ._approvals import nested_approval
 from ._openai_errors import steering
 from ._openai_scope import ORIGINAL, Scope, as_json, called, original, packed, unpacked
 from ._openai_usage import UsageMeter

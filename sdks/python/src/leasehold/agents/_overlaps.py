@@ -4,9 +4,6 @@ Of several parallel tools, the first to return stores the changes of all. If ano
 changes stay in the context. To find out which tool made a change, the context is compared before and after each
 *stretch*, the code of a tool between two awaits. The next try first undoes the changes of the earlier tries. If it
 cannot, it fails as soon as it repeats one of them.
-
-The *context* is the application's object that tools receive, and a `Watch` takes its snapshots. An *edit* is one
-observed change, in the format of `_edits.py`.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The adapter normally sends that text to the execution's stream as it arrives. That would show readers text that a
 validator or hook later rejects or redacts. So if `checks_output` is true, only the final output is streamed, and if
-`filters_events` is true, nothing is. A *capability* is Pydantic AI's plug-in, whose methods are hooks.
+`filters_events` is true, nothing is.
 """
 
 from __future__ import annotations

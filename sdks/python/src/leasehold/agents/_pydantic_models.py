@@ -31,8 +31,8 @@ from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.models.wrapper import WrapperModel
 
 from ..errors import StepFailed
-from ._calls import Write
 from ._errors import MODEL_ERROR, is_of_engine, is_refusal, joined, judged
+from ._model_calls import Write
 from ._pydantic_checks import capabilities_of
 from ._streams import Doubtful
 

@@ -1,6 +1,6 @@
 """Handles the two kinds of tools that Pydantic AI's own support for durable execution does not pass to Leasehold.
 
-* The tools of an *inner agent*, which runs inside another agent's tool, if that inner agent is not durable. They would
+* The tools of an agent that runs inside another agent's tool, if that inner agent is not durable. They would
   all share the outer step's idempotency key, so `with_inner_keys` gives each call its own.
 * The tools of an application's own toolset class. They would run again after each resume, so `storing` stores their
   outcomes.
@@ -20,8 +20,8 @@ from pydantic_ai.messages import ModelResponse
 from .. import _current
 from ..steps.entries import Misuse
 from ..steps.tries import Step
-from ._calls import Shared, shared
 from ._context import Watch
+from ._handler_state import Shared, shared
 from ._inner import Agent, UnkeyedStep
 from ._pydantic_usage import UsageMeter
 

@@ -1,11 +1,11 @@
 """Gives each run of an agent the scope of steps that it had in earlier runs of the handler.
 
-A *scope* is the prefix of an agent run's step names. `_matching.py` finds the most likely one. Parallel branches may
+Each run of an agent has a prefix for its step names. `_matching.py` finds the most likely one. Parallel branches may
 start in any order, so only a run's name or its input can prove that match. This module parks the execution if neither
 does, before the run calls its model.
 
 Two kinds of stored runs keep the most likely match, because their calls must not be repeated: those of an SDK without
-these rules, and unnamed ones whose code has since been given a name. The named run then *adopts* the unnamed one.
+these rules, and unnamed ones whose code has since been given a name. The named run then adopts the unnamed one.
 """
 
 from __future__ import annotations

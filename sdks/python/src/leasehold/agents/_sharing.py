@@ -1,8 +1,7 @@
 """Recognises the objects in a context that outlive one run of a handler, such as a global counter.
 
-The *context* is the application's object that an agent's tools may change. After a resume, the adapter may overwrite a
-member with the value that a tool stored. It must not do that to an object that another run has changed, because that
-run's change would be lost.
+After a resume, the adapter may overwrite a member of an agent's context with the value that a tool stored. It must not
+do that to an object that another run has changed, because that run's change would be lost.
 """
 
 import sys

@@ -22,11 +22,14 @@ from pydantic_core import to_json
 
 from .._values import Json
 from ..steps.api import Steps
-from ._calls import REJECTION, AgentOptions, CallbackSteps, Calls, Shared, checked, shared
+from ._approvals import REJECTION, ask_approval
+from ._calls import Calls
+from ._handler_state import CallbackSteps, Shared, shared
 from ._openai_copies import COPIES, Copies, refusal
 from ._openai_errors import unwrapped
 from ._openai_scope import Scope, as_json, original
 from ._openai_sessions import id_of
+from ._options import AgentOptions, checked
 
 __all__ = ["AgentOptions", "DurableRunner"]
 
@@ -150,7 +153,7 @@ class DurableRunner:
         """
         if isinstance(input, agents.RunState):
             copies: Copies | None = getattr(input._current_agent, COPIES, None)
-            if not (copies and copies.scope.calls._shared is state):
+            if not (copies and copies.scope.calls.shared is state):
                 raise refusal(
                     "resuming from a RunState that another runner created",
                     "pass the original input or result.to_input_list() to run() instead",
@@ -181,7 +184,7 @@ async def _finished(copies: Copies, agent: Agent[Any], input: Input, options: Js
     calls.require_changes()
     if not result.checkpoint_reason:
         output = result.final_output
-        await calls.publish(output if isinstance(output, str) else to_json(as_json(output)).decode())
+        await calls.models.publish(output if isinstance(output, str) else to_json(as_json(output)).decode())
         result._last_agent = original(result.last_agent)
     return result
 
@@ -190,8 +193,8 @@ async def _decided(calls: Calls, result: agents.RunResult) -> agents.RunState[An
     """Waits for a decision on each tool call that needs approval, and returns the state from which to continue."""
     state = result.to_state()
     for call in result.interruptions:
-        arguments = call.arguments or ""
-        while (approved := await calls.approved(str(call.name), str(call.call_id), arguments)) not in (None, arguments):
+        tool, id, arguments = str(call.name), str(call.call_id), call.arguments or ""
+        while (approved := await ask_approval(calls, tool, id, arguments)) not in (None, arguments):
             pass  # That vote was on other arguments, so the next one asks again.
         if approved is None:
             state.reject(call, rejection_message=REJECTION)

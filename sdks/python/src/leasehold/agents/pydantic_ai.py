@@ -32,7 +32,11 @@ from ..errors import Permanent, StepFailed
 from ..steps.api import Steps
 from ..steps.bugs import VERDICTS
 from ..steps.tries import Step, step_of
-from ._calls import REJECTION, AgentOptions, Calls, Shared, Write, checked, shared
+from ._approvals import REJECTION, ask_approval
+from ._calls import Calls
+from ._handler_state import Shared, shared
+from ._model_calls import Write
+from ._options import AgentOptions, checked
 from ._pydantic_checks import checks_output, filters_events, has_validators
 from ._pydantic_models import Operation, Request, as_model_error, classified, has_fallback, with_words, without_retries
 from ._pydantic_refusals import refuse_background_work
@@ -250,7 +254,7 @@ class Durable(durable_exec.BaseDurabilityCapability[Any]):
         results = DeferredToolResults()
         for call in requests.approvals:
             arguments = call.args_as_json_str()
-            if (approved := await run.calls.approved(call.tool_name, call.tool_call_id, arguments)) is None:
+            if (approved := await ask_approval(run.calls, call.tool_name, call.tool_call_id, arguments)) is None:
                 results.approvals[call.tool_call_id] = ToolDenied(REJECTION)
             else:
                 changed = None if approved == arguments else json.loads(approved)
@@ -313,7 +317,7 @@ class _Publisher(AbstractCapability[Any]):
         if run:
             run.calls.require_changes()
         if (run := _run_of(ctx)) and isinstance(result.output, str) and not (run.is_inner or filters_events(ctx)):
-            await run.calls.publish(result.output, is_held=run.has_handed_off)
+            await run.calls.models.publish(result.output, is_held=run.has_handed_off)
         return result
 
 
@@ -388,8 +392,8 @@ class _Backend(durable_exec.JournalCallableOperationBackend[dict[str, Any]]):
             params = without_retries(params, model)
         request = Request(*forms, id.streaming, params, model, self._durable._listener)
         # A label other than "model" means that a tool or parallel work made the request, so it is not the answer.
-        run.calls.holds_text = run.is_inner or label != "model" or checks_output(ctx) or filters_events(ctx)
-        stored = await run.calls.model(
+        run.calls.models.holds_text = run.is_inner or label != "model" or checks_output(ctx) or filters_events(ctx)
+        stored = await run.calls.models.call(
             label,
             request.ask,
             model=(model and model.base_url, id.model_name),
@@ -408,7 +412,7 @@ async def _compact(run: _Run, label: str, body: Callable[[], Awaitable[Any]]) ->
         result = await classified(body)
         return result, _USAGE.validate_python(result["usage"]).total_tokens, ""
 
-    return await run.calls.model(label, ask, model=None)
+    return await run.calls.models.call(label, ask, model=None)
 
 
 def _settings(ctx: RunContext[Any]) -> list[object]:

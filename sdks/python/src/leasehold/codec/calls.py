@@ -3,16 +3,13 @@
 `places.py` lists where each operation has such values, and `envelope.py` encodes a single value. This module walks
 through a call, chooses each value's salt, and keeps slow work off the event loop.
 
-An *envelope* is the JSON object `{"$leasehold": {...}}` that replaces an encoded value. A large value becomes an
-*object* in the codec's store, which is object storage such as S3 and not the engine's store. A *holder* is the JSON
-object that contains a value. The *salt* is an input to the encoding that is the same when a request is repeated, so
-that the engine sees the same bytes and recognises the duplicate.
+A *holder* is the JSON object that contains a value. A value's salt is the same when a request is repeated, so that the
+engine sees the same bytes and recognises the duplicate.
 
-A *layer* is one transformation of the codec, such as encryption. A place's `form` is how the API spells the value:
-`json`, `base64` or `text`. Its `role` is how the codec treats it. A `value` passes the layers, and becomes an object if
-it is large. A `payload` also gets *digests*, hashes by which the engine compares it with an earlier submit. An `inline`
-value never becomes an object. A `state` is an actor's state, and a `reason` is an error message. `changed` walks a
-call's JSON, and returns a copy with the values at such places replaced.
+A place's `form` is how the API spells the value: `json`, `base64` or `text`. Its `role` is how the codec treats it. A
+`value` passes the layers, and becomes an object if it is large. A `payload` also gets digests, by which the engine
+compares it with an earlier submit. An `inline` value never becomes an object. A `state` is an actor's state, and a
+`reason` is an error message. `changed` walks a call's JSON, and returns a copy with the values at such places replaced.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Counts the stored values under each encryption key, so that an operator knows when an old key can be dropped.
 
-It also finds the large values whose *object* is missing from the codec's store (a folder or a bucket). An encoded value
-is stored as an *envelope*, a JSON object `{"$leasehold": {...}}` that names its key or its object. A *holder* is the
-execution, actor state, schedule or reminder that contains a value.
+It also finds the large values that are missing from the codec's store (a folder or a bucket).
 """
 
 from __future__ import annotations

@@ -2,9 +2,9 @@
 
 A *note* is a small object of the same store. Its name is that of the object, a dot, and the id of the engine's store.
 
-An *object* is a large value in the codec's store, a folder or a bucket. Several engines may share that store, and
-`remove_unused` sees the references of only one. Notes keep it from deleting another engine's objects. A note contains
-`USED` or `UNUSED`, and its modification time says since when.
+Several engines may share the codec's folder or bucket, and `remove_unused` sees the references of only one. Notes keep
+it from deleting another engine's objects. A note contains `USED` or `UNUSED`, and its modification time says since
+when.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Reads all of an engine's values as they are stored, without decoding them.
 
-`usage`, `reencrypt` and `remove_unused` need to see the encoded values, which name their encryption key or their
-*object*, a large value in the codec's folder or bucket. An ordinary client call would decode them.
+`usage`, `reencrypt` and `remove_unused` need to see the encoded values, which name their encryption key or their object
+in the codec's folder or bucket. An ordinary client call would decode them.
 """
 
 from __future__ import annotations

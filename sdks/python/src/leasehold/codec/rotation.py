@@ -1,7 +1,7 @@
 """Encrypts actors' states and schedules again under the current key, so that an old key can be dropped.
 
 Executions need no rewriting, because retention removes them in time. States and schedules never expire. A value is
-*stale* if it is not encrypted, or is encrypted under another key.
+rewritten if it is not encrypted, or is encrypted under another key.
 """
 
 from __future__ import annotations

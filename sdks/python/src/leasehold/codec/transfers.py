@@ -1,7 +1,6 @@
 """Repeats uploads and downloads that get no response, and transfers several large values at once.
 
-"Store" here means the codec's object storage, such as S3. A *stall* is a period without a response, after which another
-try starts.
+"Store" here means the codec's object storage, such as S3. If it stalls without a response, another try starts.
 
 A hung transfer looks the same as a slow one. So the earlier tries keep running, and the first success wins.
 A store is called directly by the thread that encodes or decodes, because it may be bound to that thread.

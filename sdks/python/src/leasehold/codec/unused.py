@@ -1,10 +1,10 @@
 """Deletes the large values in the codec's store (a folder or a bucket) that the engine no longer refers to.
 
-Retention removes executions, but the engine cannot reach the codec's store, so their *objects* would stay for ever.
-This is a mark and sweep over two calls: one call marks an unused object, and a later call deletes it if it is still
-unused. The delay protects an object that was uploaded for a request that has not reached the engine yet.
+Retention removes executions, but the engine cannot reach the codec's store, so their objects would stay for ever. This
+is a mark and sweep over two calls: one call marks an unused object, and a later call deletes it if it is still unused.
+The delay protects an object that was uploaded for a request that has not reached the engine yet.
 
-The marks are in *notes*, small objects beside each value that name the engine that owns it (see `notes.py`).
+The marks are in notes, small objects beside each value that name the engine that owns it (see `notes.py`).
 """
 
 from __future__ import annotations

@@ -118,7 +118,7 @@ def _pause_if_outage(sender: Sender, error: Exception) -> None:
 
 
 def _help_workers(database: str, backend: str, sender: Sender) -> None:
-    """Sends a few leftover rows, because the workers may be too old to sweep, scaled to zero, or unable to submit."""
+    """Sends a few leftover rows, because the workers may be scaled to zero, or unable to submit."""
     began = time.monotonic()
     if began < _help_at.get((database, backend), 0):
         return

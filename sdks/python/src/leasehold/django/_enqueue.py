@@ -1,6 +1,6 @@
 """Makes one task durable: in the caller's transaction if possible, and otherwise before its `atomic` returns.
 
-A task is durable once it is on the server, or in the *outbox*, a table in the application's database from which it is
+A task is durable once it is on the server, or in the outbox, a table in the application's database from which it is
 sent later. The backend calls `stage` inside the caller's transaction, and `finish` after the commit.
 
 On SQLite, a write outside the caller's transaction can make other transactions fail (see `_sqlite.py`). So a task that

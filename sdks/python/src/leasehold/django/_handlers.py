@@ -154,7 +154,7 @@ def _storable(value: Any, ctx: SyncContext) -> Any:
 def _retried_as(error: BaseException, failure: Json, backend: LeaseholdBackend, ctx: SyncContext) -> str | None:
     """Returns the category under which a failed task will run again, if it will."""
     lease = ctx._lease
-    may_run_again = ctx.retry_count < lease.terms.get("max_retries", 0) or lease.excuses_failure
+    may_run_again = ctx.retry_count < lease.terms["max_retries"] or lease.excuses_failure
     if failure.get("failure_class") != "transient" or not may_run_again:
         return None
     return retried_as(decisive(error), failure["failure_category"], backend.options.get("retry_on") or ())

@@ -1,6 +1,6 @@
 """Runs the threads of `leasehold_worker` that sweep the outboxes.
 
-The outbox is the table of enqueued tasks that the server has not acknowledged. A *sweep* sends the rows that a crash or
+The outbox is the table of enqueued tasks that the server has not acknowledged. A sweep sends the rows that a crash or
 an outage has left there. If the worker has a supervisor, the threads run in the supervisor's process, where no frozen
 task can hold them up.
 """

@@ -1,7 +1,7 @@
 """The backend for `django.tasks`, which runs each Django task as a Leasehold execution.
 
 The execution's kind is the path of the task's function, its lane is the task's queue, and its id is the id of the
-`TaskResult`. `enqueue` normally stores the task in the *outbox*, a table in the application's database, and sends it
+`TaskResult`. `enqueue` normally stores the task in the outbox, a table in the application's database, and sends it
 after the commit. `leasehold.django` describes the details.
 """
 

@@ -2,9 +2,6 @@
 
 The journal records each with a `gave_up` entry. The step then stays pending in later runs, even if its outcome arrives,
 so they take the same path. A `forget` entry can *lift* a `gave_up`, after which the step returns as usual.
-
-To *give up* a step means that the handler stops awaiting it. A *fallback* is a step that the handler starts
-in its place. A *branch* is one of the handler's asyncio tasks or threads, and `seq` is a position in the journal.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A method holds up its actor's mailbox while it runs, and its state is stored only when it returns. So some steps are
 forbidden in it, and the bodies of its steps must not change the state. This module connects those checks to the step
-runtime. A *rejection* is a method's own `Permanent` error, which lets the mailbox continue.
+runtime.
 """
 
 from __future__ import annotations

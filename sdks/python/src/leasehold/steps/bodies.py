@@ -1,6 +1,6 @@
 """Tracks the bodies of a run that have started and not ended.
 
-A run must not park or end while a body is running, because its outcome would be lost. A body is *late* if the handler
+A run must not park or end while a body is running, because its outcome would be lost. A body is late if the handler
 has stopped waiting for it, but it may still finish so that its result and its undo are stored.
 """
 

@@ -3,9 +3,8 @@
 A workflow parks only when all of its asyncio tasks are waiting. To track those tasks, the worker installs a task
 factory on the event loop, which wraps any factory that you have already set.
 
-A *branch* is one of those tasks or threads. A *move* is anything that the handler does, such as calling a step or
-starting a task, and the handler is *quiet* once it makes no more moves. The *driver* is the loop that writes the run's
-entries and parks it.
+A *move* is anything that the handler does, such as calling a step or starting a task, and the handler is *quiet* once
+it makes no more moves.
 """
 
 from __future__ import annotations

@@ -5,8 +5,7 @@ write forgets it, so the next run tries the step again. The bug of a body never 
 after any error. An undecodable message does, and parks only if the handler does not catch it.
 
 Here a park waits for a deploy that fixes the code, instead of failing the workflow and running its undos. A *bug* is an
-error such as `NameError` that only new code can fix. To *forget* a step is to append an entry that makes later runs
-ignore its stored outcome.
+error such as `NameError` that only new code can fix.
 """
 
 from __future__ import annotations

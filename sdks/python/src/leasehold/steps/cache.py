@@ -1,8 +1,8 @@
 """Keeps journals between the runs of their executions, so that a worker reads each entry once.
 
 A workflow runs again from its first line after each wait, and needs its whole journal each time. Without the cache, a
-long workflow would download its growing journal on every run. An entry's `seq` is its position. The *floor* is the
-first entry that `steps.restart` has not deleted.
+long workflow would download its growing journal on every run. A journal begins at `floor`, the first entry that
+`steps.restart` has not deleted.
 """
 
 from __future__ import annotations

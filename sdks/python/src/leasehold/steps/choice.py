@@ -1,9 +1,8 @@
 """Waits for a time, for a child, or for the first of several messages, timers and children.
 
 `steps.first` and `steps.receive` make a *choice*, and store the label of the winner as their result, so that every
-later run takes the same path. The winner is the branch whose deciding entry comes first in the journal. A *branch* here
-is one alternative of a choice. A `Need` says what a step is still waiting for, and a step's *turn* is its permission to
-return, which is given in the journal's order.
+later run takes the same path. The winner is the branch whose deciding entry comes first in the journal. A `Branch` here
+is one alternative of a choice, and not an asyncio task.
 """
 
 from __future__ import annotations

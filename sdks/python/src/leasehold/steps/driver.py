@@ -1,9 +1,7 @@
 """Drives one run: sends its writes one at a time, reads news, and parks it when all its branches wait.
 
 Steps only queue entries and block. The driver is the one place that sends those entries to the server, so that parallel
-steps share writes and the journal has one order. A *branch* is one of the handler's asyncio tasks or threads. *News*
-are the entries that others add: messages, the ends of children, and proof that a time has come. A *misuse* is a fault
-in the handler's code, for which the execution parks until a deploy fixes it.
+steps share writes and the journal has one order.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Defines the types that all parts of the step runtime share.
 
-An `Entry` is something that the run wants to append to the journal. A `Need` says why a *branch*, one of the handler's
-asyncio tasks or threads, is blocked. An `Ending` is the reason why a run ends.
+An `Entry` is something that the run wants to append to the journal. A `Need` says why one of the handler's asyncio
+tasks or threads is blocked. An `Ending` is the reason why a run ends. A *misuse* is a fault in the handler's code, for
+which the execution parks until a deploy fixes it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Follows the final errors of steps: from the body to the journal, to the handler, and to being forgotten.
 
-A *final* error is one after a step's last retry. It is first held back while other bodies run, then stored, and then
-raised in the handler. If it ends the handler, the step is *forgotten*, so that a retry or a replay runs it again. If
-the handler catches it and calls another step, it stays.
+The error after a step's last retry is first held back while other bodies run, then stored, and then raised in the
+handler. If it ends the handler, the step is forgotten, so that a retry or a replay runs it again. If the handler
+catches it and calls another step, it stays.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Keeps a step failed or given up once its fallback has started. Repeating the step could then run both paths.
 
-A fallback is the first step after the handler has received a failure or cancelled a step. A body or a wait is only
+A *fallback* is the first step after the handler has received a failure or cancelled a step. A body or a wait is only
 stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
-
-To *give up* a step is to stop awaiting it. An entry's `seq` is its position in the journal.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
 """Decides which steps run again after the handler has failed.
 
 A stored failure would fail every retry and replay in the same way. So the run's last write *forgets* the failures that
-ended the handler. A failure stays if the workflow has already acted on it, with a fallback or a reversal.
+ended the handler. A failure stays if the workflow has already acted on it, with a fallback or with a step that `undoes`
+another.
 
-To forget a step is to append an entry that makes later runs ignore its outcome. A *fallback* is a step that the handler
-started after a failure, and a *reversal* is a step with the option `undoes`. A step that the handler stopped awaiting
-has a `gave_up` entry, which keeps it pending in later runs unless that entry is *lifted*.
+To forget a step is to append an entry that makes later runs ignore its outcome. A step that the handler stopped
+awaiting has a `gave_up` entry, which keeps it pending in later runs unless that entry is lifted.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Derives the idempotency keys of steps. All SDKs must get the same results.
 
 A step's body passes its key to an outside service, which can then drop the repeats of retried tries. The key is a
-UUIDv5 of a *seed* that the server sends with the task, and of the step's name.
+UUIDv5 of a seed that the server sends with the task, and of the step's name.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Notices the steps of a race's loser that the handler has not cancelled, as after `asyncio.wait`.
 
-Such a *branch*, one of the handler's asyncio tasks, keeps running and gets its steps' results. It is *ignored* from
-the moment at which a wait for it ends early, until the handler waits for it again or reads its outcome.
+Such an asyncio task keeps running and gets its steps' results. It is *ignored* from the moment at which a wait for it
+ends early, until the handler waits for it again or reads its outcome.
 """
 
 from __future__ import annotations

@@ -1,15 +1,12 @@
 """Hands outcomes to the branches in the journal's order, so that a race has the same winner on every run.
 
 A branch whose outcome is known queues for a *turn*, the permission to return it. The earliest turn is served whenever
-the handler is *quiet*, meaning that none of its branches can move. Bodies start when no outcome is left and no final
-error is on its way. A handler without branches takes no turns.
+none of the handler's branches can move. Bodies start when no outcome is left and no final error is on its way. A
+handler without branches takes no turns.
 
 A failure waits for running bodies. An outcome is *inherited* if an earlier attempt stored it, and that attempt's worker
-may have died in the middle of a shielded body. So shielded bodies start first, and their undos get stored. Their
-results will follow the outcome in the journal, so the outcome still wins a race.
-
-A *branch* is one of the handler's asyncio tasks or threads. A body is *shielded* if it has an undo or a transaction, or
-reverses a step, so that its result must be stored. An outcome's *place* is its position in the journal.
+may have died in the middle of a body that has an undo or a transaction, or reverses a step. So such bodies start first,
+and their undos get stored. Their results will follow the outcome in the journal, so the outcome still wins a race.
 """
 
 from __future__ import annotations

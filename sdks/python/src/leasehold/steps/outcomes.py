@@ -1,8 +1,7 @@
 """Brings the outcome of one call of a step to the handler, in its turn, and notices if the handler cancels the call.
 
-Parallel steps must return in the journal's order, or a race could have another winner after a resume. A step's *turn*
-is its permission to return (see `order.py`). A step that the handler cancels is *given up*, which the journal records
-with a `gave_up` entry. A *marker* is the entry that records that a fallback for a failed step has begun.
+Parallel steps must return in the journal's order, or a race could have another winner after a resume. `order.py`
+decides that order. The journal records a step that the handler cancels with a `gave_up` entry.
 """
 
 from __future__ import annotations

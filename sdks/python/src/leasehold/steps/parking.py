@@ -1,8 +1,8 @@
 """Decides if a run whose steps all wait may park, or has a branch that can still go on.
 
-Parking cancels the handler. A *branch*, one of its asyncio tasks, may still be awaiting a socket, a thread or a short
-timer, so the park is delayed for a few seconds. This module also notices a run that nothing could ever wake, and ends
-it as a fault in the code.
+Parking cancels the handler. One of its asyncio tasks may still be awaiting a socket, a thread or a short timer, so the
+park is delayed for a few seconds. This module also notices a run that nothing could ever wake, and ends it as a fault
+in the code.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 A park travels in the same write as the run's last entries, which saves a request. It tells the server when to wake the
 execution: once the journal has reached `until_length` entries, or at the time `wake_at`. A *source* is something that
-can end a wait: a sleep, a backoff, a child or a topic. A *misuse* is a fault in the handler's code.
+can end a wait: a sleep, a backoff, a child or a topic.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
 """Holds the state of one run of a workflow's handler, which all its steps and the driver share.
 
 `RunState` consists of parts that each own their fields, and the methods here are the rules that involve several parts.
-The *driver* is the loop that writes the run's entries and parks it. A *branch* is one of the handler's asyncio tasks or
-threads. A *misuse* is a fault in the handler's code, for which the execution parks until a fix.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ The run that reaches the wait creates a suspension, and ends. A later run finds 
 signals as the step's result. The server keeps only the last suspension, so it carries a *pointer*, the key of its step,
 by which a run recognises it.
 
-A wait with the option `tell` must *notify* the senders of its waitpoints. That takes two `suspend` calls: the first
+A wait with the option `tell` must notify the senders of its waitpoints. That takes two `suspend` calls: the first
 creates the waitpoints and keeps the lease, and the second releases the lease after the notification. A crash in between
 thus lets another worker notify again. If a wait has several waitpoints, the first call already frees the task's share
 of its quota, so the run may start no further step.

@@ -1,8 +1,8 @@
 """Runs one try of `steps.transact`, whose changes to the application's database commit exactly once.
 
-The body's changes commit together with a *proof*, a row with the step's result. If the worker dies before the journal
-has that result, the next try finds the proof and does not run the body. Each transaction first passes a *fence*, a row
-that shuts out workers with an earlier lease. `proof.py` has the SQL for both.
+The body's changes commit together with a row that has the step's result. If the worker dies before the journal has that
+result, the next try finds that row and does not run the body. Each transaction first updates another row, which shuts
+out workers with an earlier lease. `proof.py` has the SQL for both.
 """
 
 from __future__ import annotations

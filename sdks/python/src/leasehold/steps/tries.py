@@ -3,14 +3,11 @@
 Each round asks the journal what to do, and then runs one try. A try only queues its entry. The handler gets the outcome
 from the journal, so the first run sees the same as all later runs.
 
-A body is *shielded* if it has an undo or a transaction, or reverses a step. It may then finish *late*, after the
-handler has stopped waiting for it, and its result is still stored. A *bug* is an error that only new code can fix, and
-for which the execution may park. *Frames* are the output that a body writes to the execution's stream.
+A body that has an undo or a transaction, or reverses a step, may finish after the handler has stopped waiting for it.
+Its result is still stored.
 
 A `Need` says why a step cannot go on: `write` waits until one of the run's entries is stored, and `any` waits until one
-of its sources ends, here the backoff after an `error` entry. A `seq` is a position in the journal. An *activation* is
-set when the handler is a method of a durable actor. `has_steps_2` and `has_steps_3` say that the server supports the
-second and third revision of the steps protocol.
+of its sources ends, here the backoff after an `error` entry.
 """
 
 from __future__ import annotations

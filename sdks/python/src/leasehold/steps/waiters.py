@@ -1,7 +1,7 @@
 """Tracks the branches of a handler that are blocked in a step, and what each of them needs.
 
-A *branch* is one of the handler's asyncio tasks or threads. The run's driver reads their needs to decide whether the
-run can park, and what must wake it. New journal entries wake only the branches that they concern.
+The run's driver reads the needs of the blocked branches to decide whether the run can park, and what must wake it. New
+journal entries wake only the branches that they concern.
 """
 
 from __future__ import annotations

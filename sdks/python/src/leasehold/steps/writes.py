@@ -1,6 +1,6 @@
 """Queues the entries that a run has not stored yet, and cuts them into writes.
 
-The run's *driver* sends one write at a time, so the entries that steps queue meanwhile share the next request.
+The run's driver sends one write at a time, so the entries that steps queue meanwhile share the next request.
 """
 
 from __future__ import annotations
