@@ -4,7 +4,7 @@ import ts from "typescript-eslint";
 import documented from "./scripts/documented.js";
 
 export default defineConfig(
-  { ignores: ["dist", "src/api/schema.ts", "test/docs", "interop"] },
+  { ignores: ["dist", "src/api/schema.ts", "src/worker/keeper-request-source.ts", "test/docs", "interop"] },
   js.configs.recommended,
   {
     rules: {

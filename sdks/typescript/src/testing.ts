@@ -5,7 +5,7 @@ import { createInterface } from "node:readline";
 import type { Actor, Address, AnyActor } from "./actors/actor.js";
 import type { MethodHandlers } from "./actors/me.js";
 import { dump } from "./actors/state.js";
-import { jsonOf, VERSION } from "./api/connection.js";
+import { jsonOf } from "./api/connection.js";
 import { findBinary, unusable } from "./binary.js";
 import { Client, link } from "./client/client.js";
 import type { Codec } from "./codec/envelope.js";
@@ -55,11 +55,7 @@ export async function startEngine({ now, db, codec }: EngineOptions = {}): Promi
   const collect = (chunk: Buffer) => void (log += chunk.toString());
   server.stderr.on("data", collect);
   server.on("error", (error) => ready.reject(unusable(binary, error)));
-  server.on("close", () => {
-    const isOld = /unrecognized subcommand|unexpected argument/.test(log);
-    const cause = isOld ? `is older than this SDK; use version ${VERSION}.` : `failed to start: ${log.trim()}`;
-    ready.reject(new LeaseholdError(`The server ${binary} ${cause}`));
-  });
+  server.on("close", () => ready.reject(new LeaseholdError(`The server ${binary} failed to start: ${log.trim()}`)));
 
   createInterface(server.stdout).once("line", ready.resolve);
   const { url } = JSON.parse(await ready.promise) as { url: string };
@@ -76,7 +72,7 @@ class Engine implements AsyncDisposable {
   readonly #server: ChildProcess;
   readonly #pools: Pool[] = [];
   readonly #stubs: Deployment["handlers"] = new Map();
-  /** The *poisons* that have been reported: the ids of failed messages that have paused their mailbox. */
+  /** The ids of the failed messages that have paused their mailbox, and have been reported. */
   readonly #poisons = new Set<string>();
   /** Rejects when a handler misuses steps, which ends any wait of the test. */
   readonly #misuse = deferred<never>();

@@ -6,6 +6,7 @@ import { durable } from "leasehold/ai";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import type * as Stored from "../src/agents/stored-runs.js";
+import type { RunningStep } from "../src/steps/tries.js";
 import { engine, root, signal, worker } from "./rig.js";
 
 const { StoredRuns } = (await import(`${root}dist/agents/stored-runs.js`)) as typeof Stored;
@@ -242,7 +243,7 @@ test("the tools of inner agents keep their keys in any order", async () => {
   await play((run, steps) =>
     steps.run("both", async () => {
       for (const name of run === 1 ? ["ann", "bob"] : ["bob", "ann"]) {
-        keys.push(await callTool(() => currentStep()!.key(), name));
+        keys.push(await callTool(() => currentStep()!.idempotencyKey(), name));
       }
       if (run === 1) throw new Transient("busy");
     }),
@@ -255,7 +256,7 @@ test.for(["equal", "new", "new and named"])("%s inner agents of a child never sw
   const keys = new Map<string, string[]>();
   const inner = (name: string) => {
     const tool = () => {
-      const pair = [currentStep()!.idempotencyKey(), currentStep()!.key()];
+      const pair = [currentStep()!.idempotencyKey(), (currentStep() as RunningStep).journalKey()];
       keys.set(name + pair.join(), pair);
     };
     return callTool(tool, kind === "equal" ? undefined : name, kind.endsWith("named") ? name : undefined);

@@ -38,13 +38,10 @@ test("a worker declares its tasks, and limits that do not apply are logged once"
   ]);
 });
 
-test.for(["new", "older"])("delayed work outlasts the wrong worker of the %s server", async (age) => {
+test("delayed work outlasts the wrong worker", async () => {
   const e = await engine();
-  const url = await proxy(e.url, ({ url }, response) => {
-    return age === "older" && /^\/v1\/tasks|decline$/.test(url!) && response.writeHead(404).end('{"error":"no route"}');
-  });
   const wrong = worker().on("other", () => 1);
-  await Object.assign(e, { url }).start(wrong);
+  await e.start(wrong);
   const run = await e.client.submit("remind", null, { delay: { minutes: 15 } });
   await e.advance({ minutes: 15, seconds: 1 });
   await until(() => expect(wrong.lines[0]).toMatch(/to the queue.*"remind".*default/));
@@ -70,7 +67,7 @@ test("a worker with only schedules does not poll, and logs what another set does
     expect.stringMatching(/no longer include .*a, which/),
     expect.stringContaining("superseded"),
   ]);
-  expect(new Set(paths)).toEqual(new Set(["/v1/schedule-sets/shop"]));
+  expect(new Set(paths)).toEqual(new Set(["/v1/capabilities", "/v1/schedule-sets/shop"]));
 });
 
 test.for([{ timeout: { hours: 1 } }, { quota: "0b9c8d7e-6f5a-4b3c-9d2e-1f0a9b8c7d6e" }])(

@@ -106,21 +106,6 @@ test("a wrong token ends a call and a worker at once", async () => {
   await new Client({ url: ` ${url}/ `, token: "0123456789abcdef\r\n" }).submit("job");
 });
 
-test("an older server is named as the cause", async () => {
-  // These are the answers of 0.1.0.
-  const error = "invalid_policy_json: the policy is malformed: unknown field `on_duplicate`. Known: priority";
-  const url = await mock((request, response) => {
-    if (request.method === "PUT") response.writeHead(404).end('{"error":"no route: /v1/schedules/s"}');
-    else response.writeHead(400).end(JSON.stringify({ error, code: "invalid_policy_json", message: error }));
-  });
-  const client = new Client({ url });
-  const put = client.putSchedule(schedule("s", "job", null, { every: { hours: 1 } }));
-  await expect(put).rejects.toThrow(/does not support this call; upgrade it to /);
-  await expect(client.submit("job", 1, { replacing: "a" })).rejects.toThrow(
-    /does not support on_duplicate; upgrade it to [\d.]+$/,
-  );
-});
-
 test("a mistake in the options is refused before anything is sent", async () => {
   const { client, sent } = spied("http://127.0.0.1:1");
   // @ts-expect-error The option is `retries`.
@@ -183,7 +168,7 @@ test("keys, lanes, partitions and rows equal those of the other SDKs", () => {
     expect(stepKey(v.execution_id, v.created_at, v.generation, v.name)).toBe(v.key);
   }
   for (const v of read<{ task: object; may_wait: boolean }>("prefetch")) {
-    const assignment = { tags: {}, lease_reclaim_count: 0, ...v.task } as Assignment;
+    const assignment = { tags: {}, lease_reclaim_count: 0, terms: {}, ...v.task } as Assignment;
     const lease = new Lease({} as Host, assignment, new Delivery(1, 0, 0), 0);
     expect(mayBePrefetched(lease), JSON.stringify(v.task)).toBe(v.may_wait);
   }

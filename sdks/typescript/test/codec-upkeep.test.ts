@@ -165,7 +165,7 @@ test("a submit during the deletes keeps its object", async () => {
   expect(await runs[0]!.result()).toBe(LARGE.length);
 });
 
-test("no mark is due that another call has just put, or that a write of the released SDK has followed", async () => {
+test("no mark is due that another call has just put, or that a write without a note has followed", async () => {
   const { shelf, client } = await shelved();
   await put(client, LARGE);
   await put(client, "small");
@@ -177,17 +177,18 @@ test("no mark is due that another call has just put, or that a write of the rele
   expect([await shelf.monthLater(client), await shelf.monthLater(client)]).toEqual([[], [name]]);
 });
 
-test("objects of an older server have no owner, and go only after an adoption", async () => {
+test("objects that are written without the id of the store have no owner, and go only after an adoption", async () => {
   const { e, shelf, codec, client, lines, logger } = await shelved();
   const url = await proxy(e.url, ({ url }, response) => url === "/v1/whoami" && response.end('{"kind":"open"}'));
-  const older = new Client({ url, codec, logger });
-  await put(older, `${LARGE}1`);
+  const blind = new Client({ url, codec, logger });
+  await put(blind, `${LARGE}1`);
   const unused = shelf.names();
-  await put(older, LARGE);
-  expect([await shelf.monthLater(older), await shelf.monthLater(older), shelf.objects.size]).toEqual([[], [], 2]);
-  await expect(shelf.monthLater(older, { adopt: true })).rejects.toThrow("upgrade the server");
+  await put(blind, LARGE);
+  await expect(shelf.monthLater(blind)).rejects.toThrow("did not report the id of its store");
+  await expect(shelf.monthLater(blind, { adopt: true })).rejects.toThrow("did not report the id of its store");
+  expect(shelf.objects.size).toBe(2);
   expect([await shelf.monthLater(client), await shelf.monthLater(client)]).toEqual([[], []]);
-  expect(lines.join()).toMatch(/upgrade the server.*2 objects have no owner/);
+  expect(lines.join()).toMatch(/2 objects have no owner/);
   expect((await codecUsage(client)).unowned).toBe(2);
   expect([await shelf.monthLater(client, { adopt: true }), (await codecUsage(client)).unowned]).toEqual([[], 0]);
   expect([await shelf.monthLater(client), shelf.names().length]).toEqual([unused, 1]);

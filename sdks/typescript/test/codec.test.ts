@@ -91,7 +91,7 @@ test.each(vectors.canonical)("JSON %# has one canonical spelling in all SDKs", (
   expect(Buffer.from(canonical(Buffer.from(one.json))).toString()).toBe(one.canonical);
 });
 
-test("digests are those of the canonical spelling, and then those that the released SDK wrote", async () => {
+test("digests are those of the canonical spelling, and then those that 0.3.0 wrote", async () => {
   for (const text of repeat.spellings) expect((await digestsOf(text))[0]).toBe(repeat.digest);
   for (const { value, keyed } of vectors.digests) expect((await digestsOf(value))[0]).toBe(keyed);
   const of = async (text: string) => layers[0]!.digests!(Buffer.from(text), Buffer.from("k"));
@@ -137,7 +137,7 @@ test.each([
   const w = worker({ codec })
     .on("t", (_, steps) => steps.call("pay", "pay", payload))
     .on("pay", async (_, steps) => {
-      await steps.run("charge", (step) => void charges.add(step.key()));
+      await steps.run("charge", (step) => void charges.add(step.idempotencyKey()));
       throw new Permanent("no stock");
     });
   await e.start(w);

@@ -345,34 +345,18 @@ test.for(["postgres", "sqlite"])(
       id: kept.id,
       duplicate: true,
     });
-    for (const newer of [
+    for (const options of [
       { idempotencyKey: "k", keepKey: true },
       { orderedBy: "k" },
       { fairKey: "k" },
       { afterFailure: "alert" },
       { debounce: { key: "d", wait: { seconds: 1 }, afterEnd: true } },
+      { group: "g" },
+      { startWithin: { hours: 1 } },
+      { startBy: new Date("2100-01-01") },
     ]) {
       await within.query("BEGIN", []);
-      await client.submit("ship", 1, { within, ...newer });
-      await within.query(
-        dialect === "postgres"
-          ? "CREATE OR REPLACE FUNCTION leasehold.refuse_older_program() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; /* format 4 */ END'"
-          : "PRAGMA user_version = 7",
-        [],
-      );
-      await expect(client.submit("ship", 1, { within, ...newer })).rejects.toThrow("format 5");
-      await within.query("ROLLBACK", []);
-    }
-    for (const newer of [{ group: "g" }, { startWithin: { hours: 1 } }, { startBy: new Date("2100-01-01") }]) {
-      await within.query("BEGIN", []);
-      await client.submit("ship", 1, { within, ...newer });
-      await within.query(
-        dialect === "postgres"
-          ? "CREATE OR REPLACE FUNCTION leasehold.refuse_older_program() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; /* format 5 */ END'"
-          : "PRAGMA user_version = 8",
-        [],
-      );
-      await expect(client.submit("ship", 1, { within, ...newer })).rejects.toThrow("format 6");
+      await client.submit("ship", 1, { within, ...options });
       await within.query("ROLLBACK", []);
     }
   },

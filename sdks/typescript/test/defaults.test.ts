@@ -89,18 +89,14 @@ test("an assigned field is stored, also with its default value", async () => {
   }
 });
 
-test.for([true, false])("a worker declares its schemas, if the server takes them: %s", async (takesThem) => {
+test("a worker declares its schemas", async () => {
   const e = await engine();
-  const url = await proxy(e.url, (_, response, body) => {
-    const refusal = '{"code":"invalid_input","error":"unknown field `actors`, expected `namespace` or `tasks`"}';
-    return !takesThem && body.includes('"actors":') && response.writeHead(400).end(refusal);
-  });
   const Twin = actor("twin", { state: {}, schema: 2, methods: { ping: method() } });
-  const w = worker({ url }).actor(Twin, { ping() {} });
+  const w = worker({ url: e.url }).actor(Twin, { ping() {} });
   await w.start();
   await until(async () => expect((await e.client.call("list_tasks", {})).items).toHaveLength(1));
   const [declared] = (await e.client.call("list_tasks", {})).items;
-  expect([declared!.actor, w.lines]).toEqual([takesThem ? { name: "twin", schema: 2 } : undefined, []]);
+  expect([declared!.actor, w.lines]).toEqual([{ name: "twin", schema: 2 }, []]);
 });
 
 test("an import encrypts states and keeps their public fields, and an export reads them", async () => {

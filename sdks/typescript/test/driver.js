@@ -1,4 +1,4 @@
-// The driver of the scenarios in tests/sdks. It uses only the public API.
+// The driver of the scenarios in tests/sdks. It uses only the public API, except for `step.journalKey`.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { openSync, closeSync } from "node:fs";
@@ -79,7 +79,7 @@ class Interpreter {
 
   async body(steps, line, step) {
     const effect = line.effect ?? line.run;
-    const count = await this.ask({ effect, key: step.key(), step: step.name, attempt: this.ctx.attempt });
+    const count = await this.ask({ effect, key: step.journalKey(), step: step.name, attempt: this.ctx.attempt });
     if ("emit" in line) await this.ctx.emit(line.emit);
     if ("gate" in line) await this.ask({ gate: line.gate }, this.ctx.signal);
     await this.handle(steps, line.inner ?? []);

@@ -1,4 +1,4 @@
-// The counts of submits and of the compact exchange, and the way back to the older routes.
+// The counts of submits and of the compact exchange, and a proxy that blocks their routes.
 import type { IncomingMessage } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { bytes, Client, task } from "leasehold";
@@ -56,7 +56,11 @@ test("beside payload and result, a task costs at most 300 bytes down and 150 up"
   const pass = async (incoming: IncomingMessage) => {
     const body = await buffer(incoming);
     const headers = { "content-type": incoming.headers["content-type"]! };
-    const answer = await fetch(e.url + incoming.url!, { method: incoming.method, headers, body });
+    const answer = await fetch(e.url + incoming.url!, {
+      method: incoming.method,
+      headers,
+      ...(body.length > 0 && { body }),
+    });
     const data = Buffer.from(await answer.arrayBuffer());
     // Renewals count the time that a slow machine takes.
     if (!body.includes('"renew"')) {
@@ -104,20 +108,29 @@ test("a large worker has two polls open, and claims no more than its slots", asy
   await Promise.all([w.stop(), Promise.resolve().then(end.resolve)]);
 });
 
-test.each([403, 404, 503])(
-  "a worker takes the older routes where a proxy answers the exchange with %d",
-  async (status) => {
-    const e = await engine();
-    let tries = 0;
-    const url = await proxy(
-      e.url,
-      ({ url }, response) => url === "/v1/exchange" && ++tries && response.writeHead(status).end("<html>"),
-    );
-    const runs = await times(5, (at) => new Client({ url }).submit("t", at));
-    await worker({ url, slots: 2 })
-      .on("t", (at) => [at])
-      .start();
-    expect([await Promise.all(runs.map((run) => run.result())), tries]).toEqual([[[0], [1], [2], [3], [4]], 1]);
-    await e.stop();
-  },
-);
+/** A worker behind a proxy that answers the exchange with `status`, for as long as `gate.isClosed`. */
+async function blocked(status: number) {
+  const e = await engine();
+  const gate = { isClosed: true };
+  const url = await proxy(
+    e.url,
+    ({ url }, response) => gate.isClosed && url === "/v1/exchange" && response.writeHead(status).end("<html>"),
+  );
+  const run = await new Client({ url }).submit("t", 7);
+  return { gate, run, w: worker({ url }).on("t", (given) => given) };
+}
+
+test("a worker stops, and names the route, if a proxy forbids the exchange", async () => {
+  const { w } = await blocked(403);
+  await expect(w.run()).rejects.toThrow("returned HTTP 403 for POST /v1/exchange");
+});
+
+test.each([404, 503])("a worker names the route, and waits, while a proxy answers it with %d", async (status) => {
+  const { gate, run, w } = await blocked(status);
+  await w.start();
+  await until(() => expect(w.lines.join()).toContain(`returned HTTP ${status} for POST /v1/exchange`));
+  expect((await run.status()).public_state).toBe("waiting");
+
+  gate.isClosed = false;
+  expect(await run.result()).toBe(7);
+});

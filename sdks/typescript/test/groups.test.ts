@@ -29,11 +29,6 @@ test("cancelAll keeps its cursor through an outage", async () => {
   expect(requests).toEqual([{ group: "g", wait_ms: 0 }, ...rounds]);
 });
 
-test("cancelAll names the remedy on an older server", async () => {
-  const url = await mock((_, response) => response.writeHead(404).end('{"code":"route_not_found","error":"no route"}'));
-  await expect(new Client({ url }).cancelAll({ group: "g" })).rejects.toThrow("does not support this call; upgrade it");
-});
-
 test("call refuses to omit the namespace of its client, before it sends anything", async () => {
   let requests = 0;
   const url = await mock((_, response) => (requests++, response.end("{}")));

@@ -5,6 +5,7 @@ import { Codec, encryption, type Step } from "leasehold";
 import { expect, test } from "vitest";
 import { type Entry, Journal } from "../src/steps/journal.js";
 import { KeySeed } from "../src/steps/keys.js";
+import type { RunningStep } from "../src/steps/tries.js";
 import { engine, root, worker } from "./rig.js";
 
 interface Vector {
@@ -54,6 +55,10 @@ test.each([false, true])("only a child has a seed, which all its tries use (encr
   await e.start(w);
   expect(await (await e.client.submit("order")).wait()).toBe("completed");
 
-  expect(tries.map((step) => step.idempotencyKey() === step.key())).toEqual([true, false, false]);
+  expect(tries.map((step) => step.idempotencyKey() === (step as RunningStep).journalKey())).toEqual([
+    true,
+    false,
+    false,
+  ]);
   expect(tries[1]!.idempotencyKey()).toBe(tries[2]!.idempotencyKey());
 });

@@ -76,33 +76,6 @@ test("submits of a key keep their order over several requests, and past a malfor
   expect([seen, openMax]).toEqual([[4], 1]);
 });
 
-test.for([1, 3])("an older server gets %i submits without a token, and no repeat of them", async (count) => {
-  const e = await engine();
-  let isLosing = false;
-  let lost = 0;
-  const older: typeof fetch = async (input, init) => {
-    const body = (init!.body as string).replaceAll("submit_token", "submit_token_unknown");
-    const answer = await fetch(input, { ...init, body });
-    if (isLosing && body.includes("replace")) throw new TypeError(`answer ${++lost} is lost`);
-    return new Response((await answer.text()).replaceAll("submit_token_unknown", "submit_token"), answer);
-  };
-  const client = new Client({ url: e.url, fetch: older });
-  const submit = () => Array.from({ length: count }, (_, n) => client.submit("save", n, { replacing: "doc" }));
-  expect(
-    (
-      await (
-        await Promise.all(submit())
-      )
-        .map(({ id }) => e.client.execution(id))
-        .at(-1)!
-        .status()
-    ).public_state,
-  ).toBe("waiting");
-  isLosing = true;
-  const [other, first] = await Promise.allSettled([client.submit("other"), ...submit()]);
-  expect([other, first, lost]).toMatchObject([{ status: "fulfilled" }, { reason: { name: "OutcomeUnknown" } }, 1]);
-});
-
 test("keepKey needs its key", async () => {
   await expect(
     new Client({ url: (await engine()).url }).submit("a", 1, { singleton: "k", keepKey: true }),

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { Client, limitId } from "leasehold";
 import { expect, test } from "vitest";
-import { engine, mock, proxy, root, until, worker } from "./rig.js";
+import { engine, mock, root, until, worker } from "./rig.js";
 
 async function take<T>(count: number, feed: AsyncIterable<T>): Promise<T[]> {
   const items: T[] = [];
@@ -18,20 +18,15 @@ test.each(["budget", "quota"] as const)("the name of a %s has the id of every SD
   }
 });
 
-test("limits go by name, and an older server gets only the id", async () => {
+test("limits go by name", async () => {
   const e = await engine();
-  const refusal = '{"code":"invalid_input","error":"unknown field `name`"}';
-  const url = await proxy(
-    e.url,
-    (_, response, body) => body.includes('"older"') && response.writeHead(400).end(refusal),
-  );
-  const client = new Client({ url });
-  for (const name of ["tokens", "older"]) await client.createBudget(name, { limits: { tokens: 9 } });
+  const { client } = e;
+  await client.createBudget("tokens", { limits: { tokens: 9 } });
   await client.createQuota("seats", { concurrency: 1 });
   await e.start(worker().on("t", (_, _steps, ctx) => ctx.spend("tokens", { tokens: 4 })));
-  const run = await client.submit("t", 1, { budgets: ["tokens", "older"], quota: "seats" });
+  const run = await client.submit("t", 1, { budgets: ["tokens"], quota: "seats" });
   await run.result();
-  expect((await run.explain()).limits?.map(({ name, exists }) => name ?? exists)).toEqual(["tokens", true, "seats"]);
+  expect((await run.explain()).limits?.map(({ name }) => name)).toEqual(["tokens", "seats"]);
   expect((await client.call("get_budget_status", { budget_id: limitId("tokens", "budget") })).usage).toEqual({
     tokens: 4,
   });

@@ -31,7 +31,9 @@ test("told methods that ask each other both end, and an undone step repeats unde
       if (keys.a!.length > 0 && keys.b!.length > 0) bothRun.resolve();
       return bothRun.then(() => key);
     };
-    await steps.run("hold", (step) => hold(step.key()), { undo: (key) => child("release", key, { lane: "default" }) });
+    await steps.run("hold", (step) => hold(step.idempotencyKey()), {
+      undo: (key) => child("release", key, { lane: "default" }),
+    });
     await steps.ask("put", Box.at(me.key === "a" ? "b" : "a")).put(1, { undo: null });
   });
   await e.start(worker().on("release", (key) => undone.push(key)));

@@ -1,7 +1,7 @@
 // Waits whose worker is interrupted while it notifies the senders of signals.
 import { Wait, type Waitpoint } from "leasehold";
 import { expect, test } from "vitest";
-import { engine, proxy, until, worker } from "./rig.js";
+import { engine, until, worker } from "./rig.js";
 
 const cases = [{ keys: ["ann"] }, { keys: ["ann", "ben"] }];
 
@@ -26,24 +26,16 @@ test.for(cases)("the next worker sends the same waitpoints for $keys, and keeps 
   expect(await run.result()).toEqual(keys);
 });
 
-test.for(cases)("a wait notifies $keys through an older server", async ({ keys }) => {
+test.for(cases)("the senders of $keys may answer during the notification", async ({ keys }) => {
   const e = await engine();
-  const refusal = '{"code":"invalid_input","error":"unknown field `notification`"}';
-  let refusals = 0;
-  const url = await proxy(
-    e.url,
-    (_, response, body) => body.includes('"notification"') && ++refusals && response.writeHead(400).end(refusal),
-  );
   const notify = async (waitpoints: Waitpoint[]) => {
     for (const waitpoint of waitpoints) await e.client.signal(waitpoint, "approved");
   };
-  const w = worker({ url }).on("t", async (_, steps) => {
+  const w = worker().on("t", async (_, steps) => {
     return (await steps.wait("vote", Wait.quorum(keys.length, keys, { notify }))).isApproved;
   });
-  await w.start();
-  const run = await e.client.submit("t");
-  await until(async () => expect((await run.status()).public_state).toBe("completed"));
-  expect([await run.result(), refusals]).toEqual([true, 1]);
+  await e.start(w);
+  expect(await (await e.client.submit("t")).result()).toBe(true);
 });
 
 test.for(cases)("a shutdown keeps the waitpoints of $keys", async ({ keys }) => {

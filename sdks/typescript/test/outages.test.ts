@@ -179,19 +179,6 @@ test("a poll without an answer is repeated, and gets its task", async () => {
   expect(lost).toMatch(/"706f6c6c-[-\w]{19}00000001"/);
 });
 
-test("an older server gets polls without an id", async () => {
-  const unnamed = signal();
-  const { url } = await relay((path, body, pass) => {
-    if (path === "/v1/capabilities") return [200, '{"identity":{"version":{"major":0,"minor":3}}}'];
-    if (body.includes('"credits"') && !body.includes("request_id")) unnamed.resolve();
-    return pass(body.replace('"max_wait_ms":2000', '"max_wait_ms":20'));
-  });
-  await worker({ url })
-    .on("t", () => {})
-    .start();
-  await unnamed;
-});
-
 test("a surplus read is sent again after the advised pause", async () => {
   const times: number[] = [];
   const url = await mock((_, response) => {

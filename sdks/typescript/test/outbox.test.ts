@@ -11,10 +11,11 @@ function rig() {
   onTestFinished(() => timers.mockRestore());
   const sizes: number[] = [];
   const answers = deferred();
-  const send = async ({ body }: { body: string }) => {
-    const { items = [{}] } = JSON.parse(body) as { items?: object[] };
+  const send = async ({ bytes }: { bytes?: Buffer }) => {
+    // The head of an exchange ends with one separator. A single call has no `bytes`.
+    const { items } = bytes ? (JSON.parse(bytes.subarray(0, -1).toString()) as { items: object[] }) : { items: [{}] };
     if (sizes.push(items.length) === 1) await answers.promise;
-    return { items };
+    return items;
   };
   const outbox = new Outbox({ send } as unknown as Connection);
   const call = (operation: Outgoing["operation"]) => outbox.add({ operation, id: "a", body: () => "{}" });

@@ -7,7 +7,7 @@ import { build } from "esbuild";
 import * as leasehold from "leasehold";
 import { startEngine } from "leasehold/testing";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { VERSION } from "../src/api/connection.js";
+import { VERSION } from "../src/api/version.js";
 import { engine, folder, mock, node, required, root, worker } from "./rig.js";
 
 const read = (path: string) => readFileSync(join(root, path), "utf8");
@@ -145,12 +145,12 @@ test("a kill of the launcher ends the binary", async () => {
   expect(await launcher.closed).toBe("SIGKILL");
 });
 
-test("the kit names a missing or an older binary", async () => {
-  const old = join(folder(), "old");
-  writeFileSync(old, `#!/bin/sh\necho "error: unrecognized subcommand 'dev'" >&2; exit 2`, { mode: 0o755 });
+test("the kit names a binary that is missing or does not start", async () => {
+  const broken = join(folder(), "broken");
+  writeFileSync(broken, `#!/bin/sh\necho "error: unrecognized subcommand 'dev'" >&2; exit 2`, { mode: 0o755 });
   onTestFinished(() => void vi.unstubAllEnvs());
-  vi.stubEnv("LEASEHOLD_BINARY", old);
-  await expect(startEngine()).rejects.toThrow(`The server ${old} is older than this SDK; use version ${VERSION}.`);
-  vi.stubEnv("LEASEHOLD_BINARY", `${old}er`);
+  vi.stubEnv("LEASEHOLD_BINARY", broken);
+  await expect(startEngine()).rejects.toThrow(`The server ${broken} failed to start: error: unrecognized subcommand`);
+  vi.stubEnv("LEASEHOLD_BINARY", `${broken}-not`);
   await expect(startEngine()).rejects.toThrow("does not exist; set LEASEHOLD_BINARY");
 });

@@ -21,9 +21,7 @@ type Intercept = (incoming: IncomingMessage, response: ServerResponse, body: str
 async function rig(options?: WorkerOptions, intercept?: Intercept) {
   const e = await engine();
   const seen = { polls: [] as Poll[], requests: 0, returns: 0 };
-  const versioned = signal();
-  const url = await proxy(e.url, async (incoming, response, body) => {
-    if (incoming.url === "/v1/capabilities") response.on("finish", versioned.resolve);
+  const url = await proxy(e.url, (incoming, response, body) => {
     if (/\/(exchange|batch)$/.test(incoming.url!) && !body.includes('"renew"')) seen.requests++;
     if (/give.back$/.test(incoming.url!)) seen.returns++;
     const credits = /"credits":(\d+)/.exec(body);
@@ -31,7 +29,6 @@ async function rig(options?: WorkerOptions, intercept?: Intercept) {
       const prefetch = /"prefetch":(\d+)/.exec(body);
       const waits = !body.includes('"max_wait_ms":0');
       seen.polls.push({ credits: Number(credits[1]), prefetch: prefetch ? Number(prefetch[1]) : undefined, waits });
-      await versioned;
     }
     return intercept?.(incoming, response, body);
   });
@@ -231,40 +228,5 @@ test.each(UNWAITING)("tasks with %s are not starved beside a plain backlog", asy
   await drained();
   expect([order.length, ahead() > 16]).toEqual([2320, true]);
   expect(order.lastIndexOf("other")).toBeLessThan(1200);
-  await e.stop();
-});
-
-test("a server before 0.4.0 gets no prefetch", async () => {
-  const version = JSON.stringify({ identity: { version: { major: 0, minor: 3, patch: 0 } } });
-  const older: Intercept = ({ url }, response) => url === "/v1/capabilities" && response.end(version);
-  const { e, w, fill, drained, ahead } = await rig({}, older);
-  await fill(160);
-  await w.on("t", (_) => {}).start();
-  await drained();
-  expect(ahead()).toBe(0);
-  await e.stop();
-});
-
-test("an older node that refuses the prefetch loses no report, and gets none again", async () => {
-  const refusal = JSON.stringify({ code: "invalid_input", error: "invalid_input: unknown field `prefetch`" });
-  const older: Intercept = (_, response, body) => body.includes('"prefetch"') && response.writeHead(400).end(refusal);
-  const { e, w, seen, fill, drained } = await rig({}, older);
-  await fill(160);
-  let runs = 0;
-  await w.on("t", (_) => void runs++).start();
-  await drained();
-  // The one poll is refused with its reports, and then alone.
-  expect([runs, w.lines, seen.polls.filter(({ prefetch }) => prefetch).length]).toEqual([160, [], 2]);
-  await e.stop();
-});
-
-test("without the exchange, a poll names its prefetch in a batch", async () => {
-  const lacking: Intercept = ({ url }, response) => url === "/v1/exchange" && response.writeHead(404).end("<html>");
-  const { e, w, seen, fill, drained, ahead } = await rig({}, lacking);
-  await fill(600);
-  await w.on("t", (_) => {}).start();
-  await drained();
-  expect(ahead()).toBeGreaterThan(16);
-  expect(seen.polls.filter(({ credits, prefetch = 0 }) => credits - prefetch > 16)).toEqual([]);
   await e.stop();
 });

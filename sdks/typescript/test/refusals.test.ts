@@ -77,23 +77,18 @@ test.for([
   expect([errors, count, routes.size]).toEqual([[], bodies, 0]);
 });
 
-test.each([false, true])("an approval has its subject unless the server is older (%s)", async (isOld) => {
+test("an approval has its subject", async () => {
   const e = await engine();
-  const refusal = '{"code":"invalid_input","error":"unknown field `subject`"}';
-  const url = await proxy(
-    e.url,
-    (_, response, body) => isOld && body.includes('"subject"') && response.writeHead(400).end(refusal),
-  );
-  const w = worker({ url }).on("t", (subject, steps) => steps.wait("vote", Wait.approval({ subject })));
+  const w = worker({ url: e.url }).on("t", (subject, steps) => steps.wait("vote", Wait.approval({ subject })));
   await w.start();
   for (const [subject, shown] of [
     [{ cents: 5 }, '{"cents":5}'],
     ["ü".repeat(3000), "ü".repeat(2048)],
   ]) {
     const run = await e.client.submit("t", subject);
-    expect(await until(async () => (await run.explain()).approval!.subject)).toBe(isOld ? undefined : shown);
+    expect(await until(async () => (await run.explain()).approval!.subject)).toBe(shown);
   }
-  expect(w.lines).toEqual(isOld ? [expect.stringContaining("subject is ignored")] : []);
+  expect(w.lines).toEqual([]);
 });
 
 test("a key that may not tell fails the message, and stores nothing", async () => {

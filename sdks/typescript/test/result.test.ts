@@ -1,4 +1,4 @@
-// The requests of `result()`, and its way back to the calls of an older server.
+// The requests of `result()`, also with a key that may not read results, and behind a proxy.
 import type { ServerResponse } from "node:http";
 import { bytes, Client, Permanent, ResultErased, StillRunning, task } from "leasehold";
 import { expect, test } from "vitest";
@@ -69,21 +69,19 @@ test("a failure, a timeout and an unknown execution keep their errors", async ()
   await expect(unknown.result()).rejects.toMatchObject({ code: "execution_not_found" });
 });
 
-test.each([
-  ["refuses the parameter", refusal(400, { code: "invalid_input", error: "unknown field `wait_ms`" })],
-  ["ignores it and has a result", (response: ServerResponse) => response.end("1")],
-  ["ignores it and has none", refusal(404, { error: "result_not_found" })],
-  ["denies the scope", refusal(403, { code: "scope_missing", error: "payloads" })],
-])("a server that %s gets the older calls for a minute", async (_, answer) => {
+test("a key without the scope for results still learns of a failure", async () => {
   const e = await echoing();
-  const time = clock();
-  const { client, asked } = await spied(e.url, answer);
-  const result = async (value: unknown) => client.execution((await e.client.submit("echo", value)).id).result();
-  expect([await result(1), await result(2)]).toEqual([1, 2]);
-  expect(asked.splice(0)).toEqual(["result?wait_ms", "wait?timeout_ms", "result", "wait?timeout_ms", "result"]);
-  time.pass(60_000);
-  await expect(result("bad")).rejects.toMatchObject({ name: "ExecutionFailed", category: "mine" });
+  const { client, asked } = await spied(e.url, refusal(403, { code: "scope_missing", error: "payloads" }));
+  const run = client.execution((await e.client.submit("echo", "bad")).id);
+  await expect(run.result()).rejects.toMatchObject({ name: "ExecutionFailed", category: "mine" });
   expect(asked.slice(0, 2)).toEqual(["result?wait_ms", "wait?timeout_ms"]);
+});
+
+test("a result arrives although a proxy removes the header", async () => {
+  const e = await echoing();
+  const { client, asked } = await spied(e.url, (response) => response.end("1"));
+  expect(await client.execution((await e.client.submit("echo", 1)).id).result()).toBe(1);
+  expect(asked).toEqual(["result?wait_ms", "wait?timeout_ms", "result"]);
 });
 
 test("an empty result arrives although a proxy removes the header", async () => {
@@ -96,7 +94,6 @@ test("an empty result arrives although a proxy removes the header", async () => 
 
 test.each([
   ["the current server", undefined],
-  ["a 0.4.0 server", (response: ServerResponse) => response.writeHead(204, { "leasehold-state": "completed" }).end()],
   ["a proxy that removes headers", (response: ServerResponse) => response.writeHead(204).end()],
 ])("an erased result is an error with %s, and an empty one is not", async (_, answer) => {
   const e = await echoing();

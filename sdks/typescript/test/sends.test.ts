@@ -2,7 +2,7 @@
 import type { ServerResponse } from "node:http";
 import { actor, Client, method } from "leasehold";
 import { expect, test } from "vitest";
-import { clock, engine, proxy, signal, times, until, worker } from "./rig.js";
+import { engine, proxy, signal, times, until, worker } from "./rig.js";
 
 const Counter = actor("counter", { state: { sum: 0 }, methods: { add: method<number, number>() } });
 
@@ -103,22 +103,4 @@ test("a key that fails holds back only its own later sends", async () => {
   expect([await first, await later]).toMatchObject([outcomes, outcomes]);
   const sent = seen.sends.map((send) => `${keysOf(send)}${send.items[0]!.payload}`);
   expect(sent.sort()).toEqual(["a1", "ab1", "b2"]);
-});
-
-test("an older server gets each key alone for a minute", async () => {
-  const refusal = JSON.stringify({ code: "invalid_input", error: "invalid_input: unknown field `key`" });
-  const { e, w, seen, at } = await rig(
-    ({ items }, response) => items.some(({ key }) => key) && response.writeHead(400).end(refusal),
-  );
-  const time = clock();
-  await w.start();
-  const round = async (sum: number) => {
-    expect(await Promise.all([at("a").add(1), at("b").add(1)])).toEqual([sum, sum]);
-    return seen.sends.splice(0).map(keysOf).sort();
-  };
-  expect(await round(1)).toEqual(["a", "ab", "b"]);
-  expect(await round(2)).toEqual(["a", "b"]);
-  time.pass(60_000);
-  expect(await round(3)).toEqual(["a", "ab", "b"]);
-  await e.stop();
 });

@@ -81,9 +81,9 @@ test("a submit keeps its key where an id would not do", async () => {
   expect([net.routes, "execution_id" in net.creates[0]!]).toEqual([["placement", "executions"], false]);
 });
 
-test("an older server gets rising keys and a partition", async () => {
+test("a server that may delete finished executions gets rising keys and a partition", async () => {
   const { client, net, stored } = await rig();
-  net.placement = { keeps_ended: undefined, now_ms: undefined };
+  net.placement = { keeps_ended: false };
   net.lose = broken;
   await times(32, () => client.submit("t"));
   expect([net.routes, await stored()]).toEqual([["placement", "bulk", "bulk"], 32]);

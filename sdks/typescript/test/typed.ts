@@ -71,7 +71,9 @@ export async function unions(worker: Worker, steps: Steps) {
   // @ts-expect-error No such member.
   worker.on(publish, () => ({ status: "lost" }));
   worker.on("untyped", (count: number) => count);
-  await steps.run("typed", (step) => ({ status: step.key() ? "published" : "rejected" }), { returns: Outcome });
+  await steps.run("typed", (step) => ({ status: step.idempotencyKey() ? "published" : "rejected" }), {
+    returns: Outcome,
+  });
   // @ts-expect-error No such member.
   await steps.run("wrong", () => ({ status: "lost" }), { returns: Outcome });
 }

@@ -1,7 +1,7 @@
-// Collects what one call of a durable actor's method changes: the state, its *tells* (messages that expect no reply)
-// and its reminders. All are stored together when the method returns.
+// Collects what one call of a durable actor's method changes: the state, the messages that it sends and its reminders.
+// All are stored together when the method returns.
 //
-// It also detects *misuse*, code that would behave differently when the method runs again. The main case is a change in
+// It also detects misuse, code that would behave differently when the method runs again. The main case is a change in
 // the body of a step, because a later run skips that body.
 import type { Wire } from "../api/types.js";
 import { checkSize, type Encoded, sizeOf, withValue } from "../core/codec.js";

@@ -1,5 +1,5 @@
 // Builds the handle that `client.actor` returns, through which a client sends messages to one durable actor and reads
-// its state. An *ask* waits for the method's result, and a *tell* only waits until the message is stored.
+// its state. An ask waits for the method's result, and a tell only waits until the message is stored.
 import { route, textOf } from "../api/connection.js";
 import { TicketHolder, TicketQueues } from "../api/tickets.js";
 import type { Wire } from "../api/types.js";

@@ -79,7 +79,7 @@ function timeOf(time: ReminderTime): Partial<Wire["ReminderChange"]> {
  * Builds `me` for one message. Pure methods run in batches, where only the first message has a lease, and so a `ctx`. A
  * later one that reads `ctx` fails in the batch, and then runs again as the first of its own.
  */
-export function meOf(activation: Activation, sentAt: number | null | undefined, ctx?: Context): Me {
+export function meOf(activation: Activation, sentAt: number, ctx?: Context): Me {
   const { address, draft, lease } = activation;
   const { now } = lease.task.actor!;
   const tell = (to: AnyAddress | TaskLike = address, payload?: unknown, options: Policy = {}) => {
@@ -102,8 +102,7 @@ export function meOf(activation: Activation, sentAt: number | null | undefined, 
     },
     key: address.key,
     now: new Date(now),
-    // A server of 0.3.0 does not send it.
-    sentAt: new Date(sentAt ?? now),
+    sentAt: new Date(sentAt),
     tell: tell as Me["tell"],
     remind(name, time) {
       const change = { ...timeOf(time), name };

@@ -4,13 +4,13 @@
 // way, which keeps its order. The turns of different keys of the same kind of actor then share a request.
 import { Batcher, type Item, type Line, Lines, type Ready } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
-import { Feature } from "../api/feature.js";
 import { isBusy, isOverload, sendBatch } from "../api/overload.js";
 import type { TicketHolder } from "../api/tickets.js";
 import type { Answer, Wire } from "../api/types.js";
+import { blameOldServer } from "../api/version.js";
 import { isServerDown, RequestWindow } from "../api/window.js";
 import { withValue } from "../core/codec.js";
-import { hasFault, isOutage, isRefused, OutcomeUnknown, Refused } from "../core/errors.js";
+import { isOutage, isRefused, OutcomeUnknown, Refused } from "../core/errors.js";
 
 const ITEMS_MAX = 128;
 
@@ -62,8 +62,6 @@ export class Sends {
    * alone.
    */
   readonly #ofActors = new Map<string, Batcher<Turn, Answers | undefined>>();
-  /** Tracks whether the server accepts several keys in one request. */
-  readonly #severalKeys = new Feature();
 
   constructor(
     private readonly connection: Connection,
@@ -102,10 +100,9 @@ export class Sends {
 
   /** Sends a turn with those of other keys if possible, and otherwise alone. */
   async #deliver(name: string, turn: Turn): Promise<Answers> {
-    if (this.#severalKeys.isUsable) {
-      const shared = await this.#batcherOfActor(name, turn.waitMs > 0 ? "asks" : "tells").add(turn);
-      if (shared) return shared;
-    }
+    const shared = await this.#batcherOfActor(name, turn.waitMs > 0 ? "asks" : "tells").add(turn);
+    if (shared) return shared;
+
     turn.isSingle = true;
     return (await this.#batcherOfActor(name, "alone").add(turn))!;
   }
@@ -139,7 +136,6 @@ export class Sends {
       answers = await this.#request(name, turns);
     } catch (error) {
       if (error instanceof OutcomeUnknown || isOverload(error)) throw error;
-      if (hasFault(error, "unknown_field", "key")) this.#severalKeys.noteLack();
       return turns.map(() => undefined);
     }
     return turns.map((turn) => {
@@ -168,7 +164,9 @@ export class Sends {
       const body = withValue({ key, namespace, wait_ms }, `[${some.join()}]`, "items", "");
       const call = { ...route("send_to_actor", { name }), body, repeatable: true, mayRepeat };
       const { items } = await connection.send(call, jsonOf<Answer<"send_to_actor">>);
-      return items.map((item) => ("error" in item ? refusal(connection.settings.urls.join(), item.error) : item));
+      const url = connection.settings.urls.join();
+      const results = items.map((item) => ("error" in item ? refusal(url, item.error) : item));
+      return blameOldServer(connection, results);
     });
   }
 }

@@ -3,8 +3,8 @@
 // A state is stored as JSON, so a careless read or write could lose data without notice. A state that does not fit is
 // therefore an error, and is never reset.
 //
-// `actor.state` is the *validator*, such as a Zod schema, which also fills in defaults. `schema` is the version number
-// of the state's layout. A default is *unstable* if each read generates it anew, as with a random id or the time.
+// `actor.state` is the validator, such as a Zod schema, which also fills in defaults. `schema` is the version number of
+// the state's layout.
 import type { Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import { decode, isRounded, sizeOf } from "../core/codec.js";

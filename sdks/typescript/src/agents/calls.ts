@@ -1,8 +1,7 @@
 // Turns the model calls and tool calls of an AI agent into steps, so that a resumed handler neither pays for them nor
 // runs them again. It also counts tokens against a budget, and waits for approvals.
 //
-// An *agent run* is one call of `generate` or `stream`, with all the calls that it leads to. *The library* is the
-// Vercel AI SDK. An *inner agent* runs in the body of a step, where its calls cannot be steps; see `inner.ts`.
+// An agent that runs in the body of a step cannot make its calls steps; see `inner.ts`.
 import { sizeOf } from "../core/codec.js";
 import { Permanent, refuseUnknown } from "../core/errors.js";
 import { deferred } from "../core/time.js";
@@ -11,7 +10,7 @@ import type { RunState } from "../steps/state.js";
 import type { Steps } from "../steps/api.js";
 import { hasBegun, Wait } from "../steps/wait.js";
 import { type Context, reserve } from "../worker/context.js";
-import { type Current, current, currentStep, currentSteps } from "../worker/current.js";
+import { type Current, current, currentSteps, runningStep } from "../worker/current.js";
 import { Words } from "../worker/words.js";
 import { currentBranch } from "./branch.js";
 import { judged, revive } from "./failures.js";
@@ -109,7 +108,7 @@ export class Calls {
   /** An error that must end the agent, but that the library has swallowed. The next model call throws it. */
   failure?: Error;
   /** True if version 0.3.0 has stored the latest response. It did not store the arguments that an approver saw. */
-  isLegacy = false;
+  lacksRepairs = false;
   /** Resolves once this run knows the names of its steps. */
   readonly claimed?: Promise<unknown>;
   /**
@@ -141,7 +140,7 @@ export class Calls {
     if (!shared.has(handler.ctx)) shared.set(handler.ctx, { runs: new Map(), asking: Promise.resolve() });
     this.#runs = this.#runsOf(this.#name);
 
-    if (!this.#steps) this.#inner = new Inner(this.#state, currentStep()!, this.#name, input, contexts);
+    if (!this.#steps) this.#inner = new Inner(this.#state, runningStep()!, this.#name, input, contexts);
 
     const found = deferred();
     this.located = currentBranch().then((branch) => {
@@ -256,7 +255,7 @@ export class Calls {
       // An inner agent continues, because the execution can park only once the outer step has ended.
       if (this.#steps) await never();
     }
-    this.isLegacy = stored.settings === undefined;
+    this.lacksRepairs = stored.settings === undefined;
     this.#isHeld = !!stored.isHeld;
     return stored.response;
   }

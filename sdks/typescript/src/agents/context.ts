@@ -1,8 +1,8 @@
 // Finds the changes that an AI agent's tool makes to its *context*, the object that the application passes to its
 // tools. A resumed handler skips the tools whose steps are stored, so their changes are stored too, and applied again.
 //
-// A *member* is a field or an array item. An *inner agent* runs inside a tool. Its changes are *relative*: they record
-// how much a number has grown or which items were appended, instead of only the final value.
+// The changes of an agent that runs inside a tool are *relative*: they record how much a number has grown or which
+// items were appended, instead of only the final value.
 import { isWatched } from "../actors/defaults.js";
 import { messageOf } from "../core/errors.js";
 import { digest } from "./names.js";

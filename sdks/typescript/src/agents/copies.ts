@@ -1,5 +1,5 @@
-// Copies the data of a *context*, the object that an AI agent's tools share, so that a failed tool's changes can be
-// reverted. They are reverted in place, because the application and other tools hold the same objects.
+// Copies the data of the context that an AI agent's tools share, so that a failed tool's changes can be reverted. They
+// are reverted in place, because the application and other tools hold the same objects.
 //
 // A *holder* is an object in the context, and its *members* are its fields, items or entries.
 import { toBase64 } from "../core/codec.js";

@@ -1,8 +1,8 @@
 // Decides which errors of a language model are retried, and restores the class of a stored error. The application can
-// then catch the errors of the Vercel AI SDK (*the library*) in the same way before and after a resume.
+// then catch the errors of the Vercel AI SDK in the same way before and after a resume.
 //
 // A step stores only the text of its error, so `judged` appends a line of JSON that describes the error, and `revive`
-// reads it. A *mark* is a symbol by which the library's `isInstance` recognises a class.
+// reads it. That includes the symbols by which `isInstance` recognises a class.
 import { fitted, sizeOf } from "../core/codec.js";
 import { Delay, isRejection, LeaseholdError, messageOf, Permanent, StepFailed, Transient } from "../core/errors.js";
 import { isLockout } from "../worker/lease.js";

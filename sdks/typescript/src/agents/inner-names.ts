@@ -1,4 +1,4 @@
-// Names the tool calls of *inner agents*, which run inside the body of a step.
+// Names the tool calls of inner agents, which run inside the body of a step.
 //
 // Such calls cannot be steps themselves, but each needs an idempotency key that stays the same when the outer step is
 // retried. The key derives from the call's name: the tool, a digest of its arguments, and a number if equal calls
@@ -6,9 +6,6 @@
 //
 // Two agents may make equal calls in a different order in the next try. A service would then give each agent the
 // other's response. So if a try may have several agents, the journal records the *owner* of each name.
-//
-// An agent's *branch* is its index in a surrounding `Promise.all`, and its *input* covers its prompt, settings and
-// context.
 import { INNER } from "../steps/journal.js";
 import type { RunState } from "../steps/state.js";
 import { digest, labelOf, numbered } from "./names.js";

@@ -1,17 +1,17 @@
 // Stores the calls of an *inner agent*, an AI agent that runs in the body of a step, which is its *outer* step.
 //
 // A body cannot call steps. So if the outer step is a tool, each call's result is written to the journal as an internal
-// entry, and a retry of the tool *resumes* the agent from those entries. In any other step, the agent starts over.
+// entry, and a retry of the tool resumes the agent from those entries. In any other step, the agent starts over.
 //
 // One tool may start several agents. Here a *run* is one such start. Its *identity* is a digest of its name, prompt and
-// settings, and its *variant* a digest of its model and options. The *context* is the object that its tools share.
+// settings, and its *variant* a digest of its model and options.
 import { sizeOf } from "../core/codec.js";
 import { Delay, Permanent } from "../core/errors.js";
 import { nextTurn } from "../core/time.js";
 import { INNER } from "../steps/journal.js";
 import { VALUE_BYTES_MAX } from "../steps/entries.js";
 import { stepKey } from "../steps/keys.js";
-import type { Step } from "../steps/tries.js";
+import type { RunningStep, Step } from "../steps/tries.js";
 import type { RunState } from "../steps/state.js";
 import { asStep, currentStep } from "../worker/current.js";
 import { type Agent, InnerNames } from "./inner-names.js";
@@ -72,13 +72,13 @@ export class Inner {
 
   constructor(
     private readonly state: RunState,
-    readonly outer: Step,
+    readonly outer: RunningStep,
     name: string,
     { prompt, settings, context, model, options }: Input,
     contexts: unknown,
   ) {
     this.#used = used.get(outer) ?? {
-      names: new InnerNames(state, outer.key()),
+      names: new InnerNames(state, outer.journalKey()),
       runs: new Map(),
       ambiguous: new Set(),
     };
@@ -171,7 +171,7 @@ export class Inner {
   /** Returns the name of the journal entry in which a run stores one call or one digest. */
   #nameOf(label: string, run: string): string {
     const { outer } = this;
-    return `${INNER}${labelOf(`${outer.name}/${label}`)}/${digest(`${outer.key()}\n${run}\n${label}`)}`;
+    return `${INNER}${labelOf(`${outer.name}/${label}`)}/${digest(`${outer.journalKey()}\n${run}\n${label}`)}`;
   }
 
   /**
@@ -185,9 +185,9 @@ export class Inner {
     const entry = this.#used.names.record();
     if (entry) await this.#written(entry);
 
-    const key = () => (own ? stepKey(outer.key(), 0, 0, name) : this.#refuseKey(name));
+    const journalKey = () => (own ? stepKey(outer.journalKey(), 0, 0, name) : this.#refuseKey(name));
     const idempotencyKey = () => (own ? stepKey(outer.idempotencyKey(), 0, 0, name) : this.#refuseKey(name));
-    return asStep({ name, key, idempotencyKey, retryCount: outer.retryCount, signal: outer.signal }, work);
+    return asStep({ name, journalKey, idempotencyKey, retryCount: outer.retryCount, signal: outer.signal }, work);
   }
 
   /** Parks the execution if a tool asks for a key that cannot be determined. A tool that never asks runs normally. */

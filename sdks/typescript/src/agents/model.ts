@@ -1,6 +1,6 @@
-// Wraps a language model of the Vercel AI SDK (*the library*), so that each call is a step and a resumed handler does
-// not pay for it again. The whole response is stored, and the library gets it only afterwards, even if it has asked for
-// a stream. Meanwhile the text goes live to the execution's output stream, through `words`.
+// Wraps a language model of the Vercel AI SDK, so that each call is a step and a resumed handler does not pay for it
+// again. The whole response is stored, and the library gets it only afterwards, even if it has asked for a stream.
+// Meanwhile the text goes live to the execution's output stream, through `words`.
 import { messageOf, Permanent, Transient } from "../core/errors.js";
 import { within } from "../core/time.js";
 import { performance } from "../core/timers.js";

@@ -1,4 +1,4 @@
-// Keeps a retried tool of an AI agent from changing its *context*, the object that the tools share, twice.
+// Keeps a retried tool of an AI agent from changing the shared context twice.
 //
 // A tool's step stores the changes to the context, and those may include the edits of a parallel tool that is still
 // running. Such edits are an *overlap*. If the other tool then fails or is interrupted, its edits stay, so its next try

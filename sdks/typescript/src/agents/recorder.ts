@@ -1,5 +1,5 @@
-// Finds out which of several parallel tools has made each edit to their shared *context* object, so that a failed
-// tool's edits can be undone without those of the others.
+// Finds out which of several parallel tools has made each edit to their shared context object, so that a failed tool's
+// edits can be undone without those of the others.
 //
 // Async hooks show when a callback of the tool runs. The context is copied before each series of such callbacks, and
 // compared afterwards.

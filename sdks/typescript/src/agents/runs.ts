@@ -1,16 +1,13 @@
 // Gives each run of an agent the steps that it has stored, in whatever order the handler's branches start.
 //
-// Runs are numbered in the order in which they first started. A run takes the stored run with the same input. If there
-// is none, it is either new or its input has changed, so it first lets the other branches claim their runs.
+// A *run* is one call of `generate` or `stream`. Runs are numbered in the order in which they first started, and that
+// number begins their step names. A run takes the stored run with the same input. If there is none, it is either new or
+// its input has changed, so it first lets the other branches claim their runs.
 //
 // Parallel branches may start in any order, so only a run's name or its input can prove a match. If neither does, the
 // execution parks before the run calls its model. Two kinds of stored runs keep the most likely match instead, because
 // their calls must not be repeated: those of an SDK without that rule, and unnamed ones whose code has since been given
 // a name. The named run then *adopts* the unnamed one. Among such runs with equal input, the branch decides.
-//
-// An *agent run* is one call of an AI agent's `generate` or `stream`, and below it is just called a run. Its *branch*
-// is its index in a surrounding `Promise.all`. A *claim* here is a run's request for its number, which begins its step
-// names.
 import { deferred, type Deferred, within } from "../core/time.js";
 import { INNER } from "../steps/journal.js";
 import { PATIENCE_MS } from "../steps/order.js";

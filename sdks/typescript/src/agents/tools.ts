@@ -1,6 +1,6 @@
-// Makes each tool call of the Vercel AI SDK (*the library*) a step, so that a resumed handler does not repeat its side
-// effects. The functions that repair a call's arguments or decide on its approval become steps too, so that every run
-// takes the same path. A tool's *context* is the object that the application passes to it, and that it may change.
+// Makes each tool call of the Vercel AI SDK a step, so that a resumed handler does not repeat its side effects. The
+// functions that repair a call's arguments or decide on its approval become steps too, so that every run takes the same
+// path.
 import { messageOf, Permanent, StepFailed } from "../core/errors.js";
 import { builtin } from "../core/node.js";
 import { Unstorable } from "../steps/bugs.js";
@@ -206,7 +206,7 @@ export class Tools {
     let isApproved = await vote();
     // Version 0.3.0 did not store repairs, so its approver may have seen other arguments. A second vote is then needed,
     // unless the tool has already run without one.
-    const isUnsure = calls.isLegacy && this.#repaired.has(toolCallId);
+    const isUnsure = calls.lacksRepairs && this.#repaired.has(toolCallId);
     if (isApproved && isUnsure && (!calls.isStored(label) || calls.isStored(`${label}/approval`)))
       isApproved = await vote();
     return isApproved ? "approved" : { type: "denied", reason: "A person has not approved this call." };

@@ -1,4 +1,4 @@
-// Decides which changes to a context a try of a tool stores, and takes back those of a try that fails.
+// Decides which changes to an AI agent's context a try of a tool stores, and takes back those of a try that fails.
 //
 // Tools that run at once may share a context. What a try changes before its first `await` is kept apart. A later change
 // is stored by the next tool that returns, so that a good tool's is never lost. It is taken back if all of them fail, or
@@ -7,10 +7,6 @@
 // `Tries` covers one call of a tool, and `Try` one try of it. The *opening* of a try is its code before the first
 // `await`. Its *neighbours* are the open tries whose contexts share an object with its own, and its *siblings* are the
 // neighbours in the same run of the handler.
-//
-// A *context* is the object that the application passes to an AI agent's tools. A resumed handler skips stored tools,
-// so each tool's step stores its changes to the context. A *holder* is one object within a context. An *inner agent*
-// runs inside a tool. An *overlap* is a try's edits that another tool's step has stored; see `overlaps.ts`.
 import { nextTurn } from "../core/time.js";
 import type { Step } from "../steps/tries.js";
 import type { RunState } from "../steps/state.js";

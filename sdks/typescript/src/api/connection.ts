@@ -2,9 +2,6 @@
 //
 // A *round* tries each address once. Further rounds follow while connections break, partitions move or the server is
 // overloaded. Once a write may have taken effect, a later temporary error is reported as `OutcomeUnknown`.
-//
-// A server's error response is JSON, and is called an *envelope*. An *outage* is any error after which the same call
-// may succeed later.
 import {
   advisedMs,
   isOutage,
@@ -17,14 +14,12 @@ import {
 import { builtin, env, isNode } from "../core/node.js";
 import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
-import { olderCode, olderFault } from "./older.js";
 import { namespaceHolders, type Route, routes } from "./operations.js";
 import { Backoff, isOverload, rateLimited, retryAfterMs } from "./overload.js";
 import { type ForwardProxy, readProxy } from "./proxy.js";
 import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
 import type { Answer, Arguments, Operation, Wire } from "./types.js";
-
-export const VERSION = "0.6.0";
+import { blameOldServer } from "./version.js";
 
 export interface ConnectionOptions {
   /**
@@ -62,10 +57,6 @@ export interface Call extends CallOptions {
   body?: string;
   /** A body that is no JSON. */
   bytes?: Uint8Array;
-  /**
-   * True if the SDK works without this route. A proxy's 404 then means that the route is missing, and is not retried.
-   */
-  isOptional?: boolean;
   /** Is asked before a call that may have taken effect is sent again. With false, it fails with `OutcomeUnknown`. */
   mayRepeat?: () => Promise<boolean>;
 }
@@ -138,7 +129,8 @@ export class Connection {
 
         failure = outcome;
         // A temporary error says nothing about an earlier try, whose outcome therefore stays unknown.
-        if (failure.isFinal) throw unknown && isOutage(failure.error) ? unknown : failure.error;
+        if (failure.isFinal)
+          throw unknown && isOutage(failure.error) ? unknown : await this.#blame(call, failure.error);
         if (this.#preferred === index) this.#preferred = (index + 1) % urls.length;
         if (failure.mayHaveRun && call.method !== "GET") {
           const message = `${failure.error.message} The call may have taken effect.`;
@@ -162,6 +154,13 @@ export class Connection {
     }
   }
 
+  /** Returns `server_too_old` in place of an error that an older server explains. */
+  async #blame(call: Call, error: LeaseholdError): Promise<LeaseholdError> {
+    // The check makes this call itself, and a wrong path in the URL has every route refused.
+    if (call.operation === "capabilities") return error;
+    return (await blameOldServer(this, [error], call.signal))[0]!;
+  }
+
   /** Makes one try at one address. */
   async #exchange<T>(url: string, call: Call, read: (reply: Reply) => T | Promise<T>): Promise<{ value: T } | Failure> {
     const { method, path, body, bytes, signal, waitMs = 0 } = call;
@@ -179,7 +178,7 @@ export class Connection {
       });
 
       if (reply.status >= 300) {
-        const envelope = envelopeOf(reply.status, await textOf(reply));
+        const envelope = envelopeOf(await textOf(reply));
         if (reply.status === 429) {
           if (!envelope) return { error: rateLimited(url, reply), mayHaveRun: false };
           envelope.retry_after_ms ??= retryAfterMs(reply);
@@ -219,10 +218,10 @@ export class Connection {
 
     // A proxy's page is not quoted, because it may echo the request's headers. Once a server has responded at this
     // address, these statuses indicate a temporary fault of the proxy.
-    const isPassing = [200, 408].includes(status) || (status === 404 && !call.isOptional);
-    if (status >= 500 || (this.isProven && isPassing)) {
+    const answer = `HTTP ${status} for ${call.method} ${call.path.replace(/\?.*/, "")}`;
+    if (status >= 500 || (this.isProven && [200, 404, 408].includes(status))) {
       const error = new Unreachable(
-        `A proxy at ${url} returned HTTP ${status}; check that the server behind it is running.`,
+        `A proxy at ${url} returned ${answer}; check that it forwards this path, and that the server is running.`,
       );
       return { error, mayHaveRun: true };
     }
@@ -230,7 +229,7 @@ export class Connection {
     const remedy =
       status === 413 ? "raise the proxy's limit on request body size" : "check LEASEHOLD_URL and any proxy in between";
     const error = new Refused(
-      `${url} returned HTTP ${status}, but the response is not from a Leasehold server; ${remedy}.`,
+      `${url} returned ${answer}, but the response is not from a Leasehold server; ${remedy}.`,
       "foreign",
       status,
     );
@@ -250,56 +249,26 @@ interface Failure {
 }
 
 /** Reads the server's refusal. Returns none for the page of a proxy or of another program. */
-function envelopeOf(status: number, text: string): Wire["Envelope"] | undefined {
+function envelopeOf(text: string): Wire["Envelope"] | undefined {
   let body: Partial<Wire["Envelope"]> | null;
   try {
     body = JSON.parse(text) as typeof body;
   } catch {
     return undefined;
   }
-  if (typeof body?.error !== "string") return undefined;
-  const { error } = body;
-  const code = body.code ?? olderCode(status, error);
-  return typeof code === "string" ? { message: error, ...body, error, code } : undefined;
+  return typeof body?.error === "string" && typeof body.code === "string" ? (body as Wire["Envelope"]) : undefined;
 }
 
-/** The fields that this SDK sends, and that some released server lacks. */
-const NEWER_FIELDS = [
-  "quota_key",
-  "on_duplicate",
-  "debounce_max_ms",
-  "trace_context",
-  "retention_ms",
-  "reset_cron",
-  "keep_key",
-  "debounce_waits",
-  "replace_unclaimed",
-  "mailbox",
-  "fair_key",
-  "spread",
-  "after_failure",
-  "group",
-  "start_within_ms",
-  "start_by",
-];
-
-/** Turns the server's refusal into an error. A wrong token and an older server get their remedy. */
+/** Turns the server's refusal into an error. A wrong token and an unknown route get their remedy. */
 export function refusal(url: string, envelope: Wire["ItemError"]): Refused {
-  const { code, status, details, facts, retry_after_ms } = envelope;
+  const { code, status, details, facts, retry_after_ms, fault } = envelope;
   let message = envelope.message ?? envelope.error;
-  const fault = envelope.fault ?? olderFault(code, message);
   if (status === 401) {
     message =
       `The server at ${url} rejected the token; ` +
       "set LEASEHOLD_TOKEN to a valid API key or the server's http.token.";
   } else if (code === "route_not_found") {
-    message =
-      `The server at ${url} does not support this call; ` +
-      `upgrade it to ${VERSION}, or check the path in LEASEHOLD_URL.`;
-  } else if (fault?.cause === "unknown_field" && NEWER_FIELDS.includes(fault.field)) {
-    message =
-      `The server at ${url} is older than this SDK, and does not support ${fault.field}; ` +
-      `upgrade it to ${VERSION}.`;
+    message = `The server at ${url} does not know this route (${envelope.error}); check the path in LEASEHOLD_URL.`;
   }
   return new Refused(message, code, status, details ?? facts ?? undefined, retry_after_ms ?? undefined, fault);
 }

@@ -1,8 +1,5 @@
 // Reaches a server through a forward proxy. Plain HTTP requests go to the proxy with the whole URL as their path, and
 // HTTPS goes through a CONNECT tunnel.
-//
-// The *keeper* is the thread that renews a worker's leases. It cannot import modules of the SDK, so `VIA_SOURCE`
-// repeats this logic for it.
 import type { RequestOptions } from "node:http";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { LeaseholdError } from "../core/errors.js";
@@ -62,24 +59,3 @@ export function tunnel(proxy: ForwardProxy, target: ConnectionOptions, signal: A
     request.on("error", fail).end();
   });
 }
-
-/** The source of `via`, which does the work of `forwarded` and `tunnel` in the keeper's thread. */
-export const VIA_SOURCE = `
-function via(proxy, url, options) {
-  if (!proxy) return options;
-  const { protocol, host, hostname, port } = new URL(url);
-  const { headers, ca, signal } = options;
-  if (protocol === "http:") return { ...options, ...proxy, path: url, headers: { ...headers, ...proxy.headers, host } };
-  const load = process.getBuiltinModule;
-  const path = hostname + ":" + (port || 443);
-  function createConnection({ host }, done) {
-    const connect = { ...proxy, method: "CONNECT", path, headers: { ...proxy.headers, host: path }, signal, agent: false };
-    const servername = load("node:net").isIP(host) ? undefined : host;
-    load("node:http").request(connect).on("error", done).on("connect", ({ statusCode }, socket) => {
-      if (statusCode === 200) return done(null, load("node:tls").connect({ socket, host, servername, ca }));
-      socket.destroy();
-      done(new Error("the proxy returned HTTP " + statusCode));
-    }).end();
-  }
-  return { ...options, agent: undefined, defaultPort: 443, createConnection };
-}`;

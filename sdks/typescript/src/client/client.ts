@@ -9,7 +9,7 @@ import { CodedConnection } from "../codec/connection.js";
 import type { Codec } from "../codec/envelope.js";
 import { encode, toBase64 } from "../core/codec.js";
 import { perRequest } from "../core/edge.js";
-import { hasFault, isRefused, Refused, refuseUnknown } from "../core/errors.js";
+import { isRefused, Refused, refuseUnknown } from "../core/errors.js";
 import { type Logger, stderr } from "../core/log.js";
 import { isUuid, limitId } from "../core/names.js";
 import { type TaskLike, toTask, withPayload } from "../core/task.js";
@@ -23,7 +23,7 @@ import { type EventOptions, type FeedEvent, subscribe } from "./events.js";
 import { Execution, type Link } from "./execution.js";
 import { Flow } from "./flow.js";
 import { cancelAll, type CancelAllOptions, warnOfOwnGroup } from "./groups.js";
-import { omittedTotal, type QuotaOptions, quotaTerms } from "./quotas.js";
+import { type QuotaOptions, quotaTerms, quotaUpdate } from "./quotas.js";
 import { Results } from "./result.js";
 import type { Schedule } from "./schedule.js";
 import { checkWithin, type CreateOptions, toDraft, warnOfDifference } from "./submit.js";
@@ -78,6 +78,9 @@ export const link = Symbol.for("leasehold.link");
  * Any call throws `Refused` if the server rejects it, and `Unreachable` if no server can be reached. The SDK does not
  * read `HTTP_PROXY`, `HTTPS_PROXY` or `NO_PROXY`. In Cloudflare Workers, all incoming requests can share one client,
  * with or without `nodejs_compat`.
+ *
+ * It needs a server of its own release or later. A call that an older server does not know throws `Refused` with the
+ * code `server_too_old`.
  */
 export class Client {
   /** @internal */
@@ -224,15 +227,9 @@ export class Client {
 
   /** Starts one run now. The answer names its execution or its flow. */
   async triggerSchedule(name: string): Promise<Wire["ScheduleTriggered"]> {
-    const args = { ...this.#schedule(name), idempotency_key: crypto.randomUUID() };
-    const trigger = (trace_context?: Wire["TraceContext"]) =>
-      this[link].connection.call("trigger_schedule", { ...args, trace_context }, { repeatable: true });
-    const answer = await trigger(traceContext(this.#telemetry)).catch((error: unknown) => {
-      // An older server takes no trace here, and has started nothing.
-      if (!hasFault(error, "unknown_field")) throw error;
-      return trigger();
-    });
-    return found(name, answer);
+    const trace_context = traceContext(this.#telemetry);
+    const args = { ...this.#schedule(name), idempotency_key: crypto.randomUUID(), trace_context };
+    return found(name, await this[link].connection.call("trigger_schedule", args, { repeatable: true }));
   }
 
   #schedule(name: string) {
@@ -262,10 +259,7 @@ export class Client {
   /** Creates a quota policy, or gives an existing one these limits. A limit that is left out is lifted. */
   async putQuota(id: string, options: QuotaOptions): Promise<void> {
     try {
-      const status = await this.call("update_quota_policy", quotaTerms(id, options));
-      // The first update leaves the stored totals alone unless they are given, so those are lifted separately.
-      const omitted = omittedTotal(status, options);
-      if (omitted) await this.call("update_quota_policy", omitted);
+      await this.call("update_quota_policy", quotaUpdate(id, options));
     } catch (error) {
       if (!isRefused(error, "quota_policy_not_found")) throw error;
       await this.createQuota(id, options);
@@ -277,11 +271,7 @@ export class Client {
     name: string,
     args: Arguments<Name>,
   ) {
-    const answer = await this.call(operation, isUuid(name) ? args : { ...args, name }).catch((error: unknown) => {
-      // An older server stores no name, and needs only the id.
-      if (!hasFault(error, "unknown_field", "name")) throw error;
-      return this.call(operation, args);
-    });
+    const answer = await this.call(operation, isUuid(name) ? args : { ...args, name });
     for (const warning of (answer as { warnings?: string[] }).warnings ?? []) this[link].logger.warn(warning);
   }
 

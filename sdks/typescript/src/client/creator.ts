@@ -1,18 +1,18 @@
-// Sends the *creates* of a client, the requests that create executions. Concurrent ones share a bulk request.
+// Sends a client's requests to create executions. Concurrent ones share a bulk request.
 //
 // A create whose response is lost must be retried without creating a second execution. So each one carries something by
 // which the server recognises a repeat. That is the caller's idempotency key, or else an id or a key that the SDK
 // generates. The keys of `singleton`, `replacing` and `debounce` pass from one execution to the next, so such a create
 // also gets a random *token*.
 import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api/batch.js";
-import { type Call, type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
-import { Feature } from "../api/feature.js";
+import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import { isBusy, sendBatch } from "../api/overload.js";
 import type { TicketHolder } from "../api/tickets.js";
 import type { Wire } from "../api/types.js";
+import { blameOldServer } from "../api/version.js";
 import { RequestWindow } from "../api/window.js";
 import { type Encoded, valueMember } from "../core/codec.js";
-import { hasFault, isOutage, isRefused, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
+import { isOutage, isRefused, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
 import { ORDERED } from "../core/task.js";
 import { generatedKey } from "./ids.js";
 import { isMisplaced, type Placed, Placement } from "./placement.js";
@@ -21,8 +21,6 @@ import { type Create, type Draft, READY } from "./submit.js";
 type Created = Wire["CreateExecutionAnswer"];
 
 interface Submit extends Item, Placed {
-  /** True if its key passes from one execution to the next, and so does not tell a repeat from a new submit. */
-  needsToken: boolean;
   /** Returns its JSON with a key, and with a token if it needs one. `body` has only what the caller has given. */
   keyed(): string;
 }
@@ -49,10 +47,6 @@ const OF_KEY = [
 /** Returns true if a generated id cannot replace the key of a create with this policy. */
 const needsKey = (policy: Create["policy"]) =>
   !!policy && ((policy.retention_ms ?? Infinity) < REPEAT_WINDOW_MS || OF_KEY.some((name) => name in policy));
-
-/** Returns true if the server is too old for tokens. */
-const refusesToken = (error: unknown) =>
-  isRefused(error, "unavailable") || hasFault(error, "unknown_field", "submit_token");
 
 const isUnknown = (error: unknown) => isRefused(error, ...UNKNOWN_OUTCOMES);
 
@@ -99,8 +93,6 @@ export class Creator {
   /** Fails the queued creates of a mailbox if an earlier one fails temporarily, so that none overtakes it. */
   readonly #lines = new Lines();
   readonly #placement: Placement;
-  /** Tracks whether the server supports tokens. */
-  readonly #tokens = new Feature();
 
   constructor(
     private readonly connection: Connection,
@@ -125,21 +117,18 @@ export class Creator {
     const isKeyless = idempotency_key === undefined;
     // A draft may still be waiting for the server's time. A later create with the same key must not overtake it.
     if (key !== undefined || ready !== READY) await this.#inCallOrder(key, () => ready);
+    // A key that passes from one execution to the next does not tell a repeat from a new submit.
     const needsToken = !isKeyless && (policy?.dedup_window_ms === 1 || (policy?.on_duplicate ?? "keep") !== "keep");
     const plain = membersOf(create, payload);
     let marked: string | undefined;
     const answer = await this.#batcher.add({
       key,
       line,
-      needsToken,
       isFree: isKeyless && !policy?.mailbox,
       takesId: !needsKey(policy),
       length: ADDED_MAX,
       body: () => plain,
-      keyed: () =>
-        isKeyless || (needsToken && this.#tokens.isUsable)
-          ? (marked ??= membersOf(repeatable(create), payload))
-          : plain,
+      keyed: () => (isKeyless || needsToken ? (marked ??= membersOf(repeatable(create), payload)) : plain),
     });
     if ("Created" in answer) return { id: answer.Created.id };
     return { id: answer.Duplicate.id, differs: isKeyless ? undefined : (answer.Duplicate.differs ?? []) };
@@ -155,20 +144,18 @@ export class Creator {
 
   async #sendOne(submit: Submit): Promise<Created> {
     await this.#placement.place([submit]);
-    const hasToken = submit.needsToken && this.#tokens.isUsable;
     const call = {
       ...route("create_execution", {}),
       body: bodyOf(submit),
-      repeatable: hasToken || !submit.needsToken,
+      repeatable: true,
       mayRepeat: () => this.#mayRepeat([submit]),
     };
     try {
       return await this.connection.send(call, jsonOf<Created>);
     } catch (error) {
-      // After these two errors nothing was created, so the create is sent again without its partition or its token.
-      if (submit.partition !== undefined && isMisplaced(error)) this.#placement.withdraw(submit);
-      else if (hasToken && refusesToken(error)) this.#tokens.noteLack();
-      else throw error;
+      if (submit.partition === undefined || !isMisplaced(error)) throw error;
+      // Nothing was created, so the create is sent again without its partition.
+      this.#placement.withdraw(submit);
       return this.#sendOne(submit);
     }
   }
@@ -179,10 +166,7 @@ export class Creator {
    */
   async #sendMany(submits: Submit[]): Promise<(Created | Error)[]> {
     await this.#placement.place(submits);
-    const hasTokens = this.#tokens.isUsable;
-    const isSafe = ({ needsToken }: Submit) => hasTokens || !needsToken;
     const again = this.#oneByOne();
-    const repeatable = submits.every(isSafe);
     let hasLostResponse = false;
     // True if `#mayRepeat` has forbidden a repeat of the bulk.
     let isHalted = false;
@@ -192,18 +176,15 @@ export class Creator {
       return !isHalted;
     };
     const afterUnknown = async (submit: Submit, error: OutcomeUnknown) => {
-      const isRepeatable = submit.id === undefined ? isSafe(submit) : !isHalted && (await this.#mayRepeat([submit]));
+      const isRepeatable = submit.id === undefined || (!isHalted && (await this.#mayRepeat([submit])));
       return isRepeatable ? again(submit, error) : error;
     };
 
     let results: (Created | Error)[];
     try {
-      results = await sendBatch(submits, (some) =>
-        // A later request may have lost its tokens, if another one has met an older node meanwhile.
-        this.#bulk(some, { repeatable: repeatable && hasTokens === this.#tokens.isUsable, mayRepeat }),
-      );
+      results = await sendBatch(submits, (some) => this.#bulk(some, mayRepeat));
     } catch (error) {
-      if (!(error instanceof OutcomeUnknown) || (repeatable && !isHalted)) throw error;
+      if (!(error instanceof OutcomeUnknown) || !isHalted) throw error;
       return Promise.all(submits.map((submit) => afterUnknown(submit, error)));
     }
     if (!results.some((result) => result instanceof Error)) return results;
@@ -214,9 +195,7 @@ export class Creator {
       const unknown = () => new OutcomeUnknown(result.message, { cause: result });
       if (isFinal(result)) return hasLostResponse ? unknown() : result;
       if (isUnknown(result) || (hasLostResponse && isOutage(result))) return afterUnknown(submit, unknown());
-      return isOutage(result) || isMisplaced(result) || (submit.needsToken && refusesToken(result))
-        ? again(submit, result)
-        : result;
+      return isOutage(result) || isMisplaced(result) ? again(submit, result) : result;
     });
     return Promise.all(outcomes);
   }
@@ -245,10 +224,12 @@ export class Creator {
       });
   }
 
-  async #bulk(submits: Submit[], options: Pick<Call, "repeatable" | "mayRepeat">): Promise<(Created | Error)[]> {
+  async #bulk(submits: Submit[], mayRepeat: () => Promise<boolean>): Promise<(Created | Error)[]> {
     const body = `{"executions":[${submits.map(bodyOf).join()}]}`;
-    const call = { ...route("create_executions", {}), body, ...options };
+    const call = { ...route("create_executions", {}), body, repeatable: true, mayRepeat };
     const items = await this.connection.send(call, jsonOf<Wire["CreatedItem"][]>);
-    return items.map((item) => ("Error" in item ? refusal(this.connection.settings.urls.join(), item.Error) : item));
+    const url = this.connection.settings.urls.join();
+    const results = items.map((item) => ("Error" in item ? refusal(url, item.Error) : item));
+    return blameOldServer(this.connection, results);
   }
 }

@@ -1,8 +1,7 @@
 // Reads the server's event streams, and reconnects when one breaks. They carry an execution's output, an actor's state
 // or the feed of events.
 //
-// A *frame* is one piece of an execution's output. A *retry mark* is a frame of the type `step_retry`, which tells
-// readers to discard the earlier frames of a step that runs again.
+// A frame of the type `step_retry` tells readers to discard the earlier frames of a step that runs again.
 import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
 import { advisedMs, isOutage, Unreachable } from "../core/errors.js";

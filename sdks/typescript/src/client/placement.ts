@@ -1,9 +1,9 @@
-// Chooses the partition of *creates*, the requests that create executions, if they have no idempotency key or mailbox.
-// The server would scatter them, but a store writes many records far more cheaply if they are in the same partition.
+// Chooses the partition of new executions that have no idempotency key or mailbox. The server would scatter them, but a
+// store writes many records far more cheaply if they are in the same partition.
 //
-// If the server keeps finished executions, such a create also gets its id here. The server recognises a retry by that
-// id, so the create needs no generated key.
-import { type Connection, jsonOf } from "../api/connection.js";
+// If the server keeps finished executions, such an execution also gets its id here. The server recognises a retry by
+// that id, so the request needs no generated key.
+import type { Connection } from "../api/connection.js";
 import { hasFault } from "../core/errors.js";
 import { performance } from "../core/timers.js";
 import { orderedUuid } from "./ids.js";
@@ -34,13 +34,6 @@ export interface Placed {
   takesId: boolean;
   partition?: number;
   id?: string;
-}
-
-/** An older server sends only the partitions. */
-interface Answer {
-  partitions?: number[];
-  now_ms?: number;
-  keeps_ended?: boolean;
 }
 
 export class Placement {
@@ -116,11 +109,10 @@ export class Placement {
   }
 
   async #learn(signal?: AbortSignal): Promise<void> {
-    const call = { method: "GET", path: "/v1/placement", isOptional: true, signal };
-    // Errors are ignored. An older server lacks the route, and the create itself will report an outage.
-    const answer = await this.connection.send(call, jsonOf<Answer>).catch(() => undefined);
+    // Without an answer, the server chooses the partitions. The create itself reports an outage.
+    const answer = await this.connection.call("placement", {}, { signal }).catch(() => undefined);
     this.#partitions = answer?.partitions ?? [];
-    this.#offsetMs = answer?.keeps_ended && answer.now_ms !== undefined ? answer.now_ms - performance.now() : undefined;
+    this.#offsetMs = answer?.keeps_ended ? answer.now_ms - performance.now() : undefined;
     this.#count = 0;
     this.#leftInRun = 0;
     this.#freshUntil = performance.now() + FRESH_MS;

@@ -1,7 +1,6 @@
 // Turns the options of a quota policy into the arguments of its operations.
 //
 // For the server, a limit of 0 means no limit. A quota's *total* applies to all its keys together.
-import type { Wire } from "../api/types.js";
 import { type Duration, toMs } from "../core/time.js";
 import { refuseUnknown } from "../core/errors.js";
 import { limitId } from "../core/names.js";
@@ -16,9 +15,7 @@ export interface QuotaOptions {
   total?: Pick<QuotaOptions, "concurrency" | "rate">;
 }
 
-/**
- * Returns the arguments of a create or an update. The total is sent only if it is given, as older servers reject it.
- */
+/** Returns the arguments of a create. It leaves out a total that is not given, because the server warns of a 0. */
 export function quotaTerms(id: string, { concurrency, rate, total = {}, ...rest }: QuotaOptions) {
   refuseUnknown(rest, "A quota");
   if (typeof total !== "object")
@@ -42,11 +39,8 @@ export function quotaTerms(id: string, { concurrency, rate, total = {}, ...rest 
   };
 }
 
-/** Returns the update that lifts the limits of a stored total that the options leave out, if there are any. */
-export function omittedTotal({ quota_policy_id, total: stored }: Wire["QuotaStatus"], { total }: QuotaOptions) {
-  const lifted = {
-    ...(stored?.max_concurrent && total?.concurrency === undefined ? { total_max_concurrent: 0 } : {}),
-    ...(stored?.max_requests_per_window && !total?.rate ? { total_max_requests_per_window: 0 } : {}),
-  };
-  return Object.keys(lifted).length > 0 ? { quota_policy_id, ...lifted } : undefined;
+/** Returns the arguments of an update. The server keeps a limit that is left out, so a missing total is sent as 0. */
+export function quotaUpdate(id: string, options: QuotaOptions) {
+  const { total_max_concurrent = 0, total_max_requests_per_window = 0, ...terms } = quotaTerms(id, options);
+  return { ...terms, total_max_concurrent, total_max_requests_per_window };
 }

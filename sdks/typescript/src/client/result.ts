@@ -1,9 +1,8 @@
-// Waits for the end of an execution and reads its result, in one request where the server can do that.
+// Waits for the end of an execution and reads its result, in one request if the API key may read results.
 import { type Connection, segment } from "../api/connection.js";
-import { Feature } from "../api/feature.js";
 import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
-import { isRefused, Refused, ResultErased } from "../core/errors.js";
+import { isRefused, ResultErased } from "../core/errors.js";
 import { performance } from "../core/timers.js";
 
 export interface End {
@@ -14,13 +13,6 @@ export interface End {
 
 const pathOf = (id: string) => `/v1/executions/${segment(id, "id")}/result`;
 
-/**
- * Returns true if the result's route cannot be used to wait. An older server refuses or ignores `wait_ms`. An API key
- * without the scope `payloads` may not use the route at all, but may still wait for the end.
- */
-const lacksWait = (error: unknown) =>
-  isRefused(error, "result_not_found") || (error instanceof Refused && [400, 403].includes(error.status));
-
 async function read(reply: Reply) {
   const bytes = await reply.bytes();
   const state = reply.header("leasehold-state") as End["state"] | undefined;
@@ -28,9 +20,6 @@ async function read(reply: Reply) {
 }
 
 export class Results {
-  /** Tracks whether one request can both wait and return the result. */
-  readonly #wait = new Feature();
-
   constructor(private readonly connection: Connection) {}
 
   /** Returns none if the execution has not ended within `waitMs`. */
@@ -43,9 +32,8 @@ export class Results {
     return end && { state: end.public_state };
   }
 
-  /** As `end`, but brings the result along if the server and the key allow that. */
+  /** As `end`, but brings the result along if the API key allows that. */
   async endWithResult(id: string, waitMs: number, signal?: AbortSignal): Promise<End | undefined> {
-    if (!this.#wait.isUsable) return this.end(id, waitMs, signal);
     const begun = performance.now();
     try {
       const call = {
@@ -58,13 +46,12 @@ export class Results {
       };
       const { state, bytes, erasedHeader } = await this.connection.send(call, read);
       if (state) return { state, stored: { bytes, erasedHeader } };
-      // A result without a state comes from an older server, which has ignored `wait_ms`.
-      if (bytes) this.#wait.noteLack();
-      // An early 204 may be an end whose header a proxy has removed. The same request again would spin.
-      else if (waitMs > 0 && performance.now() - begun >= waitMs / 2) return undefined;
+      // A result without a state, or an early 204, is an end whose header a proxy has removed. The same request again
+      // would spin.
+      if (!bytes && waitMs > 0 && performance.now() - begun >= waitMs / 2) return undefined;
     } catch (error) {
-      if (!lacksWait(error)) throw error;
-      this.#wait.noteLack();
+      // An API key without the scope `payloads` may not use this route, but may still wait for the end.
+      if (!isRefused(error, "scope_missing")) throw error;
     }
     return this.end(id, waitMs, signal);
   }

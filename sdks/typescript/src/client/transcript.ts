@@ -1,7 +1,7 @@
 // Rebuilds the text of an execution from its output stream. The stream is append-only, so it also contains the output
 // of failed tries and lost attempts, which readers should not see. `tests/sdks/vectors/transcripts.json` has the cases.
 //
-// A *frame* is one piece of output. Its `correlation_id` names the step that wrote it.
+// A frame's `correlation_id` names the step that wrote it.
 import type { Wire } from "../api/types.js";
 import { fromBase64, utf8 } from "../core/codec.js";
 import { LeaseholdError } from "../core/errors.js";

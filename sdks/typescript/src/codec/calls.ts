@@ -1,12 +1,12 @@
-// Applies a *codec* to the users' values in a request or a response. A codec encrypts values, and moves large ones to
-// object storage. `places.ts` lists where each operation has such values.
+// Applies a codec to the users' values in a request or a response. `places.ts` lists where each operation has such
+// values.
 //
-// An encoded value is an *envelope*: JSON that begins with `MARK`. Encoding is deterministic, and takes a *salt*. A
-// retried request has the same salt, and so the same bytes, by which the server recognises it. A *holder* is the object
-// that has the value as a field, and a *reason* is the text of an error.
+// Encoding is deterministic, and takes a salt. A retried request has the same salt, and so the same bytes, by which the
+// server recognises it.
 import { fitted, fromBase64, toBase64, utf8 } from "../core/codec.js";
 import { messageOf } from "../core/errors.js";
-import { canonical, isSame, releasedSpelling } from "./canonical.js";
+import { canonical, isSame } from "./canonical.js";
+import { spellingOf03 } from "./digests-0.3.js";
 import { type Codec, escaped, hasMark, isSet, MARK, MARK_BASE64, sha256, toText, UNDECODED } from "./envelope.js";
 import type { Owner } from "./notes.js";
 import { type Found, type Holder, type Places, REQUESTS, valuesIn } from "./places.js";
@@ -97,9 +97,9 @@ const unkeyedDigest = async (data: Uint8Array) => `sha256:${toBase64(await sha25
 async function keyedDigests({ layers }: Codec, data: Uint8Array, salt: string): Promise<string[]> {
   if (!layers.some((layer) => "digests" in layer)) return [];
   const own = canonical(data);
-  const released = releasedSpelling(data);
+  const stored = spellingOf03(data);
   const digests: string[] = [];
-  for (const spelling of isSame(own, released) ? [own] : [own, released]) {
+  for (const spelling of isSame(own, stored) ? [own] : [own, stored]) {
     for (const layer of layers) digests.push(...((await layer.digests?.(spelling, utf8(salt))) ?? []));
   }
   return digests;
@@ -134,8 +134,8 @@ export async function decodeAnswer<T>(
     try {
       write(found, await codec.decode(read(found), waiter));
     } catch (error) {
-      // These two texts may only look like envelopes. An older server truncates the reason of a `kept` entry, and the
-      // reason of a cancellation has never been encoded.
+      // These two texts may only look like envelopes. A stored `kept` entry may have a truncated reason, and the reason
+      // of a cancellation is never encoded.
       if (found.name === "reason" && (found.holder.kind === "kept" || found.holder.outcome === "cancelled")) return;
       if (isForWorker || found.place[1] !== "reason") throw error;
       found.holder[found.name] = messageOf(error);

@@ -7,7 +7,7 @@ import { toText } from "./envelope.js";
 const DEPTH_MAX = 64;
 const EXPONENT_MAX = 9999;
 
-const byName = ([a]: [string, unknown], [b]: [string, unknown]) => (a < b ? -1 : 1);
+export const byName = ([a]: [string, unknown], [b]: [string, unknown]) => (a < b ? -1 : 1);
 
 /**
  * Returns JSON without spaces, with sorted members, and with one spelling for each text and number.
@@ -18,26 +18,6 @@ export function canonical(data: Uint8Array): Uint8Array {
     const json = toText(data);
     JSON.parse(json);
     return utf8(new Speller(json).value(0));
-  } catch {
-    return data;
-  }
-}
-
-/**
- * Returns the form of JSON that version 0.3.0 hashed for its digests. That version sorted the fields only if the text
- * was exactly what `JSON.stringify` would write.
- */
-export function releasedSpelling(data: Uint8Array): Uint8Array {
-  const spell = (value: unknown): string => {
-    if (typeof value !== "object" || value === null) return JSON.stringify(value);
-    if (Array.isArray(value)) return `[${value.map(spell).join()}]`;
-    const members = Object.entries(value).sort(byName);
-    return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${spell(member)}`).join()}}`;
-  };
-  try {
-    const text = toText(data);
-    const value: unknown = JSON.parse(text);
-    return JSON.stringify(value) === text ? utf8(spell(value)) : data;
   } catch {
     return data;
   }

@@ -1,14 +1,13 @@
 // Implements `codecUsage`, which tells an operator whether an old encryption key can be removed, and whether any
 // value's object is missing from object storage.
 //
-// It scans all stored values for *envelopes*, the JSON objects in which a codec wraps an encoded value. An envelope
-// names either its key or its object. A *place* says where a value was found, in words for people.
+// It scans all stored values for the codec's envelopes, each of which names either its key or its object.
 import type { Wire } from "../api/types.js";
 import { type Client, link } from "../client/client.js";
 import { fromBase64 } from "../core/codec.js";
 import { CodecError } from "../core/errors.js";
 import { type Members, toText, wellFormed } from "./envelope.js";
-import { type Listed, listing, storeId } from "./notes.js";
+import { type Listed, listing } from "./notes.js";
 import { placeOf, Reader } from "./reader.js";
 
 const PLACES_MAX = 10;
@@ -50,9 +49,7 @@ export async function codecUsage(client: Client): Promise<CodecUsage> {
   const reader = await Reader.open(connection);
   const tally = new Tally();
 
-  // An older server, which has no store id, does not report the key of a reminder.
-  const fallback = (await storeId(connection)) ? undefined : UNKNOWN_KEY;
-  for await (const { place, key } of reminders(reader)) tally.count(key ?? fallback, place);
+  for await (const { place, key } of reminders(reader)) tally.count(key ?? undefined, place);
 
   const unread: { place: string; name?: string }[] = [];
   for await (const { place, answers } of holders(reader)) {

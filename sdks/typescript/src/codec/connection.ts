@@ -1,5 +1,4 @@
-// Passes all calls of a client through its *codec*, which encrypts users' values and moves large ones to object
-// storage. Requests are encoded and responses decoded.
+// Passes all calls of a client through its codec. Requests are encoded and responses decoded.
 //
 // It also corrects the server's verdict on duplicates. If a submit reuses an idempotency key, the server reports
 // whether the payload differs from the first one. But the server sees only encoded bytes and their digests, so it may

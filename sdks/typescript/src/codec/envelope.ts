@@ -2,8 +2,7 @@
 //
 // Each stage wraps the value in an *envelope*, `{"$leasehold":{"codec":NAME,...}}`, whose name tells a reader how to
 // reverse that stage. Besides the names of layers there are two: `stored` refers to an object, and `plain` escapes a
-// user's value that itself looks like an envelope. In this file, a *store* is the object storage, not the engine's
-// store.
+// user's value that itself looks like an envelope.
 import { fromBase64, toBase64, utf8 } from "../core/codec.js";
 import { CodecError, messageOf, refuseUnknown, Unreachable } from "../core/errors.js";
 import { noteOf, type Owner, USED } from "./notes.js";

@@ -5,6 +5,7 @@
 // dot, and the id of the engine's store. An engine with a note is an *owner* of the object.
 import type { CallOptions, Connection } from "../api/connection.js";
 import { utf8 } from "../core/codec.js";
+import { LeaseholdError } from "../core/errors.js";
 import { isName, type Store } from "./stores.js";
 
 export const USED = "used";
@@ -16,9 +17,11 @@ export type Owner = () => Promise<string | undefined>;
 /** Returns the name of an owner's note for an object. */
 export const noteOf = (name: string, owner: string): string => `${name}.${owner}`;
 
-/** Asks for the id of the engine's store. An older server has none. */
-export async function storeId(connection: Connection, options?: CallOptions): Promise<string | undefined> {
-  return (await connection.call("whoami", {}, options)).store_id ?? undefined;
+/** Asks for the id of the engine's store. */
+export async function storeId(connection: Connection, options?: CallOptions): Promise<string> {
+  const { store_id } = await connection.call("whoami", {}, options);
+  if (!store_id) throw new LeaseholdError("The server did not report the id of its store; check LEASEHOLD_URL.");
+  return store_id;
 }
 
 const owners = new WeakMap<Connection, string>();

@@ -2,7 +2,7 @@
 // does not block a task for ever, and it moves several objects at once.
 //
 // A hung transfer looks the same as a slow one. So the earlier requests keep running, and the first success wins. A
-// *stall* is a wait that has run out and led to another request. A *store* is the codec's object storage.
+// *stall* is a wait that has run out and led to another request.
 import { messageOf } from "../core/errors.js";
 import { deferred, within } from "../core/time.js";
 import { clearTimeout, setTimeout } from "../core/timers.js";

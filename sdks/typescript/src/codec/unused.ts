@@ -1,7 +1,6 @@
 // Removes the large values that nothing in the engine names. One call marks an object, and a later one deletes it.
 //
-// Next to each object, every engine that uses it keeps a *note*, a small object that says "used" or "unused". An engine
-// with a note is an *owner*, and to *mark* an object is to set that note to "unused".
+// To mark an object is to set this engine's note for it to "unused"; see `notes.ts`.
 import { type Client, link } from "../client/client.js";
 import { utf8 } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
@@ -40,15 +39,6 @@ export async function removeUnused(
   const reader = await Reader.open(connection);
   // It asks anew, because another engine may have taken the address.
   const owner = await storeId(connection);
-  if (!owner) {
-    if (adopt)
-      throw new TypeError("adopt needs a server that reports its store id; upgrade the server to 0.4.0 or later");
-    logger.warn(
-      "No objects were removed, because the server does not report its store id; upgrade the server to 0.4.0 or later.",
-    );
-    return [];
-  }
-
   if (adopt && !dryRun) await takeOver(store, owner);
 
   const sweep = new Sweep(store, owner, before, await usedNames(reader), adopt);
@@ -122,7 +112,7 @@ class Sweep {
     if (this.used.has(name)) return !isOwn || (await this.#isMarked(name)) ? "noteUsed" : "keep";
     if (notes.size > 0 && !isOwn) return "foreign";
     if (Math.max(writtenAt ?? 0, notedAt ?? 0) > this.before) return isOwn ? "keep" : "noteUsed";
-    // A write clears the mark also if it puts no note, as one of version 0.3.0 does.
+    // A write clears the mark also if it puts no note, as when its client could not read the id of the store.
     if (!isOwn || (writtenAt ?? 0) > notedAt || !(await this.#isMarked(name))) return "mark";
     return writtenAt !== undefined && notes.size === 1 ? "delete" : "dropNote";
   }

@@ -19,7 +19,8 @@ export class LeaseholdError extends Error {
 
 /**
  * The server has refused a call. `code` is a stable word to match, such as `execution_not_found`. `status` is the HTTP
- * status, and `details` has the facts for this code.
+ * status, and `details` has the facts for this code. The code `server_too_old` means that the server is older than this
+ * SDK, and must be upgraded first.
  */
 export class Refused extends LeaseholdError {
   static {

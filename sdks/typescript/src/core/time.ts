@@ -38,9 +38,14 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+/** Returns a pause that begins at `firstMs`, and doubles with each of the `earlier` ones up to `mostMs`. */
+export function doublingMs(earlier: number, firstMs: number, mostMs: number): number {
+  return Math.min(firstMs * 2 ** earlier, mostMs);
+}
+
 /** Returns the pause before a repeat: it doubles from 20 ms up to `most`, with jitter. */
 export function backoffMs(failures: number, most = 1000): number {
-  return Math.min(20 * 2 ** failures, most) * (0.5 + Math.random() / 2);
+  return doublingMs(failures, 20, most) * (0.5 + Math.random() / 2);
 }
 
 /** Waits for a promise, but not beyond a time. Returns false if the time has run out. */

@@ -2,7 +2,7 @@
 // inserts a row into the server's inbox table, which the server reads after the commit.
 //
 // No server takes part in the call. So this file repeats the server's validation, its choice of the partition and its
-// binary encoding, and must stay in step with them. A *create* is the request that creates an execution.
+// binary encoding, and must stay in step with them.
 import type { Create } from "../client/submit.js";
 import { encode, fromBase64, sizeOf, utf8 } from "../core/codec.js";
 import { LeaseholdError, messageOf } from "../core/errors.js";
@@ -21,23 +21,6 @@ export interface InboxCreate extends Omit<Create, "payload" | "policy"> {
   policy?: string;
   execution_deadline_at?: number;
 }
-
-/** The policy fields that each format of the store has added, with the SQLite schema version of that format. */
-const FORMATS = [
-  {
-    format: 6,
-    sqliteVersion: 9,
-    members: ["group", "start_within_ms", "start_by"],
-    refusal: "group, startWithin and startBy need a store of format 6; finish the upgrade to 0.4.0.",
-  },
-  {
-    format: 5,
-    sqliteVersion: 8,
-    members: ["keep_key", "debounce_waits", "mailbox", "fair_key", "spread", "after_failure"],
-    refusal:
-      "afterFailure, orderedBy, fairKey, keepKey and afterEnd need a store of format 5; finish the upgrade to 0.3.0.",
-  },
-];
 
 /** Inserts the row, and returns the id that the execution gets. */
 export async function createWithin(transaction: Transaction, create: Create): Promise<string> {
@@ -72,18 +55,6 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
 
   // The server runs the checkpoints. Before SQLite 3.51.3, one of ours could corrupt the file while it writes.
   if (dialect === "sqlite") await run("PRAGMA wal_autocheckpoint = 0");
-
-  const given = { ...create.policy, ...(create.policy?.after_failure as Create | undefined)?.policy };
-  for (const { format, sqliteVersion, members, refusal } of FORMATS) {
-    if (!members.some((member) => member in given)) continue;
-    // A store of an older format would drop the row or the member after the commit. Every role may read the catalogue.
-    const hasFormat =
-      dialect === "postgres"
-        ? `SELECT 1 FROM pg_proc WHERE pronamespace = '"${schema}"'::regnamespace AND proname = 'refuse_older_program' ` +
-          `AND substring(prosrc FROM 'format ([0-9]+)')::integer >= ${format}`
-        : `SELECT 1 FROM pragma_user_version WHERE user_version >= ${sqliteVersion}`;
-    if ((await run(hasFormat)).length === 0) throw new LeaseholdError(refusal);
-  }
 
   // Choose the same partition as the server would, so that equal keys and the messages of one mailbox meet there.
   const uuid = crypto.randomUUID();

@@ -1,6 +1,4 @@
 // Holds what a run must know if it is the method of a durable actor, or sends messages to actors.
-//
-// The *activation* collects the method's changes, and checks that no body of a step changes the actor's state.
 import type { Activation } from "../actors/activation.js";
 import { noteRejection, type StepFailed } from "../core/errors.js";
 import { DEFAULTS } from "./journal.js";

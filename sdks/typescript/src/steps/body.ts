@@ -3,7 +3,7 @@
 import { asyncScope } from "../core/scope.js";
 import type { Output } from "../worker/frames.js";
 import type { RunState } from "./state.js";
-import type { Step } from "./tries.js";
+import type { RunningStep } from "./tries.js";
 
 /** A running body. `abandon` is called if it can never end, because it has called a step. */
 export interface Body {
@@ -13,7 +13,7 @@ export interface Body {
    * timeout, it gets the worker's grace period before its signal aborts.
    */
   readonly isShielded: boolean;
-  step?: Step;
+  step?: RunningStep;
   /** Set if it has a time limit. */
   signal?: AbortSignal;
   /** True if it has returned without knowing of a request to stop. Its output may still be on its way to the server. */

@@ -6,8 +6,7 @@
 // A handler may catch a message that does not decode, to skip it. It never receives the bug of a body, because it would
 // take that for an ordinary failure, and might refund the order.
 //
-// A *bug* is an error that only new code can fix. To *forget* a step is to write a journal entry that discards its
-// outcome.
+// A *bug* is an error that only new code can fix.
 import { fitted, Unserializable } from "../core/codec.js";
 import { messageOf, Permanent, StepFailed, Transient } from "../core/errors.js";
 import type { Lease } from "../worker/lease.js";
@@ -58,7 +57,7 @@ export function isProgrammingError(thrown: unknown): boolean {
  * without steps, because its failure would start the undos of its parent.
  */
 export const isBugOfChild = ({ task }: Lease, error: unknown): boolean =>
-  !!task.terms?.is_child && (isProgrammingError(error) || isUndecodable(error) || error instanceof Unstorable);
+  !!task.terms.is_child && (isProgrammingError(error) || isUndecodable(error) || error instanceof Unstorable);
 
 const isUndecodable = (error: unknown) => error instanceof Transient && error.category === PAYLOAD_DECODE;
 

@@ -1,7 +1,5 @@
 // Keeps journals in memory between the runs of their executions. A workflow runs again from its first line after each
 // wait, and would otherwise read its whole journal from the server each time.
-//
-// A journal's *floor* is its first entry that `steps.restart` has not deleted.
 import { route } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import { deferred, within } from "../core/time.js";

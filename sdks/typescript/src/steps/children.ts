@@ -51,9 +51,6 @@ function childEntry(site: Site, task: Task, payload: unknown, options: SpawnOpti
   const { group = task.policy.group } = policy;
   // Without the member, the child would inherit its parent's group.
   if (group === null) child.policy = { ...child.policy, group };
-  if ((group ?? child.policy?.start_within_ms ?? child.policy?.start_by) && (lease.task.steps?.version ?? 1) < 3) {
-    lease.host.warnOnce("group, startWithin and startBy on a child need store format 6; finish the upgrade to 0.4.0.");
-  }
 
   if (delay === undefined) return { child };
   if (child.policy?.mailbox) {
@@ -83,7 +80,7 @@ export function spawnChild<Out>(site: Site, schema: Schema<Out> | undefined, bui
         kind: "spawn",
         name,
         // If a replay has discarded an earlier spawn of this name, the server may reuse that child.
-        of: state.lease.hasSteps2 ? state.journal.adoptable.get(name) : undefined,
+        of: state.journal.adoptable.get(name),
         ...traced(site, build()),
       });
     } catch (error) {

@@ -1,7 +1,7 @@
 // Implements `steps.sleep`, `steps.receive` and `steps.first`, which wait for a time, for a message, or for the first
 // of several branches. The winner is stored as a *choice*, so that every later run takes the same branch.
 //
-// A `seq` is an entry's position in the journal. A choice's `of` is the `seq` of the message that it has taken.
+// A choice's `of` is the `seq` of the message that it has taken.
 import { checkMessage, type Encoded, fitted, type Schema } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";

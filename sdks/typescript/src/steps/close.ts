@@ -1,20 +1,14 @@
 // Implements `steps.close`, which makes the server refuse further messages to a topic, and returns those that are left.
 // A workflow can then finish without losing a message. Each message is taken by a step of its own, named `NAME/SEQ`,
 // where `SEQ` is the message's position in the journal.
-//
-// `site` is this call of the step. Its `claim` takes a step name, and is unrelated to a worker's claim of a task.
-// `choices` holds the messages that steps have reserved, and a result's `of` is the `seq` of the message that it took.
 import { checkMessage, type Schema } from "../core/codec.js";
 import { messageOf } from "../core/errors.js";
-import { postpone, TOO_OLD } from "../worker/outcome.js";
 import { isName, Misuse, RENAME, type Site, unfit } from "./site.js";
 
 export async function close<T>(site: Site, topic: string, schema: Schema<T> | undefined): Promise<T[]> {
   const { state, name } = site;
-  const { journal, lease } = site.state;
+  const { journal } = state;
   if (typeof topic !== "string" || !isName(topic)) site.misuse("a topic must be 1 to 256 bytes long");
-  // Closing needs the second revision of the steps protocol.
-  if (!lease.hasSteps2) return site.end(postpone(lease, `steps.close needs a newer server; ${TOO_OLD}`));
 
   // The `close` is stored first, so that no message can arrive after the rest has been taken.
   if (!journal.steps.has(name) && !state.stop) state.push({ kind: "close", name, topic });

@@ -26,18 +26,13 @@
 // JavaScript cannot cancel a promise, so this SDK writes `gave_up` entries only when it parks for an abandoned step.
 // Nor can it see what else a branch awaits, so it has no `parking` rules beyond `holds`. `wait` has the API that the
 // other SDKs define outside their steps.
-//
-// A *restart* is the handler's request to begin again with a new value and without its earlier steps. A *rerun* only
-// starts the handler again on the same journal. `LEAVE` is the outcome that gives the task back. *Holds* are reasons
-// not to park yet. In an *adoption*, a replay has forgotten a spawn, and the server reuses the earlier child because
-// the new spawn asks for the same work.
 import type { Wire } from "../api/types.js";
 import { type Encoded, toBase64 } from "../core/codec.js";
 import { isBeyondKey, isDenied, isOutage, isRefused, messageOf } from "../core/errors.js";
 import { nextTurn } from "../core/time.js";
 import { clearTimeout, performance, setTimeout } from "../core/timers.js";
 import type { Lease } from "../worker/lease.js";
-import { failure, isExcused, LEAVE, type Outcome, postpone } from "../worker/outcome.js";
+import { failure, isExcused, LEAVE, type Outcome } from "../worker/outcome.js";
 import { checkAdoption, findAdoption } from "./adoption.js";
 import { Steps } from "./api.js";
 import { forgetBugs } from "./bugs.js";
@@ -274,7 +269,6 @@ class Driver {
     // body and be refused again.
     const isForContent = isBeyondKey(error) && write.entries.some(({ child, undo }) => child ?? undo);
     if (this.lease.isLost || isOutage(error) || (isDenied(error) && !isForContent)) return this.#leave(error);
-    if (isRefused(error, "unavailable")) return postpone(this.lease, reason);
     if (isRefused(error, "retention_limit_exceeded")) {
       return failure(`the journal is full; shorten it with steps.restart: ${reason}`, "step_refused", true);
     }

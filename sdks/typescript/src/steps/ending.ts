@@ -36,7 +36,7 @@ export async function observe(state: RunState, handler: () => Promise<Encoded>):
     }
 
     // A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
-    const hasWaited = state.lease.hasSteps4 && state.lease.task.suspension !== null;
+    const hasWaited = state.lease.task.suspension !== null;
     const parksOnBug = state.settings.onBug === "park" && !followsSignal(state.lease, outcome);
     const hasSteps = state.journal.isBegun || hasWaited || !state.writes.isEmpty || !state.bodies.isEmpty;
     // A method whose changes cannot be stored has made none. Parking it would block its actor.

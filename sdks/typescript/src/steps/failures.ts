@@ -1,8 +1,7 @@
 // Tracks the final errors of a run's steps, so that no new body starts while a failure may still end the handler.
 //
 // An error is *held back* until no body runs, then stored in the journal, and then *raised*: thrown into the handler.
-// If it ends the handler, it is *forgotten*, which means that a journal entry discards it, so that a retry runs the
-// step again.
+// If it ends the handler, a journal entry discards it, so that a retry runs the step again.
 import type { NewEntry } from "./entries.js";
 
 /** The failed steps of a run. */

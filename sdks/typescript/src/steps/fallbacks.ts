@@ -1,10 +1,7 @@
 // Keeps a step's failure once its fallback has started. Repeating the failed step could then run both paths.
 //
-// A fallback is the first step that the handler calls after it has received a failure. A body or a wait is only stored
-// when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
-//
-// To *forget* a failure is to discard it from the journal, so that its step runs again. A `seq` is a position in the
-// journal.
+// A *fallback* is the first step that the handler calls after it has received a failure. A body or a wait is only
+// stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
 import { parse } from "../core/codec.js";
 import { FALLBACK } from "../core/markers.js";
 import { isInternal, type Journal } from "./journal.js";

@@ -1,10 +1,8 @@
 // Decides which steps run again after the handler has failed.
 //
 // A stored failure would fail every retry and replay in the same way. So the run's last write *forgets* the failures
-// that ended the handler. A failure stays if the workflow has already acted on it, with a fallback or a reversal.
-//
-// A *fallback* is a step that the handler has called after catching the failure, and a *reversal* is a step with
-// `undoes`. Forgetting writes a journal entry that discards the step's outcome.
+// that ended the handler. A failure stays if the workflow has already acted on it, with a fallback or a step that
+// `undoes` another.
 import { withUndelivered } from "./bugs.js";
 import { forgetEntries } from "./entries.js";
 import type { RunState } from "./state.js";

@@ -2,7 +2,7 @@
 // step. It reads no clock and does no I/O, so every run derives the same state from the same entries.
 //
 // A `seq` is an entry's position. A `forget` entry discards outcomes, so that their steps run again. With a `floor` it
-// is a *restart*, which discards them all. A *misuse* is a mistake in the handler's code that parks the execution.
+// is a *restart*, which discards them all.
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted, fromBase64 } from "../core/codec.js";
 

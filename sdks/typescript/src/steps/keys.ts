@@ -20,7 +20,7 @@ export function uuidOf(...parts: (string | number)[]): string {
     .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
 }
 
-/** Returns the key of a step whose execution has no seed. */
+/** Returns the key that names a step within its execution. It is also its idempotency key if there is no seed. */
 export const stepKey = (executionId: string, createdAt: number, generation: number, name: string): string =>
   uuidOf(executionId, createdAt, generation, name);
 

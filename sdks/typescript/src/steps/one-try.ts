@@ -2,10 +2,8 @@
 // decides whether an error is retried, and makes sure that a cancellation or a shutdown uses none of the step's
 // retries.
 //
-// A body is *shielded* if its result must be stored, for example because it has an undo. It may run on for the worker's
-// grace period after its timeout. *Frames* are what a body writes to the output stream. To *withdraw* them is to append
-// a mark that tells readers to discard them. With `onBug: "park"`, a *bug* parks the execution until new code is
-// deployed.
+// A body whose result must be stored, such as one with an undo, may run on for the worker's grace period after its
+// timeout.
 import { fitted } from "../core/codec.js";
 import { Delay, messageOf, Permanent, Transient } from "../core/errors.js";
 import { backoffOf, STEP_RETRIES, type StepDefaults } from "../core/task.js";
@@ -101,7 +99,7 @@ export class OneTry {
     if (state.stop && !state.hasSucceeded) return undefined;
 
     // After a cancel, the server waits only for the bodies of an execution that has a journal.
-    if (body.isShielded && lease.hasSteps2) state.writes.requireJournal();
+    if (body.isShielded) state.writes.requireJournal();
     if (state.writes.beforeBodies) {
       try {
         await state.writes.beforeBodies;
@@ -234,7 +232,7 @@ export class OneTry {
     const { state, name } = this.site;
     const { terms } = state.lease.task;
     // Tests skip time, which needs the park.
-    if (!terms || state.settings.testing) return;
+    if (state.settings.testing) return;
     // Half of the remaining time may go to the backoff and the next try, which is assumed to take as long as this one.
     const spareMs = ((terms.attempt_timeout_at ?? Infinity) - state.lease.now()) / 2;
     if (sleepMs < Math.min(PATIENCE_MS, spareMs - tookMs)) {
@@ -251,7 +249,7 @@ export class OneTry {
 
   /** Adds the remedy to the reason's first line, if the task sets retries and the step does not. */
   #withRetriesHint(failure: Failure): Failure {
-    if (this.policy.retries !== undefined || !this.site.state.lease.task.terms?.max_retries) return failure;
+    if (this.policy.retries !== undefined || !this.site.state.lease.task.terms.max_retries) return failure;
     const tries = this.next.step.retryCount + 1;
     const hint = ` (after ${tries} tries; the task's retries do not apply to steps, so set stepDefaults)`;
     return { ...failure, reason: fitted(failure.reason.replace(/$/m, hint), 4096) };

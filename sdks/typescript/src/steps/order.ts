@@ -4,11 +4,8 @@
 // A later run knows more entries, but they all follow those that this run knew, so it makes the same choices.
 //
 // A failure waits for running bodies. An outcome is *inherited* if an earlier attempt stored it, and that attempt's
-// worker may have died in the middle of a shielded body. So shielded bodies start first, and their undos get stored.
-// Their results will follow the outcome in the journal, so the outcome still wins a race.
-//
-// A `seq` is an entry's position in the journal. A body is *shielded* if its result must be stored, for example because
-// it has an undo. A branch is *busy* while it awaits something that is not a step, as in `steps.busy`.
+// worker may have died in the middle of a body with an undo or a transaction. So such bodies start first, and their
+// undos get stored. Their results will follow the outcome in the journal, so the outcome still wins a race.
 import { clearTimeout, nextTick, setTimeout } from "../core/timers.js";
 import { comparePlaces, isInternal, type Place } from "./journal.js";
 import type { RunState } from "./state.js";

@@ -5,6 +5,7 @@
 // topics that can end that wait.
 import type { Wire } from "../api/types.js";
 import { fitted } from "../core/codec.js";
+import { doublingMs } from "../core/time.js";
 import { unstoredReason } from "./bugs.js";
 import { effectLeft } from "./ending.js";
 import { isFinalError, type NewEntry, refusalEntry } from "./entries.js";
@@ -111,7 +112,7 @@ export function refuse(state: RunState, entries: NewEntry[], reason: string): bo
 }
 
 /** Returns the pause after a misuse or a bug, which doubles with each `earlier` one in a row up to an hour. */
-export const misusePauseMs = (earlier: number): number => Math.min(1000 * 2 ** earlier, 3_600_000);
+export const misusePauseMs = (earlier: number): number => doublingMs(earlier, 1000, 3_600_000);
 
 /**
  * Returns the write that parks an execution for a mistake in its handler's code. No new entry ends that park, only its

@@ -2,7 +2,7 @@
 // to wait for the journal, and to return in the journal's order, so that a race has the same winner in every run.
 //
 // An outcome's *place* is the position of the journal entry that decides it. A *misuse* is a mistake in the handler's
-// code, which parks the execution. A run is *frozen* during a request that may end its lease.
+// code, which parks the execution.
 import { type Encoded, fitted, parse, type Schema, sizeOf } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";

@@ -1,9 +1,5 @@
 // Holds the state of one run of a handler with steps. Each part guards its own fields, and the methods here are the
 // rules that involve several parts.
-//
-// The *driver* is the loop that writes the run's entries and parks it. A *branch* is one of the promises that the
-// handler awaits at the same time. A *misuse* is a mistake in the handler's code, which parks the execution until it is
-// fixed.
 import type { Encoded } from "../core/codec.js";
 import type { StepSettings } from "../core/task.js";
 import { deferred } from "../core/time.js";

@@ -3,7 +3,7 @@
 // If the worker crashed after suspending but before notifying, nobody would ever send a signal. So the suspension is
 // opened first while the worker keeps its lease, and the lease is released only after the notification.
 import type { Wire } from "../api/types.js";
-import { hasFault, isOutage, isRefused, messageOf, Permanent, Refused, Transient } from "../core/errors.js";
+import { isOutage, messageOf, Permanent, Refused, Transient } from "../core/errors.js";
 import { pause } from "../core/time.js";
 import { isLockout, type Lease } from "../worker/lease.js";
 import type { Site } from "./site.js";
@@ -29,7 +29,6 @@ type Opened = Issued & { additional_waitpoints: Issued[] };
 
 /** A wait that has senders to notify. */
 interface NotifyingWait extends Pick<Site, "state" | "name"> {
-  keys: readonly string[];
   notify: ((waitpoints: Waitpoint[]) => unknown) | undefined;
 }
 
@@ -46,11 +45,6 @@ export async function release(state: Site["state"], request: SuspendRequest): Pr
   state.isFrozen = true;
   return lease
     .call("suspend", request)
-    .catch((error: unknown) => {
-      if (!request.subject || !hasFault(error, "unknown_field", "subject")) throw error;
-      lease.host.warnOnce("The wait's subject is ignored, because the server is too old. Upgrade the server.");
-      return lease.call("suspend", { ...request, subject: undefined });
-    })
     .then((answer) => {
       if (!("Suspended" in answer)) return undefined;
       state.park();
@@ -65,12 +59,7 @@ export async function notifyAndRelease(wait: NotifyingWait, request: SuspendRequ
   const { lease } = state;
   // The suspension that came with the task is about to change. Another try must read it again.
   lease.task.suspension = undefined;
-  const answer = await lease
-    .call("suspend", { ...request, notification: "started" })
-    // A server before format 7 rejects `notification`. If the request is invalid for another reason, the fallback says
-    // so.
-    .catch((error: unknown) => (error instanceof Refused && error.status === 400 ? undefined : refused(error)));
-  if (!answer) return notifyBeforeFormat7(wait, request);
+  const answer = await lease.call("suspend", { ...request, notification: "started" }).catch(refused);
 
   const opened = "Suspended" in answer ? answer.Suspended : answer.AlreadySatisfied;
   const notification = notifySenders(wait, opened);
@@ -83,7 +72,8 @@ export async function notifyAndRelease(wait: NotifyingWait, request: SuspendRequ
       await lease.call("suspend", { ...request, notification: "failed" });
       throw error;
     }
-    logRestart(wait, error);
+    const name = JSON.stringify(wait.name);
+    lease.log.warn(`The notification of wait ${name} failed, so the wait starts again: ${messageOf(error)}`);
     return release(state, { ...request, notification: "failed", resume_policy: RESTART });
   }
 
@@ -116,56 +106,12 @@ async function hasWaitEnded(lease: Lease): Promise<boolean> {
   }
 }
 
-/**
- * The fallback for a store before format 7, which can only suspend in one call. A single waitpoint can be created and
- * sent out before that call. With several, the senders are notified afterwards.
- */
-async function notifyBeforeFormat7(wait: NotifyingWait, request: SuspendRequest): Promise<Opened | undefined> {
-  const { state, keys } = wait;
-  const { lease } = state;
-  if (keys.length === 1) {
-    const waitpoint_id = await announce(wait, keys[0]!);
-    return release(state, { ...request, waitpoints: [{ use_pending: { waitpoint_id } }] });
-  }
-
-  const suspended = await release(state, request);
-  try {
-    if (suspended) await notifySenders(wait, suspended);
-  } catch (error) {
-    logRestart(wait, error);
-    await lease.call("resume_execution", { trigger_type: "auto_resume", ...RESTART }).catch((error) => {
-      if (isRefused(error, "execution_not_suspended")) return;
-      lease.log.error(`The wait could not be restarted, so the execution stays suspended: ${messageOf(error)}`);
-    });
-  }
-  return suspended;
-}
-
-/** Creates a waitpoint, notifies its senders and returns its id. */
-async function announce(wait: NotifyingWait, waitpoint_key: string): Promise<string> {
-  const { lease } = wait.state;
-  const args = { handle: lease.task.handle, waitpoint_key, expires_in_ms: 3_600_000 };
-  const { waitpoint_id, waitpoint_token } = (await lease.call("create_waitpoint", args).catch(refused)).Created;
-  try {
-    await notifySenders(wait, { waitpoint_id, waitpoint_key, waitpoint_token, additional_waitpoints: [] });
-  } catch (error) {
-    await lease.call("close_waitpoint", { waitpoint_id, because: "abandonment" });
-    throw error;
-  }
-  return waitpoint_id;
-}
-
 async function notifySenders({ state, notify }: NotifyingWait, opened: Opened): Promise<void> {
   const executionId = state.lease.task.id;
   const waitpoints = [opened, ...opened.additional_waitpoints].map((issued) => {
     return { executionId, id: issued.waitpoint_id, key: issued.waitpoint_key, token: issued.waitpoint_token };
   });
   await notify?.(waitpoints);
-}
-
-function logRestart({ state, name }: NotifyingWait, error: unknown): void {
-  const wait = JSON.stringify(name);
-  state.lease.log.warn(`The notification of wait ${wait} failed, so the wait starts again: ${messageOf(error)}`);
 }
 
 /**

@@ -1,7 +1,7 @@
 // Implements `steps.transact`, which runs a step in a transaction of the application's database.
 //
 // That database and the journal cannot commit together. So the step's result is also stored in the transaction, as a
-// *proof*. A later try that finds the proof *adopts* that result, and does not run the body again. The *fence* is a row
+// *proof*. A later try that finds the proof adopts that result, and does not run the body again. The *fence* is a row
 // with the latest lease epoch, which shuts out a worker that has lost its lease.
 import { decode } from "../core/codec.js";
 import { messageOf, Permanent } from "../core/errors.js";
@@ -70,7 +70,7 @@ export class Transact<Tx, T> {
   async #enter(query: Query, find: "claim" | "read"): Promise<{ proof: Proof; found?: string }> {
     const { lease } = this.site.state;
     const { lease_epoch: epoch, lease_ttl_ms: leaseMs } = lease.task;
-    const fence = { execution: keyOf(lease), epoch, leaseMs, key: this.next.step.key() };
+    const fence = { execution: keyOf(lease), epoch, leaseMs, key: this.next.step.journalKey() };
     const proof = new Proof(this.db.dialect, query, fence);
     if (!(await proof.begin()))
       this.#misuse("the connection did not begin a transaction; run BEGIN and all queries on one connection");

@@ -2,12 +2,8 @@
 //
 // Each round asks the journal what to do, and then runs one try. A try only queues its entry. The handler gets the
 // outcome from the journal, so the first run sees the same as all later runs.
-//
-// A body is *shielded* if its result must be stored, because it has an undo or a transaction, or reverses a step. It
-// then gets the worker's grace period after a cancellation. *Frames* are what a body writes to the output stream.
 import { checkSize, encode, type Encoded, type Schema, parse, sizeOf } from "../core/codec.js";
 import { checkStep, type Child, type StepDefaults, withoutUndefined } from "../core/task.js";
-import { TOO_OLD } from "../worker/outcome.js";
 import type { StepName } from "./api.js";
 import { type Body, currentBody, signalOf } from "./body.js";
 import { FAIL_ON_PURPOSE, uncatchableBugs, Unstorable } from "./bugs.js";
@@ -29,8 +25,15 @@ export interface Step {
   readonly signal: AbortSignal;
   /** Returns a key for outside services, as a UUID. All tries have the same key, also if a restore repeats the work. */
   idempotencyKey(): string;
-  /** Returns the key of releases before 0.5.0, which a restore can change. Use `idempotencyKey` in new code. */
-  key(): string;
+}
+
+/** A step as the SDK sees it. */
+export interface RunningStep extends Step {
+  /**
+   * Returns a UUID that names the step within its execution. Stored data depends on its formula: it is the pointer of a
+   * wait, the key of a transaction's row, and the idempotency key in an execution without a seed.
+   */
+  journalKey(): string;
 }
 
 /** The options of one `steps.run` or `steps.transact`. They override the `stepDefaults`. */
@@ -45,7 +48,7 @@ export interface RunOptions<T> extends StepDefaults {
 
 /** A try that has begun. */
 export interface Try {
-  step: Step;
+  step: RunningStep;
   body: Body;
 }
 
@@ -82,7 +85,7 @@ export function run<T>(site: Site, options: RunOptions<T>, work: Work, { isShiel
  */
 function checkReversal<T>(site: Site, { undo, undoes }: RunOptions<T>): void {
   const name = String(undoes);
-  const { journal, names, lease } = site.state;
+  const { journal, names } = site.state;
   const step = names.has(name) ? journal.steps.get(name) : undefined;
   const hasSucceeded = step?.kind === "result" || (step?.kind === "child" && step.endedBy && !step.failure);
   if (undo) {
@@ -92,8 +95,6 @@ function checkReversal<T>(site: Site, { undo, undoes }: RunOptions<T>): void {
       `undoes refers to ${JSON.stringify(name)}, which has no result in this run; ` +
         "name a step in the same scope that has already returned",
     );
-  } else if ((lease.task.steps?.version ?? 1) < 3) {
-    site.misuse(`undoes needs a newer server; ${TOO_OLD}`);
   }
 }
 
@@ -161,14 +162,14 @@ function nextTry(
   state.holds.releaseBackoff(name);
   const { execution_id, created_at } = state.lease.task;
   const generation = state.journal.generation(name);
-  const key = () => stepKey(execution_id, created_at, generation.seq, name);
+  const journalKey = () => stepKey(execution_id, created_at, generation.seq, name);
   state.fallbacks.mark();
   const body = state.beginBody(kind);
   const step = {
     name,
     retryCount: (state.journal.parkedSteps.get(name) ?? 0) + (stored?.errors ?? 0),
-    idempotencyKey: () => state.lease.keySeed?.key(name, generation.forgottenResults) ?? key(),
-    key,
+    idempotencyKey: () => state.lease.keySeed?.key(name, generation.forgottenResults) ?? journalKey(),
+    journalKey,
     get signal() {
       state.lease.mayHaveNoticed = true;
       return signalOf(body);

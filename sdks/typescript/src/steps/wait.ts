@@ -139,7 +139,7 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
 
   const once = async (first: Try) => {
     // The step's key is the suspension's pointer. That is how a later run knows that the suspension is this step's.
-    const pointer = first.step.key();
+    const pointer = first.step.journalKey();
     // An earlier run may have saved this wait's outcome without reaching the wait; see `queueOutcome`.
     const saved = state.journal.steps.get(SAVED_WAIT + pointer);
     if (saved?.kind === "result")
@@ -343,8 +343,8 @@ async function suspend(
     suspension_id: interrupted ?? crypto.randomUUID(),
     idempotency_key: crypto.randomUUID(),
     continuation_metadata_pointer: pointer,
-    // This asks the server to keep the wait across a retry, which older servers cannot do.
-    is_step: lease.hasSteps4 || undefined,
+    // The server then keeps the wait across a retry.
+    is_step: true,
     subject: fitted(subjectText, 4096) || undefined,
     waitpoints: keys.map((waitpoint_key) => ({ fresh: { waitpoint_key, waitpoint_id: crypto.randomUUID() } })),
     resume_condition: conditionOf(wait, name),
@@ -355,9 +355,7 @@ async function suspend(
   };
 
   const suspended =
-    notify || interrupted
-      ? await notifyAndRelease({ state, name, keys, notify }, request)
-      : await release(state, request);
+    notify || interrupted ? await notifyAndRelease({ state, name, notify }, request) : await release(state, request);
   if (!suspended) return lastSuspension(lease);
   // The suspension has succeeded, and the server has taken the lease back. Throwing unwinds this try.
   lease.lose("parked");

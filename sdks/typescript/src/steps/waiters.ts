@@ -1,5 +1,5 @@
-// Tracks the *branches* of a handler, the promises that it awaits at the same time, while they are blocked in a step.
-// What each of them needs tells the run which ones to wake after a write, and whether it can park.
+// Tracks the branches of a handler while they are blocked in a step. What each of them needs tells the run which ones
+// to wake after a write, and whether it can park.
 
 /** What can end a wait: a sleep, the backoff of an error, a child, or a message of the topic `name`. */
 export type Source = { kind: "sleep" | "error" | "spawn" | "message"; name: string };

@@ -1,12 +1,5 @@
-// Passes a claimed task and the calls under its lease through the worker's *codec*, which encrypts values and moves
-// large ones to object storage. The time spent waiting for that storage does not count toward the task's timeout:
-// `losingTime` wraps such a wait.
-//
-// In a batch of an actor's messages, the *followers* are those behind the claimed one. A *layer* is one transformation
-// of the codec, such as encryption. `ownerOf` supplies the id of the engine's store, which is noted as the owner of new
-// objects. A lease `isDropped` once its worker has let go of it, and `mayLinger` if the server may wait for it after a
-// cancel.
-import { olderCodecMessage } from "../api/older.js";
+// Passes a claimed task and the calls under its lease through the worker's codec. The time spent waiting for object
+// storage does not count toward the task's timeout: `losingTime` wraps such a wait.
 import type { Wire } from "../api/types.js";
 import { decodeAnswer, encodeRequest, needsEncoding, STORED } from "../codec/calls.js";
 import { type Codec, hasMark, isSet, MARK, toText } from "../codec/envelope.js";
@@ -14,7 +7,7 @@ import { ownerOf } from "../codec/notes.js";
 import { type Holder, type Places, WORKERS_ENTRY, WORKERS_SUSPENSION } from "../codec/places.js";
 import type { Waiter } from "../codec/transfers.js";
 import { type Encoded, fitted, utf8, withValue } from "../core/codec.js";
-import { CodecError, hasFault, messageOf, Unreachable } from "../core/errors.js";
+import { CodecError, messageOf, Unreachable } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
 import { membersOf, objectOf } from "../core/verbatim.js";
 import { KeySeed } from "../steps/keys.js";
@@ -128,21 +121,22 @@ const isComposed = ({ payload_encoding, tags }: Assignment) =>
   payload_encoding === "json+results" || "leasehold.after_failure" in tags;
 
 /** Returns false if `openTask` would find nothing to decode. */
-export const needsOpening = ({ task, payload }: Lease): boolean =>
-  !!(task.actor ?? task.suspension) || isComposed(task) || hasMark(payload);
+export const needsOpening = ({ task }: Lease): boolean =>
+  !!(task.actor ?? task.suspension) || isComposed(task) || hasMark(task.payload);
 
 /**
  * Decodes the task's payload and its actor's state. The journal is decoded later, because most of it may be cached. If
  * a message runs again under the same lease, only the state is new.
  */
 export async function openTask(lease: Lease): Promise<void> {
-  const { codec, task, isDecoded, payload } = lease;
+  const { codec, task, isDecoded } = lease;
+  const { payload } = task;
   lease.isDecoded = true;
   if (!isDecoded) {
     let opened = payload;
     if (hasMark(payload)) opened = await codec.decode(payload, waiterOf(lease));
     else if (isComposed(task) && Buffer.from(payload).includes("$leasehold")) opened = await openParts(lease, payload);
-    Object.assign(task, { payload: opened });
+    task.payload = opened;
     const { seed, seed_lacks_payload } = task.steps ?? {};
     if (seed) lease.keySeed = new KeySeed(seed, seed_lacks_payload ? opened : undefined);
     if (task.suspension) await decodeAnswer(codec, task.suspension, WORKERS_SUSPENSION);
@@ -212,14 +206,9 @@ async function openFollowers(codec: Codec, text: string): Promise<string> {
  * Tells the server why the task waits for its codec, so that `explain` shows it. Without `error`, it clears that cause.
  */
 export async function show(lease: Lease, error?: unknown): Promise<void> {
-  const report = error ? messageOf(error) : "";
-  const send = (message: string, cause?: string) =>
-    lease.call("progress", { handle: lease.task.handle, message: fitted(message, 4096), cause });
-  try {
-    // The cause says which report this is, so it is also sent with the empty message that clears the report.
-    await send(report, "codec_failing");
-  } catch (refusal) {
-    // The log has it too, so a refusal does no harm.
-    if (hasFault(refusal, "unknown_field", "cause")) await Promise.allSettled([send(olderCodecMessage(report))]);
-  }
+  const message = error ? fitted(messageOf(error), 4096) : "";
+  // The cause says which report this is, so it is also sent with the empty message that clears the report.
+  const report = lease.call("progress", { handle: lease.task.handle, message, cause: "codec_failing" });
+  // The log has the error too, so a refusal does no harm.
+  await Promise.allSettled([report]);
 }

@@ -1,5 +1,5 @@
 // Defines `ctx`, through which a handler learns about its execution, notices a cancellation, writes to its output
-// stream and uses budgets. A *frame* is one item of that stream.
+// stream and uses budgets.
 import type { Wire } from "../api/types.js";
 import { Delay, Permanent } from "../core/errors.js";
 import type { Logger } from "../core/log.js";

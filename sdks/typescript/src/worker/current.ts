@@ -1,7 +1,7 @@
 // Lets code find the `ctx` and the `steps` of the handler that has called it, without passing them as arguments.
 // Libraries such as the agent adapter need that.
 import { asyncScope } from "../core/scope.js";
-import type { Step } from "../steps/tries.js";
+import type { RunningStep, Step } from "../steps/tries.js";
 import { currentBody } from "../steps/body.js";
 import type { Steps } from "../steps/api.js";
 import type { Context } from "./context.js";
@@ -32,12 +32,14 @@ export const currentContext = (): Context | undefined => current()?.ctx;
 /** Returns the steps of the handler that runs the caller, if it takes any. A body has none, since it may call none. */
 export const currentSteps = (): Steps | undefined => (currentBody() ? undefined : current()?.steps);
 
-const parts = asyncScope<Step>("step");
+const parts = asyncScope<RunningStep>("step");
 
 /** Runs a part of a body that has its own idempotency key, such as a tool of an inner agent. */
-export function asStep<T>(step: Step, work: () => T): T {
+export function asStep<T>(step: RunningStep, work: () => T): T {
   return parts.run(step, work);
 }
 
+export const runningStep = (): RunningStep | undefined => parts.get() ?? currentBody()?.step;
+
 /** Returns the step in whose body the caller runs. */
-export const currentStep = (): Step | undefined => parts.get() ?? currentBody()?.step;
+export const currentStep: () => Step | undefined = runningStep;

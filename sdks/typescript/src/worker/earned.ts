@@ -1,9 +1,7 @@
 // Sizes the prefetch of a worker that has no `prefetch` setting.
 //
-// The prefetch is *earned*: it starts at 0, and grows by at most one with each task that finishes quickly.
-//
-// The *prefetch* is the number of tasks that a worker claims beyond its free slots, so that short handlers need not
-// wait for a poll. A task's *terms* are the limits that the server sends with it.
+// A worker claims tasks beyond its free slots, so that short handlers need not wait for a poll. That prefetch is
+// *earned*: it starts at 0, and grows by at most one with each task that finishes quickly.
 import { performance } from "../core/timers.js";
 import type { Assignment, Lease } from "./lease.js";
 
@@ -24,7 +22,7 @@ const WINDOW = 256;
  */
 const RECLAIMS_MIN = 10;
 
-type Terms = NonNullable<Assignment["terms"]>;
+type Terms = Assignment["terms"];
 
 const hasRateOrDeadline = (terms: Terms) => !!(terms.quota_policy_id ?? terms.deadline_at ?? terms.start_by);
 
@@ -35,7 +33,7 @@ export function countsFromClaim(terms: Terms): boolean {
 
 /** Returns true if a wait in the queue can change neither the task's outcome nor the turns of a fair lane. */
 export function mayBePrefetched({ group, task: { actor, fair, terms, lease_reclaim_count } }: Lease): boolean {
-  if (!terms || fair || actor || group || hasRateOrDeadline(terms) || terms.budget_ids?.length) return false;
+  if (fair || actor || group || hasRateOrDeadline(terms) || terms.budget_ids?.length) return false;
   if (terms.attempt_timeout_at && !terms.timeout_allows_prefetch) return false;
   return lease_reclaim_count === 0 && terms.max_reclaim_count >= RECLAIMS_MIN;
 }
@@ -45,15 +43,7 @@ export class Earned {
   #meanMs = 0;
   #meanBytes = 0;
 
-  constructor(
-    private readonly slots: number,
-    private readonly server: { readonly takesPrefetch: boolean },
-  ) {}
-
-  /** True if the server supports an earned prefetch. */
-  get isOffered(): boolean {
-    return this.server.takesPrefetch;
-  }
+  constructor(private readonly slots: number) {}
 
   /** Counts a task that leaves its slot. One that may not be prefetched starts the count anew: more may follow. */
   note(lease: Lease): void {
@@ -70,7 +60,7 @@ export class Earned {
 
   /** Returns the tasks that may wait. A slot whose handler already runs long takes none of them soon. */
   prefetch(running: Iterable<Lease> = []): number {
-    if (!this.isOffered || this.#finished === 0 || this.#meanMs > SHORT_MS) return 0;
+    if (this.#finished === 0 || this.#meanMs > SHORT_MS) return 0;
     const longSince = performance.now() - SHORT_MS;
     let quick = this.slots;
     for (const { slotAt } of running) if (slotAt < longSince) quick--;

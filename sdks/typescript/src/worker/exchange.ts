@@ -1,6 +1,6 @@
 // Encodes the requests and decodes the responses of `/v1/exchange`, which reports results and claims tasks in one call.
 //
-// A body has a *head* in JSON, followed by the raw results or payloads. That avoids the cost of base64 and of parsing
+// A body has a head in JSON, followed by the raw results or payloads. That avoids the cost of base64 and of parsing
 // them.
 import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";

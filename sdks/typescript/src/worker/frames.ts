@@ -1,10 +1,7 @@
 // Buffers the frames of a task's output stream, and appends them one request at a time.
 //
 // A frame that a step's body emits is labelled with that step. A stream is append-only, so if the step runs again, the
-// worker *withdraws* its earlier output by appending a *mark*: a `step_retry` frame with the same label. *Words* are
-// the small pieces of text from a language model, which are merged into larger frames.
-//
-// A *frame* is one item of the stream. A step is *forgotten* if a replay has discarded its outcome.
+// worker *withdraws* its earlier output by appending a *mark*: a `step_retry` frame with the same label.
 import type { Wire } from "../api/types.js";
 import { MAILBOX_MARK } from "../client/follow.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";

@@ -29,7 +29,6 @@ import {
   PAYLOAD_DECODE,
   postpone,
   report,
-  TOO_OLD,
 } from "./outcome.js";
 import { Rejections } from "./rejections.js";
 import { park } from "./undecoded.js";
@@ -108,7 +107,8 @@ async function loadAndRun(
 ): Promise<Outcome> {
   const { execution_kind: kind, steps } = lease.task;
   if (registration.takesSteps && !steps) {
-    return postpone(lease, `the server is too old for steps; ${TOO_OLD}`);
+    // The handler may have been added while the poll was open.
+    return postpone(lease, "the task came without its journal, because the poll that claimed it did not offer steps");
   }
 
   let journal;
@@ -123,7 +123,7 @@ async function loadAndRun(
 
   if (journal) {
     const { stepDefaults } = registration.task;
-    const patience = (lease.task.actor?.on_failure === "pause" || !!lease.task.terms?.is_undo) && PATIENT_STEPS;
+    const patience = (lease.task.actor?.on_failure === "pause" || !!lease.task.terms.is_undo) && PATIENT_STEPS;
     const { retries } = registration.task.policy;
     // A task's `retries` do not apply to its steps. A user may expect them to, unless step defaults are set.
     const mayMislead =
@@ -231,7 +231,7 @@ export async function invoke(
   steps: Steps,
   state?: RunState,
 ): Promise<Encoded> {
-  const stored = lease.payload;
+  const stored = lease.task.payload;
   let payload;
   try {
     if (!task.input) payload = parse(stored, "the payload");

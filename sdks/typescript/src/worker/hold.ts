@@ -1,8 +1,8 @@
 // Holds back the renewals of a lease around its timeout. Only a renewal makes the server time an attempt out, so this
 // gives a task back the time that it has lost to retries or in a queue, and lets a delayed report arrive.
 //
-// A *hold* is that period without renewals. A *loss* is a span of time that was not the handler's own. The *keeper* is
-// the thread that sends the renewals, and it reads the length of each hold from shared memory.
+// A *hold* is that period without renewals. A *loss* is a span of time that was not the handler's own. The thread that
+// sends the renewals reads the length of each hold from shared memory.
 import type { Lease } from "./lease.js";
 import { POLL_WAIT_MS } from "./polls.js";
 import { WAIT_MAX_MS } from "./start.js";
@@ -36,7 +36,7 @@ export class RenewalHold {
     const { unreadMs, transitMs } = lease.start.delivery;
     // The claim may be this much older than it seems, so the hold must begin earlier by as much.
     let earlyMs = unreadMs;
-    if (lease.task.terms?.timeout_allows_prefetch) {
+    if (lease.task.terms.timeout_allows_prefetch) {
       const slackMs = lease.task.lease_ttl_ms / 2 - MARGIN_MS;
       // Within a poll's wait for work, a slow response looks the same as a late claim.
       earlyMs = Math.min(Math.max(unreadMs, transitMs + POLL_WAIT_MS), slackMs - WAIT_MAX_MS);
@@ -89,7 +89,7 @@ export class RenewalHold {
     const lostMs = this.#isReporting ? Infinity : this.#lostMs;
     if (lostMs === 0) return this.beginsAt;
     // The server enforces a deadline by itself, and a renewal tells the handler of it.
-    return Math.min(this.timeoutAt + lostMs, this.lease.task.terms?.deadline_at ?? Infinity);
+    return Math.min(this.timeoutAt + lostMs, this.lease.task.terms.deadline_at ?? Infinity);
   }
 
   /** The total of the losses, in which overlapping ones count once. */

@@ -5,13 +5,10 @@
 // finished reports, returns unstarted tasks, and keeps the quota slots of cancelled handlers.
 //
 // `round` does the regular renewals, and `watch` does everything that depends on a time limit or a blocked worker.
-// Every message from the worker, except a report, is a *tick* that shows that its event loop runs.
-//
-// The keeper is a separate thread, so that a handler which blocks the event loop does not lose its lease. A worker is
-// *frozen* after 3 s without a tick. A lease has *lapsed* if it has expired without a confirmed renewal. A lease is
-// *held* while a renewal would time out a task that still has time left; see `hold.ts`.
-import { VIA_SOURCE } from "../api/proxy.js";
+// Every message from the worker, except a report, is a *tick* that shows that its event loop runs. After 3 s without
+// one, the worker is *frozen*.
 import { BLOCK_MS } from "./blocks.js";
+import { REQUEST_SOURCE } from "./keeper-request-source.js";
 import { OVERDUE_PAUSE_MS } from "./lease.js";
 import { REPORT_BYTES } from "./shared-reports.js";
 import { START_STATES, WAIT_SHARE } from "./start.js";
@@ -112,15 +109,13 @@ function lapseIfExpired(lease, cause) {
   if (!hasStarted(lease)) lose(lease, undefined, cause);
   else if (leases.has(lease.key)) parentPort.postMessage({ key: lease.key, cause });
 }
-${VIA_SOURCE}
+
+// Defines keeperRequest, the exports of keeper-request.ts.
+${REQUEST_SOURCE}
 
 function post(url, ca, body) {
-  return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(Math.max(Math.ceil(leaseMs / 6), 1000));
-    const options = via(workerData.proxy, url, { method: "POST", headers, ca, signal, agent: false });
-    const answer = (response) => load("node:stream/consumers").json(response).then(resolve, reject);
-    load(url.startsWith("https:") ? "node:https" : "node:http").request(url, options, answer).on("error", reject).end(body);
-  });
+  const signal = AbortSignal.timeout(Math.max(Math.ceil(leaseMs / 6), 1000));
+  return keeperRequest.post(url, body, { headers, ca, proxy: workerData.proxy, signal });
 }
 
 // Returns false if a lease is neither renewed nor lost.

@@ -179,7 +179,7 @@ function columnsOf(firstKey: number, leases: Lease[]) {
     ids: leases.map(({ task }) => task.id).join("\n"),
     handles: leases.map(({ task }) => task.handle).join("\n"),
     kinds: leases.map(({ task }) => task.execution_kind),
-    hasQuota: leases.map(({ task }) => !!task.terms?.quota_policy_id),
+    hasQuota: leases.map(({ task }) => !!task.terms.quota_policy_id),
     limits: hasLimits
       ? {
           reports: delivery.reports,

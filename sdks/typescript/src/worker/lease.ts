@@ -2,18 +2,17 @@
 // through outages.
 //
 // A lease can end early in two ways. It is *lost* once the server has rejected it. It has *lapsed* if it expired on
-// this machine's clock without a response. After a cancellation or a timeout, a lost lease may also *linger*: the
-// server holds back undos and retries until the worker releases it, so that running steps can finish; see `writer.ts`.
+// this machine's clock without a response. After a cancellation or a timeout, a lost lease may also linger: the server
+// holds back undos and retries until the worker releases it, so that running steps can finish; see `writer.ts`.
 //
 // A lapse cancels the handler. Its result or current step is still stored if it has never read `ctx.signal`,
 // `ctx.reason` or `step.signal`, and none of its SDK calls has failed since.
 //
-// The *keeper* is the thread that renews leases. A *report* is the call with a run's outcome. A task's *terms* are the
-// limits that the server sends with it. The server times an attempt out only when it gets a renewal after the timeout.
+// The server times an attempt out only when it gets a renewal after the timeout.
 import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
-import { type Encoded, fromBase64 } from "../core/codec.js";
+import type { Encoded } from "../core/codec.js";
 import { advisedMs, isBeyondKey, isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import type { Telemetry } from "../core/telemetry.js";
@@ -32,10 +31,12 @@ import { Writer } from "./writer.js";
 type Unread = "fence" | "lease_id" | "attempt_id" | "attempt_type" | "worker_instance_id";
 
 /** A claimed task. An actor's state and followers are kept as JSON text. */
-export type Assignment = Omit<Wire["AssignmentView"], "actor" | "payload" | Unread> & {
-  /** Raw, or base64 on the older routes. */
-  payload: Uint8Array | string;
-  actor?: Omit<Wire["ActorTask"], "stored" | "followers"> & { stored: string; followers?: string };
+export type Assignment = Omit<Wire["AssignmentView"], "actor" | "payload" | "terms" | Unread> & {
+  payload: Uint8Array;
+  lease_expires_at: number;
+  /** Its limits, such as its timeout and its retries. */
+  terms: Wire["TaskTerms"];
+  actor?: Omit<Wire["ActorTask"], "stored" | "followers"> & { stored: string; followers?: string; sent_at: number };
 };
 
 /** Why a handler should stop. */
@@ -74,7 +75,7 @@ const LOST = "stale_lease lease_expired lease_revoked execution_not_active execu
 export const LOST_CODES = [...LOST, "stale_owner_cannot_append", "stream_closed"];
 
 /** The calls that stop retrying at a lapse, because a running handler waits for them. All others are *patient*. */
-const OF_HANDLER = ["progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint"];
+const OF_HANDLER = ["progress", "report_usage", "reserve_budget", "settle_budget"];
 
 /** The operations that report an outcome. */
 const REPORTS = ["complete", "finish_messages", "fail", "delay", "give_back"];
@@ -163,13 +164,8 @@ export class Lease {
   ) {
     this.start = new Start(this, delivery, index);
     this.limitMs = Math.max(0, this.#timeLimit - this.now());
-    const timeoutAt = task.terms?.attempt_timeout_at;
+    const timeoutAt = task.terms.attempt_timeout_at;
     if (timeoutAt) this.hold = new RenewalHold(this, timeoutAt);
-  }
-
-  get payload(): Uint8Array {
-    const { payload } = this.task;
-    return typeof payload === "string" ? fromBase64(payload) : payload;
   }
 
   get group(): string | undefined {
@@ -204,16 +200,6 @@ export class Lease {
 
   get writer(): Writer {
     return (this.#writer ??= new Writer(this));
-  }
-
-  /** True if the server supports version 2 of the steps protocol, which has lingering leases and `steps.close`. */
-  get hasSteps2(): boolean {
-    return (this.task.steps?.version ?? 1) >= 2;
-  }
-
-  /** True if the server can keep a workflow's wait across a retry. */
-  get hasSteps4(): boolean {
-    return (this.task.steps?.version ?? 1) >= 4;
   }
 
   get isRunning(): boolean {
@@ -282,8 +268,7 @@ export class Lease {
   /** Returns the server's time, roughly. */
   now(): number {
     const { lease_expires_at, lease_ttl_ms } = this.task;
-    const claimedAt = lease_expires_at ? lease_expires_at - lease_ttl_ms : Date.now();
-    return claimedAt + Math.floor(this.ageMs);
+    return lease_expires_at - lease_ttl_ms + Math.floor(this.ageMs);
   }
 
   /** Asks the handler to stop. The first reason stays. */
@@ -294,7 +279,7 @@ export class Lease {
     }
     // Reading `signal` aborts it. It is created lazily, because most handlers never use it.
     if (this.#controller) void this.signal;
-    if (!(this.hasEnded && this.hasSteps2) || reason === "shutdown") this.dropShield();
+    if (!this.hasEnded || reason === "shutdown") this.dropShield();
     this.onCancel?.();
   }
 
@@ -327,7 +312,7 @@ export class Lease {
   /** True if the retry after a timeout waits for this lease. Other work is retried beside its handler. */
   get #holdsUpRetry(): boolean {
     const { actor, terms } = this.task;
-    return this.#timeLimit < Infinity && !!(actor ?? terms?.quota_policy_id);
+    return this.#timeLimit < Infinity && !!(actor ?? terms.quota_policy_id);
   }
 
   /** Stops a running handler, because the lease has run out without an answer. */
@@ -361,7 +346,7 @@ export class Lease {
     const { terms } = this.task;
     const { calls, since, totalMs } = this.#serverWait;
     const openMs = calls > 0 ? (this.returnedAt ?? this.now()) - since : 0;
-    return Math.min((terms?.attempt_timeout_at ?? Infinity) + totalMs + openMs, terms?.deadline_at ?? Infinity);
+    return Math.min((terms.attempt_timeout_at ?? Infinity) + totalMs + openMs, terms.deadline_at ?? Infinity);
   }
 
   /** Notes that a wait begins (1) or ends (-1). Overlapping waits count once. */

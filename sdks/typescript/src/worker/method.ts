@@ -2,9 +2,6 @@
 //
 // The task is the *front*, the first message in the mailbox. If its method is pure, the task also carries *followers*,
 // later messages that run under the same lease. A follower that cannot run is left out, and becomes the next front.
-//
-// A method is *pure* if it uses no steps and changes nothing but `me`, so it can safely be run again. A *rejection* is
-// a `Permanent` that the method throws. It fails only its own message.
 import { Activation, type Ended } from "../actors/activation.js";
 import { type AnyActor, laneOf, type Method, type Methods, taskOf } from "../actors/actor.js";
 import type { Members } from "../actors/defaults.js";
@@ -29,6 +26,8 @@ const ITEMS_MAX = 96;
 
 /** The outcomes of one batch. With the largest state they stay below the server's 4 MiB. */
 const BYTES_MAX = 2 << 20;
+
+type Follower = Wire["Follower"] & { sent_at: number };
 
 export interface MethodRegistration extends Omit<Registration, "handler" | "actor"> {
   actor: AnyActor;
@@ -119,7 +118,7 @@ export class MessageRun {
       throw error;
     }
 
-    if (pure) await this.#follow(ends, JSON.parse(part.followers ?? "[]") as Wire["Follower"][]);
+    if (pure) await this.#follow(ends, JSON.parse(part.followers ?? "[]") as Follower[]);
     this.#count = ends.length;
 
     const after = ends.at(-1)!.stored;
@@ -175,7 +174,7 @@ export class MessageRun {
   }
 
   /** Appends the outcomes of followers, up to the first that must run as a front. */
-  async #follow(ends: Ended[], followers: Wire["Follower"][]): Promise<void> {
+  async #follow(ends: Ended[], followers: Follower[]): Promise<void> {
     const until = performance.now() + BATCH_MS;
     let items = ends[0]!.items;
     let bytes = sizeOf(ends[0]!.message);

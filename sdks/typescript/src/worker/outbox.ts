@@ -1,14 +1,12 @@
 // Sends a worker's results, failures, journal writes and polls. Those that are ready together share a request, which is
 // far cheaper than one each.
 //
-// It prefers `/v1/exchange`, a compact binary route for results and polls. If the server lacks it, it falls back to
-// `/v1/batch` and to each operation's own route.
+// The route is `/v1/exchange`. Only a single call that is neither a result nor a poll takes its own route, which has
+// its own limit on the size of a body: a journal write or an actor's state can be too large for the exchange.
 import { Batcher, type Item, type Ready } from "../api/batch.js";
 import { type CallOptions, type Connection, refusal, route, textOf } from "../api/connection.js";
-import { Feature } from "../api/feature.js";
 import type { Reply } from "../api/transport.js";
 import { withValue } from "../core/codec.js";
-import { isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
 import { nextTurn, within } from "../core/time.js";
 import { keepingTexts } from "../core/verbatim.js";
 import { type Answered, type Completion, pack, unpack } from "./exchange.js";
@@ -43,12 +41,6 @@ export function itemOf(call: Ready<Outgoing>): string {
 }
 
 export class Outbox extends Batcher<Outgoing, unknown> {
-  /** Tracks whether the server has `/v1/exchange`. */
-  readonly #exchanges = new Feature();
-  /**
-   * True once `/v1/exchange` has worked. From then on, a lost response no longer suggests that the route is missing.
-   */
-  #hasExchanged = false;
   /** The end of the latest request that writes steps, while it is unanswered. */
   #writing?: Promise<void>;
   /** Set while the tasks of a poll are starting; see `holdUntil`. */
@@ -98,60 +90,32 @@ export class Outbox extends Batcher<Outgoing, unknown> {
   }
 
   async #one(call: Ready<Outgoing>, options?: CallOptions): Promise<unknown> {
-    const answers = await this.#exchange([call], options);
-    if (answers) return answers[0]!.answer;
-    const { operation, id, prefetch } = call.item;
-    if (prefetch) {
-      // A poll's own route has no member for it.
-      const answer = this.#answerOf((await this.#batch([call], options))[0]!);
-      if (answer instanceof Error) throw answer;
-      return answer;
-    }
-    const own = route(operation, isPoll(call) ? { worker_id: id } : { execution_id: id });
-    return this.connection.send({ ...own, ...options, body: bodyOf(call), repeatable: !isPoll(call) }, withValueTexts);
+    const { operation, id, completion } = call.item;
+    // If the only call of an exchange fails, the whole request fails.
+    if (completion || isPoll(call)) return (await this.#exchange([call], options))[0]!.answer;
+
+    const own = route(operation, { execution_id: id });
+    return this.connection.send({ ...own, ...options, body: call.body, repeatable: true }, withValueTexts);
   }
 
   async #many(calls: Ready<Outgoing>[]): Promise<unknown[]> {
     const options = { beforeRetry: () => !calls.map(({ item }) => item.beforeRetry?.()).includes(false) };
-    const answers = (await this.#exchange(calls, options)) ?? (await this.#batch(calls, options));
-    return answers.map((item) => this.#answerOf(item));
+    const answers = await this.#exchange(calls, options);
+    return answers.map(({ outcome, answer }) =>
+      outcome === "refused" ? refusal(this.connection.settings.urls.join(), answer) : answer,
+    );
   }
 
-  #answerOf(item: Answered): unknown {
-    return item.outcome === "refused" ? refusal(this.connection.settings.urls.join(), item.answer) : item.answer;
-  }
-
-  async #batch(calls: Ready<Outgoing>[], options?: CallOptions): Promise<Answered[]> {
-    const call = {
-      ...options,
-      ...route("batch", {}),
-      body: `{"items":[${calls.map(itemOf).join()}]}`,
-      repeatable: !calls.some(isPoll),
-    };
-    return (await this.connection.send(call, withValueTexts<{ items: Answered[] }>)).items;
-  }
-
-  /** Returns none if the calls must take the older routes. */
-  async #exchange(calls: Ready<Outgoing>[], options?: CallOptions): Promise<Answered[] | undefined> {
+  async #exchange(calls: Ready<Outgoing>[], options?: CallOptions): Promise<Answered[]> {
     const completions = calls.flatMap(({ item }) => item.completion ?? []);
-    const polls = calls.some(isPoll);
-    if (!this.#exchanges.isUsable || (completions.length === 0 && !polls)) return undefined;
     const bytes = pack(completions, calls.filter(({ item }) => !item.completion).map(itemOf));
-    const call = { method: "POST", path: "/v1/exchange", bytes, isOptional: true, repeatable: !polls, ...options };
-    try {
-      const answers = await this.connection.send(call, (reply) => unpack(reply, parseWithValueTexts));
-      this.#hasExchanged = true;
-      // The response lists the completions first. This restores the order of the calls.
-      let first = 0;
-      let other = completions.length;
-      return calls.map(({ item }) => answers[item.completion ? first++ : other++]!);
-    } catch (error) {
-      const lacksRoute = !isOutage(error) && isRefused(error, "route_not_found", "foreign");
-      // A proxy may also answer an unknown route with 5xx, or hang up.
-      if (lacksRoute || (error instanceof OutcomeUnknown && !this.#hasExchanged)) this.#exchanges.noteLack();
-      if (lacksRoute) return undefined;
-      throw error;
-    }
+    const call = { method: "POST", path: "/v1/exchange", bytes, repeatable: !calls.some(isPoll), ...options };
+    const answers = await this.connection.send(call, (reply) => unpack(reply, parseWithValueTexts));
+
+    // The response lists the completions first. This restores the order of the calls.
+    let first = 0;
+    let other = completions.length;
+    return calls.map(({ item }) => answers[item.completion ? first++ : other++]!);
   }
 }
 

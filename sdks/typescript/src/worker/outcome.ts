@@ -1,8 +1,5 @@
 // Turns what a handler has returned or thrown into an *outcome*, and reports that to the server. It also makes sure
 // that a handler which was asked to stop uses no retry.
-//
-// A lease has *lapsed* if it has expired without a confirmed renewal. In a batch of an actor's messages, the *front* is
-// the claimed message, and the *followers* are those that have run behind it.
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted, sizeOf } from "../core/codec.js";
 import {
@@ -51,9 +48,6 @@ export const PAYLOAD_DECODE = "extractor_payload_decode";
 /** The time after SIGTERM or SIGINT in which a failure is put down to that signal. */
 const SIGNAL_WINDOW_MS = 5000;
 
-/** The advice in an error for a feature that the server or its store is too old for. */
-export const TOO_OLD = "upgrade all nodes, and run `leasehold migrate`";
-
 /** Builds a failure whose texts fit the server's limits. */
 export function failure(reason: string, category: string, isPermanent: boolean): Failure {
   return { type: "fail", reason: fitted(reason, 4096), category: fitted(category, 256), isPermanent };
@@ -94,19 +88,19 @@ export function checkRetryOn(
 
 /** Returns false for a permanent error, and for one that the task's `retryOn` excludes. */
 function isRetryable({ task }: Lease, { isPermanent, category }: Failure): boolean {
-  const listed = task.terms?.retryable_categories ?? [];
+  const listed = task.terms.retryable_categories ?? [];
   return !isPermanent && (listed.length === 0 || listed.includes(category) || category === PAYLOAD_DECODE);
 }
 
-/** Returns true if the server will retry the task. An older server does not send the limit, which then counts as 0. */
+/** Returns true if the server will retry the task. */
 export function isRetried(lease: Lease, failed: Failure): boolean {
-  return lease.task.retry_count < (lease.task.terms?.max_retries ?? 0) && isRetryable(lease, failed);
+  return lease.task.retry_count < (lease.task.terms.max_retries ?? 0) && isRetryable(lease, failed);
 }
 
 /** Returns true if a signal to stop may have caused a failure, by killing the handler's subprocess too. */
 export function followsSignal(lease: Lease, failed: Failure): boolean {
   const isRecent = performance.now() - lease.host.signalledAt <= SIGNAL_WINDOW_MS;
-  return isRecent && !!lease.task.terms?.max_reclaim_count && isRetryable(lease, failed);
+  return isRecent && !!lease.task.terms.max_reclaim_count && isRetryable(lease, failed);
 }
 
 /** Returns true, and logs it, if a failed task should return to the queue because of such a signal. */
@@ -189,7 +183,7 @@ export async function report(lease: Lease, outcome: Outcome): Promise<boolean | 
   if (outcome.type === "parked" || (lease.isLost && outcome.type !== "complete")) return;
   // The lapse has interrupted the handler. Giving back a task that may run only once would run it a second time.
   const isCutOff = lease.hasLapsed && outcome.type === "leave" && outcome.isStarted !== false;
-  if (isCutOff && !lease.task.terms?.max_reclaim_count) return;
+  if (isCutOff && !lease.task.terms.max_reclaim_count) return;
   try {
     if (outcome.type !== "leave" && lease.isOverdue) await lease.checkInTime();
     lease.hold?.setReporting(true);
@@ -208,8 +202,8 @@ export async function report(lease: Lease, outcome: Outcome): Promise<boolean | 
 export function logFailure(lease: Lease, failed: Failure): void {
   const { host, log, task } = lease;
   const { category, reason, error } = failed;
-  // A server that sends `sent_at` runs the message again, unless an asker gets the error.
-  if (category === "deadlock" && task.actor?.sent_at) {
+  // The server runs the message again, unless an asker gets the error.
+  if (category === "deadlock" && task.actor) {
     log.info(`The attempt was aborted to resolve a deadlock: ${reason}`);
   } else if (isRetried(lease, failed)) {
     log.warn(`The attempt failed: ${reason}`);
@@ -233,10 +227,6 @@ function send(lease: Lease, outcome: Exclude<Outcome, { type: "parked" | "finish
     case "delay":
       return lease.call("delay", { handle, delay_until: outcome.until });
     case "leave":
-      return lease.call("give_back", { handle, started: outcome.isStarted ?? true }).catch((error: unknown) => {
-        if (lease.isLost || isDenied(error)) throw error;
-        // An older server or store lacks that call.
-        return lease.call("delay", { handle, delay_until: lease.now() - lease.task.lease_ttl_ms });
-      });
+      return lease.call("give_back", { handle, started: outcome.isStarted ?? true });
   }
 }

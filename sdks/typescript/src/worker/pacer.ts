@@ -6,9 +6,6 @@
 // has stayed free for a moment. If the loop was blocked, the next task of that kind is a probe too.
 // That moment is up to 200 ms, or 3 s if the probe is waiting for the server. So if a task blocks long enough for
 // others to time out, tasks of its kind start one at a time, until one runs without blocking.
-//
-// *Credits* are the number of tasks that a poll asks for. A task that has waited too long is *refused*: it goes back
-// unstarted.
 import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
 import { clearTimeout, nextTick, performance, setTimeout } from "../core/timers.js";
 import type { BlockMonitor } from "./blocks.js";

@@ -3,17 +3,19 @@
 // Each set has two loops. The first long-polls. The second runs only while a large worker has a backlog, so that one
 // response is in transit while the other is processed.
 //
-// A poll asks for one *credit* per task. The *prefetch* is the credits beyond the free slots. A *suspect* is a task
-// that may have crashed earlier workers. Polls pause while one starts, so that a crash does not take new tasks with it.
+// Polls pause while a task starts that may have crashed earlier workers, so that a crash does not take new tasks with
+// it.
 import { UNKNOWN_OUTCOMES } from "../api/connection.js";
-import { advisedMs, hasFault, isOutage, isRefused, messageOf, OutcomeUnknown } from "../core/errors.js";
+import { checkVersion } from "../api/version.js";
+import { advisedMs, isOutage, isRefused, messageOf, OutcomeUnknown } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { backoffMs, nextTurn, pause, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { BlockMonitor } from "./blocks.js";
-import { ADVICE_MAX_MS, type Assignment } from "./lease.js";
+import { ANNOUNCE_RETRY_MS } from "./catalogue.js";
+import { ADVICE_MAX_MS, type Assignment, type Host } from "./lease.js";
 import type { Outbox, Outgoing } from "./outbox.js";
-import { POLL_WAIT_MS, type PollIds } from "./polls.js";
+import { newPollId, POLL_WAIT_MS, repeatedPollId } from "./polls.js";
 import { type Ask, CREDITS_MAX, NO_ASK, type Slots } from "./slots.js";
 import type { Suspects } from "./suspects.js";
 
@@ -25,6 +27,10 @@ const HELD_PAUSE_MS = 20;
  * meanwhile.
  */
 const JOIN_MS = 10;
+
+const REACHABLE = "The server is reachable again.";
+
+const keepsTrying = (error: unknown) => `${messageOf(error)} The worker keeps trying.`;
 
 /** The lanes and capabilities that a poll tells the server. */
 export interface Offer {
@@ -39,7 +45,6 @@ export interface PollHost {
   readonly outbox: Outbox;
   readonly logger: Logger;
   readonly blocks: BlockMonitor;
-  readonly pollIds: PollIds;
   readonly stopping: AbortSignal;
   readonly suspects: Suspects;
   /** Returns the signal that ends the polls which are open now. */
@@ -69,6 +74,36 @@ interface Begun {
 
 /** Returns true if a failed poll may still have claimed tasks. */
 const mayHaveClaimed = (error: unknown) => error instanceof OutcomeUnknown || isRefused(error, ...UNKNOWN_OUTCOMES);
+
+/** Returns true if a worker should try again. During an outage, a proxy may answer with any page. */
+const isTemporary = (error: unknown, failures: number) =>
+  isOutage(error) || (isRefused(error, "foreign") && failures > 0);
+
+const retryPauseMs = (error: unknown, failures: number) =>
+  Math.max(backoffMs(failures, 2000), Math.min(advisedMs(error), ADVICE_MAX_MS));
+
+/**
+ * Resolves once the server has shown that it is not too old for this worker. It waits through an outage as a poll does,
+ * and calls `onOutage` when it meets one.
+ */
+export async function awaitServer(
+  { connection, logger }: Pick<Host, "connection" | "logger">,
+  stopping: AbortSignal,
+  onOutage: () => void,
+): Promise<void> {
+  for (let failures = 0; ; failures++) {
+    try {
+      await checkVersion(connection, { signal: stopping, overloadMs: ANNOUNCE_RETRY_MS });
+      if (failures > 0) logger.info(REACHABLE);
+      return;
+    } catch (error) {
+      if (stopping.aborted || !isTemporary(error, failures)) throw error;
+      if (failures === 0) logger.warn(keepsTrying(error));
+      onOutage();
+      await pause(retryPauseMs(error, failures), stopping);
+    }
+  }
+}
 
 export class Poller {
   constructor(
@@ -143,9 +178,9 @@ export class Poller {
   /** Repeats one poll until it is answered. Returns none once the worker stops. */
   async #claim(waits: boolean, isBusy: boolean, extra: number): Promise<Polled | undefined> {
     const { host, slots } = this;
-    const { stopping, outbox, logger, pollIds } = host;
+    const { stopping, outbox, logger } = host;
     let ask = slots.ask(NO_ASK, isBusy);
-    let id = pollIds.first();
+    let id = newPollId();
     let failures = 0;
     let waitMs = 0;
     let hasWarned = false;
@@ -181,29 +216,23 @@ export class Poller {
         const { tasks } = (await (isBusy && failures === 0
           ? outbox.add(poll)
           : outbox.alone(poll, { waitMs: POLL_WAIT_MS, signal }))) as { tasks: Assignment[] };
-        if (hasWarned) logger.info("The server is reachable again.");
+        if (hasWarned) logger.info(REACHABLE);
         const unreadMs = Math.max(host.blocks.measure() - blockedBeforeMs, sentAt - lostAt);
         return { tasks, ask, sentAt, waitMs, unreadMs };
       } catch (error) {
         if (stopping.aborted) break;
         if (signal.aborted) {
           lostAt = Math.min(lostAt, sentAt);
-          id = pollIds.repeat(id);
+          id = repeatedPollId(id);
           continue;
         }
-        if (ask.prefetch > 0 && hasFault(error, "unknown_field")) {
-          // It has claimed nothing. The next poll asks only for free slots.
-          pollIds.takesPrefetch = false;
-          return { tasks: [], ask, sentAt, waitMs, unreadMs: 0 };
-        }
 
-        if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
-          throw error;
+        if (!isTemporary(error, failures)) throw error;
         if (mayHaveClaimed(error)) lostAt = Math.min(lostAt, sentAt);
-        if (waits && !hasWarned) logger.warn(`${messageOf(error)} The worker keeps trying.`);
+        if (waits && !hasWarned) logger.warn(keepsTrying(error));
         hasWarned = waits;
-        await pause(Math.max(backoffMs(failures, 2000), Math.min(advisedMs(error), ADVICE_MAX_MS)), stopping);
-        id = pollIds.repeat(id);
+        await pause(retryPauseMs(error, failures), stopping);
+        id = repeatedPollId(id);
       }
     }
     return undefined;

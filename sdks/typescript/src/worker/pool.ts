@@ -7,9 +7,7 @@
 //   handle    loads its journal, and calls its handler or actor `method`
 //   outcome   reports it, through `lease` and `outbox`
 //
-// Meanwhile `keeper` renews its lease from a thread. To *give back* a task is to return it to its queue without using a
-// retry. A workflow *parks* when it gives up its lease to wait. A task's *terms* are the limits that the server sends
-// with it, such as its timeout and its retries.
+// Meanwhile `keeper` renews its lease from a thread.
 import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Schedule } from "../client/schedule.js";
 import { LeaseholdError } from "../core/errors.js";
@@ -28,8 +26,8 @@ import { type Assignment, type Host, Lease } from "./lease.js";
 import { Outbox } from "./outbox.js";
 import { type Outcome, outcomeOf, report } from "./outcome.js";
 import { Pacer, stagger } from "./pacer.js";
-import { type Offer, Poller, type PollHost } from "./poller.js";
-import { POLL_WAIT_MS, PollIds } from "./polls.js";
+import { awaitServer, type Offer, Poller, type PollHost } from "./poller.js";
+import { POLL_WAIT_MS } from "./polls.js";
 import { Presence } from "./presence.js";
 import { Slots } from "./slots.js";
 import { Delivery } from "./start.js";
@@ -95,7 +93,6 @@ export class Pool implements Host {
   readonly #cache: Cache;
   readonly #catalogue: Catalogue;
   readonly #loggedAsHung = new WeakSet<Lease>();
-  readonly #pollIds: PollIds;
   readonly #presence: Presence;
   readonly #stopping = new AbortController();
   /** Aborts the polls that are open now. */
@@ -123,7 +120,6 @@ export class Pool implements Host {
   ) {
     this.connection = new Connection(plan.connection);
     this.outbox = new Outbox(this.connection);
-    this.#pollIds = new PollIds(this.connection, this.#stopping.signal);
     this.logger = plan.logger;
     this.warnOnce = warnOnce(plan.logger);
     this.telemetry = plan.telemetry;
@@ -135,7 +131,7 @@ export class Pool implements Host {
     this.#cache = new Cache(plan.cacheBytes);
     this.#catalogue = new Catalogue(this);
 
-    if (plan.prefetch === undefined && plan.slots > 1) this.#earned = new Earned(plan.slots, this.#pollIds);
+    if (plan.prefetch === undefined && plan.slots > 1) this.#earned = new Earned(plan.slots);
     const pacer = () => new Pacer(plan.slots, this.blocks);
     this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch ?? 0 }, pacer(), this.#earned);
     this.#actorSlots = new Slots({ slots: plan.slots, prefetch: 0 }, pacer());
@@ -205,12 +201,16 @@ export class Pool implements Host {
     return offer;
   }
 
-  /** Resolves once the worker polls. Throws if the server rejects the worker, but not during an outage. */
+  /** Resolves once the worker polls or has met an outage. Throws if the server is too old, or rejects the worker. */
   async start(): Promise<void> {
     const fail = (error: unknown) => this.#fail(error);
-    const announced = this.#presence.announce().catch(fail);
+    const outage = deferred();
+    const announced = awaitServer(this, this.#stopping.signal, outage.resolve)
+      .then(() => this.#presence.announce())
+      .catch(fail);
     announced.then(() => this.#presence.stay()).catch(fail);
-    const ready = Promise.all([this.keeper.start().catch(fail), announced]);
+    const keeping = this.keeper.start().catch(fail);
+    const ready = Promise.all([keeping, announced]);
 
     this.blocks.start(() => this.keeper.heartbeat());
     const watch = setInterval(() => {
@@ -224,7 +224,7 @@ export class Pool implements Host {
     this.#polling = ready
       .then(() => Promise.all([this.#slots, this.#actorSlots].flatMap(loops)))
       .finally(() => clearInterval(watch));
-    await Promise.race([ready, this.done]);
+    await Promise.race([ready, Promise.all([keeping, outage.promise]), this.done]);
     if (this.#error) await this.done;
   }
 
@@ -282,7 +282,7 @@ export class Pool implements Host {
     const { plan, outbox, logger } = this;
     const heldMax = () => HELD_FACTOR * (plan.slots + (plan.prefetch ?? this.#earned?.prefetch() ?? 0));
     const host: PollHost = {
-      ...{ plan, outbox, logger, pollIds: this.#pollIds, stopping: this.#stopping.signal, suspects: this.suspects },
+      ...{ plan, outbox, logger, stopping: this.#stopping.signal, suspects: this.suspects },
       hangUp: () => this.#hangUp.signal,
       holdsTooMany: () => this.#leases.size >= heldMax(),
       blocks: this.blocks,
@@ -372,7 +372,7 @@ export class Pool implements Host {
 
   /** Returns nothing if waiting can harm none of the tasks. They then start at once. */
   #stagger(leases: Lease[]): Promise<void>[] | undefined {
-    if (!leases.some(({ limitMs, task }) => limitMs < Infinity || task.terms?.first_start)) return undefined;
+    if (!leases.some(({ limitMs, task }) => limitMs < Infinity || task.terms.first_start)) return undefined;
     const { turns, done } = stagger(leases, ({ task }) => !!this.plan.handlers.get(task.execution_kind)?.takesSteps);
     if (done) this.outbox.holdUntil(done);
     return turns;
@@ -390,13 +390,7 @@ export class Pool implements Host {
    */
   #mayWait(lease: Lease): boolean {
     // A suspect is isolated for a limited time, which would run out while it waits in the queue.
-    if (isSuspect(lease.task)) return false;
-
-    const { terms, execution_kind } = lease.task;
-    if (terms) return !countsFromClaim(terms);
-    // An older server sends no terms, so the declared ones stand in.
-    const { quota, timeout, deadline } = this.plan.handlers.get(execution_kind)?.task.policy ?? {};
-    return !(quota ?? timeout ?? deadline);
+    return !isSuspect(lease.task) && !countsFromClaim(lease.task.terms);
   }
 
   /** Takes one task from its claim to its report. `turn` resolves to false if it gets no slot. */

@@ -1,7 +1,8 @@
 // Keeps a worker in the server's worker list, and its tasks and schedules declared. The declarations are repeated, so
 // that the server can tell a rollback from an old worker that is about to stop.
-import { type Connection, VERSION } from "../api/connection.js";
+import type { Connection } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
+import { VERSION } from "../api/version.js";
 import type { Schedule } from "../client/schedule.js";
 import { encodeRequest } from "../codec/calls.js";
 import type { Codec } from "../codec/envelope.js";

@@ -1,6 +1,5 @@
-// Passes the *reports* of finished tasks, their results or failures, to the *keeper*, the thread that renews leases.
-// The keeper sends a report if another handler blocks the event loop, so that a task which finished in time does not
-// time out.
+// Passes the results and failures of finished tasks to the thread that renews leases. That thread reports one if
+// another handler blocks the event loop, so that a task which finished in time does not time out.
 //
 // Small reports go through shared memory, because a message would wake the thread for every task.
 

@@ -2,9 +2,6 @@
 //
 // A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may wait here without a slot. It is
 // either the user's setting, or earned (see `earned.ts`).
-//
-// A *slot* is the right to run one handler. A prefetch is *earned* if the worker sizes it from how quickly its tasks
-// finish.
 import { type Deferred, deferred, nextTurn } from "../core/time.js";
 import { performance, setTimeout } from "../core/timers.js";
 import { type Earned, mayBePrefetched } from "./earned.js";
@@ -106,7 +103,7 @@ export class Slots {
     // With fewer credits, a retry would not recover all tasks of a lost response.
     const paced = Math.max(this.pacer.creditsMax, isRetry ? held.credits : 0);
     const credits = Math.min(Math.max(room, this.earned ? free : 0, 1), share, paced, CREDITS_MAX);
-    const ask = { credits, prefetch: isBusy && this.earned?.isOffered ? Math.max(credits - free, 0) : 0 };
+    const ask = { credits, prefetch: isBusy && this.earned ? Math.max(credits - free, 0) : 0 };
     this.#count(ask, 1);
     return ask;
   }

@@ -2,8 +2,7 @@
 // worker goes back to the server, and gets its full time with the next claim. A short wait is added to a timeout that
 // allows prefetching.
 //
-// The *keeper* is the thread that renews leases. It gives unstarted tasks back while the event loop is blocked. A
-// *suspect* is a task that may have crashed earlier workers. A *hold* pauses renewals to make up for lost time.
+// The thread that renews leases gives unstarted tasks back while the event loop is blocked.
 import type { Lease } from "./lease.js";
 import { SharedReports } from "./shared-reports.js";
 
@@ -92,7 +91,7 @@ export class Start {
     if (!this.hasHappened) this.#refuseLongDelay();
     if (this.check() && this.#leaveWaiting(START_STATES.started)) {
       this.delivery.startedCount++;
-      if (this.lease.task.terms?.timeout_allows_prefetch) this.lease.makeUpWait();
+      if (this.lease.task.terms.timeout_allows_prefetch) this.lease.makeUpWait();
     }
     return this.hasHappened;
   }
@@ -127,7 +126,7 @@ export class Start {
   /** The estimate may be too late. That is safe, because the server decides whether a returned task has expired. */
   #hasMissedStartDeadline(): boolean {
     const { terms } = this.lease.task;
-    return !!terms?.first_start && this.lease.now() + this.delivery.unreadMs >= (terms.start_by ?? Infinity);
+    return !!terms.first_start && this.lease.now() + this.delivery.unreadMs >= (terms.start_by ?? Infinity);
   }
 
   #hasWaitedTooLong(): boolean {

@@ -1,9 +1,7 @@
 // Isolates *suspects*: tasks that were reclaimed so often that they may be crashing their workers.
 //
-// A crash costs every task in the worker a reclaim. So a suspect starts only once no poll is open and all other
-// suspects are back at the server. `docs/design/workers.md#poison-tasks` explains the times.
-//
-// A *reclaim* happens when a task's lease expires and it is claimed again. After `max_reclaim_count` of them, it fails.
+// A crash costs every task in the worker one of its `max_reclaim_count` reclaims. So a suspect starts only once no poll
+// is open and all other suspects are back at the server. `docs/design/workers.md#poison-tasks` explains the times.
 import { type Deferred, deferred, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Lease } from "./lease.js";
@@ -22,7 +20,7 @@ const LAST_PAUSE_MAX_MS = 15_000;
 /** The pause after an empty poll beside a suspect. */
 const IDLE_PAUSE_MS = 100;
 
-const reclaimLimit = (task: Task) => task.terms?.max_reclaim_count ?? 10;
+const reclaimLimit = (task: Task) => task.terms.max_reclaim_count;
 const isNearLimit = (task: Task) => reclaimLimit(task) - task.lease_reclaim_count <= 1;
 
 /** Returns the reclaims since a task became a suspect, or a negative number if it is none. */

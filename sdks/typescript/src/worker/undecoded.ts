@@ -1,6 +1,7 @@
 // Makes a task wait if this worker's codec cannot decode its values, for example because an encryption key is missing.
 // That is a fault of the deployment, so the task must neither fail nor use a retry.
 import { messageOf } from "../core/errors.js";
+import { doublingMs } from "../core/time.js";
 import { misuseWrite } from "../steps/plan.js";
 import { show } from "./coding.js";
 import type { Lease } from "./lease.js";
@@ -9,14 +10,14 @@ import { type Outcome, postpone } from "./outcome.js";
 /** Each park in a row doubles the next wait. After this many, the wait has reached its limit of an hour. */
 const DOUBLINGS_MAX = 12;
 
-const WAIT_MAX_S = 300;
+const WAIT_MAX_MS = 300_000;
 
 /** Gives a task back for 5 s, and for twice as long with each return, because each claim uses the rate of its quota. */
 export function awaitCodec(lease: Lease, error: Error): Outcome {
   const { lease_epoch, attempt_index } = lease.task;
   // Each claim raises the epoch, and a return begins no attempt. So all workers count alike.
   const returns = Math.max(0, lease_epoch - attempt_index - 1);
-  return postpone(lease, error.message, Math.min(5 * 2 ** returns, WAIT_MAX_S));
+  return postpone(lease, error.message, doublingMs(returns, 5000, WAIT_MAX_MS) / 1000);
 }
 
 /**

@@ -1,5 +1,5 @@
 // Writes the text of one call of a language model to the execution's output stream. A model sends many tiny pieces, so
-// they are merged into fewer *frames*, the items of that stream.
+// they are merged into fewer frames.
 import { currentBody } from "../steps/body.js";
 import { WORDS_MAX } from "./frames.js";
 import type { Lease } from "./lease.js";

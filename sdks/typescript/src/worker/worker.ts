@@ -169,6 +169,9 @@ export class Worker {
    * Starts the worker, and leaves signals to the application. It stops a running worker with the same name and address,
    * so give the workers in one process different names.
    *
+   * It throws `Refused` with the code `server_too_old` if the server is older than this SDK. If the server cannot be
+   * reached, the worker starts and keeps trying, and `join` then gets that error.
+   *
    * An unhandled rejection in a handler fails its run. An unhandled `StepFailed` does not, because the workflow may
    * still await that step. If you install your own `unhandledRejection` listener, rejections no longer fail the run.
    * Your listener also receives `StepFailed` errors, and should not exit the process for them.

@@ -51,7 +51,9 @@ export class Twin {
 
   /** Records an effect with its idempotency key. */
   note(text: string): string {
-    this.effects.push([text, this.sdk?.currentStep()?.key() ?? null]);
+    // The SDK of 0.3.0, whose journals some plays resume, calls it `key`.
+    const step: (leasehold.Step & { key?(): string }) | undefined = this.sdk?.currentStep();
+    this.effects.push([text, step?.key?.() ?? step?.idempotencyKey() ?? null]);
     return text;
   }
 
