@@ -26,7 +26,7 @@ pub fn plain<A: DeserializeOwned>() -> A {
 /// Creates the budget with limits on `tokens`.
 pub async fn budget(case: &Case, hard: u64, soft: u64) {
     let args = with(json!({"hard_limits": {"tokens": hard}, "soft_limits": {"tokens": soft}}));
-    assert_eq!(case.engine.create_budget(args).await, Ok(LimitOutcome::Created));
+    assert_eq!(case.engine.create_budget(args).await.unwrap().outcome, LimitOutcome::Created);
 }
 
 /// Creates a budget and a quota policy with this id, which limit nothing.
@@ -47,14 +47,18 @@ pub async fn tokens(case: &Case) -> [u64; 2] {
 }
 
 pub async fn report(case: &Case, tokens: u64, key: &str) -> UsageOutcome {
-    case.engine.report_usage_admin(with(json!({"dimensions": {"tokens": tokens}, "dedup_key": key}))).await.unwrap()
+    case.engine
+        .report_usage_admin(with(json!({"dimensions": {"tokens": tokens}, "dedup_key": key})))
+        .await
+        .unwrap()
+        .outcome
 }
 
 /// Records tokens, and twice as many cents.
 pub async fn spend(case: &Case, id: ExecutionId, tokens: u64, key: &str) -> UsageOutcome {
     let args =
         json!({"execution_id": id, "dimensions": {"tokens": tokens, "cents": 2 * tokens}, "idempotency_key": key});
-    case.engine.record_spend(with(args)).await.unwrap()
+    case.engine.record_spend(with(args)).await.unwrap().outcome
 }
 
 /// Returns the arguments of a reservation or a settlement.
@@ -78,7 +82,7 @@ pub fn hard(current_usage: u64, hard_limit: u64) -> UsageOutcome {
 /// Creates the quota policy with a window of a minute.
 pub async fn quota(case: &Case, rate: u64, cap: u64) {
     let args = with(json!({"window_seconds": 60, "max_requests_per_window": rate, "max_concurrent": cap}));
-    assert_eq!(case.engine.create_quota_policy(args).await, Ok(LimitOutcome::Created));
+    assert_eq!(case.engine.create_quota_policy(args).await.unwrap().outcome, LimitOutcome::Created);
 }
 
 pub async fn load(case: &Case) -> QuotaStatus {

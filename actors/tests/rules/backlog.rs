@@ -3,9 +3,9 @@
 use crate::fixture::{Fixture, cancellation, settle, spawn};
 use crate::order::{QUOTA, an_hour, create, job, limited};
 use leasehold_contract::{
-    Budgets, ChangePriority, Controls, CreateBudget, CreateExecution, CreateQuotaPolicy, Executions, ExplainExecution,
-    FindExecutions, HoldExecution, Looking, Operator, Quotas, ReadLaneDemand, ReportUsageAdmin, RescheduleExecution,
-    SetLaneState, Stats, SuspendArgs, Suspension, WatchLane, Work,
+    Budgets, ChangePriority, Controls, CreateBudget, CreateExecution, CreateQuotaPolicy, DescribeLane, Executions,
+    ExplainExecution, HoldExecution, Looking, Operator, Quotas, ReadLaneDemand, ReportUsageAdmin, RescheduleExecution,
+    SearchExecutions, SetLaneState, Stats, SuspendArgs, Suspension, Work,
 };
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{BudgetId, ExecutionId, LaneId};
@@ -47,10 +47,10 @@ async fn a_drain_counts_all_open_work_and_a_wait_ends_with_the_last() {
     assert_eq!(change.open, Some(10));
     assert!(change.effect.contains("0 ready; 10 open: ") && change.effect.contains("9 rate_limited"), "{change:?}");
     hold(&node, ids[9]).await;
-    let lane = node.engine.watch_lane(WatchLane::new(name(), None)).await.unwrap();
+    let lane = node.engine.describe_lane(DescribeLane::new(name(), None)).await.unwrap();
     assert_eq!((lane.ready, lane.open, lane.held, lane.states[&PublicState::RateLimited]), (0, Some(10), 1, 8));
     let engine = node.engine.clone();
-    let waited = spawn(async move { engine.watch_lane(WatchLane::new(name(), Some(20_000))).await });
+    let waited = spawn(async move { engine.describe_lane(DescribeLane::new(name(), Some(20_000))).await });
     for id in ids.into_iter().rev() {
         node.pass(1).await;
         assert!(!waited.is_finished());
@@ -81,10 +81,10 @@ async fn a_search_lists_the_work_of_a_limit_the_holders_of_its_slots_and_held_wo
         (json!({"held": true}), [&ids[4..7], &[plain]].concat()),
         (json!({"held": true, "quota": QUOTA}), ids[4..7].to_vec()),
     ] {
-        let (mut args, mut found) = (serde_json::from_value::<FindExecutions>(filter.clone()).unwrap(), Vec::new());
+        let (mut args, mut found) = (serde_json::from_value::<SearchExecutions>(filter.clone()).unwrap(), Vec::new());
         args.limit = Some(2);
         loop {
-            let page = node.engine.find_executions(args.clone()).await.unwrap();
+            let page = node.engine.search_executions(args.clone()).await.unwrap();
             assert!(page.items.len() <= 2);
             found.extend(page.items.iter().map(|item| item.execution_id));
             let Some(next) = page.next else { break };

@@ -91,13 +91,13 @@ async fn after_the_first_breach_the_backlog_waits_until_a_reset_or_an_update() {
                 let engine = &node.engine;
                 let call =
                     if records { engine.record_spend(by(&task, 300)) } else { engine.report_usage(by(&task, 300)) };
-                assert_eq!(breaches(&call.await.unwrap()), runs == 4, "{stop_work}");
+                assert_eq!(breaches(&call.await.unwrap().outcome), runs == 4, "{stop_work}");
             }
         }
         assert_eq!((runs, node.tokens().await), (4, [900, 0, 300]), "{stop_work}");
         node.engine.update_budget(with(json!({"hard_limits": {"tokens": 1001}}))).await.unwrap();
         let task = node.next_task().await.unwrap();
-        assert!(breaches(&node.engine.report_usage(by(&task, 5000)).await.unwrap()));
+        assert!(breaches(&node.engine.report_usage(by(&task, 5000)).await.unwrap().outcome));
         assert_eq!((node.next_task().await.is_none(), node.tokens().await), (true, [900, 0, 5300]));
         node.engine.reset_budget(with(json!({}))).await.unwrap();
         assert_eq!((node.next_task().await.is_some(), node.tokens().await), (true, [0, 0, 0]));
@@ -110,12 +110,12 @@ async fn a_closed_budget_opens_when_the_refused_amount_would_fit_and_its_repeat_
     for key in ["a", "b"] {
         node.engine.reserve_budget(keyed(400, key)).await.unwrap();
     }
-    assert!(breaches(&node.engine.report_usage_admin(keyed(700, "report")).await.unwrap()));
+    assert!(breaches(&node.engine.report_usage_admin(keyed(700, "report")).await.unwrap().outcome));
     node.engine.settle_budget(keyed(0, "a")).await.unwrap();
     assert!(node.next_task().await.is_none());
     node.engine.settle_budget(keyed(300, "b")).await.unwrap();
     assert_eq!((node.next_task().await.is_some(), node.tokens().await), (true, [300, 0, 700]));
-    assert_eq!(node.engine.report_usage_admin(keyed(700, "report")).await, Ok(UsageOutcome::Ok));
+    assert_eq!(node.engine.report_usage_admin(keyed(700, "report")).await.unwrap().outcome, UsageOutcome::Ok);
     assert_eq!(node.tokens().await, [1000, 0, 0]);
 }
 
@@ -127,9 +127,9 @@ async fn a_settlement_goes_before_the_reservations_of_others() {
         let [small, large] = [node.next_task().await.unwrap(), node.next_task().await.unwrap()];
         node.engine.reserve_budget(by(&small, 100)).await.unwrap();
         node.engine.reserve_budget(by(&large, 900)).await.unwrap();
-        assert_eq!(node.engine.settle_budget(by(&small, first)).await, Ok(UsageOutcome::Ok));
+        assert_eq!(node.engine.settle_budget(by(&small, first)).await.unwrap().outcome, UsageOutcome::Ok);
         assert!(node.next_task().await.is_none(), "more than the limit is taken");
-        assert_eq!(node.engine.settle_budget(by(&large, second)).await, Ok(UsageOutcome::Ok));
+        assert_eq!(node.engine.settle_budget(by(&large, second)).await.unwrap().outcome, UsageOutcome::Ok);
         for task in [small, large] {
             node.engine.complete_execution(completion(&task)).await.unwrap();
         }
@@ -137,7 +137,7 @@ async fn a_settlement_goes_before_the_reservations_of_others() {
     }
     let node = budgeted("none", 0).await;
     for _ in 0..2 {
-        assert!(breaches(&node.engine.settle_budget(keyed(4000, "a")).await.unwrap()));
+        assert!(breaches(&node.engine.settle_budget(keyed(4000, "a")).await.unwrap().outcome));
         assert_eq!(node.tokens().await, [1000, 0, 3000]);
     }
 }
@@ -150,7 +150,7 @@ async fn a_backlog_that_lacks_only_reserved_room_waits_and_wakes_as_far_as_it_fi
             while let Some(task) = node.next_task().await {
                 runs += 1;
                 assert!(runs <= 40, "each execution is refused at most once");
-                if breaches(&node.engine.reserve_budget(by(&task, 500)).await.unwrap()) {
+                if breaches(&node.engine.reserve_budget(by(&task, 500)).await.unwrap().outcome) {
                     assert_eq!(node.state_of(&task).await, RateLimited);
                     let explained = node.engine.explain_execution(ExplainExecution::new(task.claimed.execution_id));
                     assert_eq!(explained.await.unwrap().blockers[0].cause, "budget_reserved");
@@ -176,7 +176,8 @@ async fn a_refused_reservation_holds_up_no_other_execution() {
     for second in 0..8 {
         while let Some(task) = node.next_task().await {
             let is_large = task.claimed.execution_id == large;
-            let outcome = node.engine.reserve_budget(by(&task, if is_large { 900 } else { 100 })).await.unwrap();
+            let outcome =
+                node.engine.reserve_budget(by(&task, if is_large { 900 } else { 100 })).await.unwrap().outcome;
             large_runs += u32::from(is_large);
             small_has_room |= task.claimed.execution_id == small && !breaches(&outcome);
             assert!(large_runs <= 4, "the amount that does not fit is tried again and again");
@@ -198,7 +199,7 @@ async fn a_reservation_that_its_own_execution_crowds_out_does_not_wait() {
     let task = node.next_task().await.unwrap();
     node.engine.reserve_budget(by(&task, 600)).await.unwrap();
     let second = leasehold_contract::ReserveBudget { key: "second".to_owned(), ..by(&task, 600) };
-    assert!(breaches(&node.engine.reserve_budget(second).await.unwrap()));
+    assert!(breaches(&node.engine.reserve_budget(second).await.unwrap().outcome));
     assert_eq!((node.state_of(&task).await, node.tokens().await), (Failed, [0, 0, 0]));
 }
 
@@ -228,7 +229,7 @@ async fn a_reservation_ends_with_its_lease_and_a_late_settlement_counts() {
         }
         assert_eq!(node.tokens().await, [0, 0, 0], "{end}");
         node.engine.reserve_budget(keyed(1000, "other")).await.unwrap();
-        assert_eq!(node.engine.settle_budget(by(&task, 550)).await, Ok(UsageOutcome::Ok));
+        assert_eq!(node.engine.settle_budget(by(&task, 550)).await.unwrap().outcome, UsageOutcome::Ok);
         assert_eq!(node.tokens().await, [550, 1000, 0], "{end}");
     }
 }
@@ -244,7 +245,7 @@ async fn the_cleanup_of_a_suspended_handler_does_not_wake_it() {
         let first = if reserves { engine.reserve_budget(by(&task, 100)) } else { engine.record_spend(by(&task, 100)) };
         first.await.unwrap();
         let report = leasehold_contract::ReportUsage { dedup_key: None, ..by(&task, 300) };
-        assert!(breaches(&node.engine.report_usage(report).await.unwrap()));
+        assert!(breaches(&node.engine.report_usage(report).await.unwrap().outcome));
         if reserves {
             node.engine.settle_budget(by(&task, 0)).await.unwrap();
         } else {

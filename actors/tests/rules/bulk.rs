@@ -2,9 +2,9 @@
 
 use crate::fixture::{Fixture, completion, settle, spawn};
 use leasehold_contract::{
-    Bulk, BulkAction, BulkReport, BulkState, CancelBulk, ChangePriority, CreateExecution, DescribeBulk, Executions,
-    FailureReason, FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, Leases, ListBulks, Looking, SearchExecutions,
-    StartBulk, Work,
+    Bulk, BulkAction, BulkFilter, BulkReport, BulkState, CancelBulk, ChangePriority, CreateExecution, DescribeBulk,
+    Executions, FailureReason, FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, Leases, ListBulks, Looking,
+    SearchExecutions, StartBulk, Work,
 };
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::bulk::{BulkJob, Order, Target};
@@ -17,8 +17,8 @@ use leasehold_core::record::flow::CancellationPolicy;
 use leasehold_memory::{CommitFault, CrashPoint};
 use std::sync::Arc;
 
-fn those(state: &str) -> SearchExecutions {
-    SearchExecutions { state: Some(state.into()), ..SearchExecutions::default() }
+fn those(state: &str) -> BulkFilter {
+    BulkFilter { state: Some(state.into()), ..BulkFilter::default() }
 }
 
 async fn fill(f: &Fixture, count: usize) {
@@ -34,7 +34,7 @@ async fn end_of(f: &Fixture, bulk_id: BulkId) -> BulkReport {
 }
 
 async fn count(f: &Fixture, state: &str) -> usize {
-    f.engine.search_executions(SearchExecutions { limit: Some(1000), ..those(state) }).await.unwrap().items.len()
+    f.engine.search_executions(SearchExecutions { limit: Some(1000), ..those(state).into() }).await.unwrap().items.len()
 }
 
 #[tokio::test]
@@ -75,7 +75,7 @@ async fn a_late_or_repeated_target_leaves_alone_what_happened_since() {
     assert_eq!(router.submit(raise.clone()).await, Ok(true));
     f.engine.change_priority(ChangePriority { execution_id, new_priority: 0 }).await.unwrap();
     assert_eq!(router.submit(raise).await, Ok(true));
-    assert_eq!(f.engine.search_executions(those("open")).await.unwrap().items[0].priority, 0);
+    assert_eq!(f.engine.search_executions(those("open").into()).await.unwrap().items[0].priority, 0);
     f.claim().await;
     assert_eq!(router.submit(cancel.clone()).await, Ok(false), "it waits no more");
     end_of(&f, start(&f, BulkAction::Cancel, "active").await).await;
@@ -145,7 +145,7 @@ async fn the_reads_of_a_search_do_not_grow_with_the_ended_executions() {
         f.clock.advance(1);
         end_of(&f, start(&f, BulkAction::Cancel, "open").await).await;
         assert!(matches!(search(SearchExecutions::default()).await, (50, 51, Some(_))));
-        assert_eq!(search(those("open")).await, (0, 0, None));
+        assert_eq!(search(those("open").into()).await, (0, 0, None));
     }
     let rare = SearchExecutions { kind: Some("rare".into()), ..SearchExecutions::default() };
     let (found, examined, cursor) = search(rare.clone()).await;
@@ -269,7 +269,7 @@ async fn the_refused_members_of_a_flow_are_counted_once_and_a_limit_cuts_a_flow(
     let f = Fixture::new().await;
     let names: Vec<_> = (0..300).map(|number| number.to_string()).collect();
     let flow_id = chains(&f, 1, &names.iter().map(String::as_str).collect::<Vec<_>>()).await[0];
-    let limited = StartBulk::new(BulkAction::Cancel, SearchExecutions { limit: Some(2), ..those("open") });
+    let limited = StartBulk::new(BulkAction::Cancel, BulkFilter { limit: Some(2), ..those("open") });
     let report = end_of(&f, f.engine.start_bulk(limited).await.unwrap().bulk_id).await;
     assert_eq!((report.changed, count(&f, "open").await), (2, 298));
     let cancel = CancelFlow {

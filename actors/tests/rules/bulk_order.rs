@@ -3,8 +3,8 @@
 use crate::bulk::work;
 use crate::fixture::{Fixture, cancellation, completion, settle};
 use leasehold_contract::{
-    Bulk, BulkAction, BulkReport, BulkState, CreateExecution, DescribeBulk, EraseExecutions, Executions, Leases,
-    Retention, SearchExecutions, StartBulk, Work,
+    Bulk, BulkAction, BulkFilter, BulkReport, BulkState, CreateExecution, DescribeBulk, EraseExecutions, Executions,
+    Leases, Retention, StartBulk, Work,
 };
 use leasehold_core::ids::{BulkId, ExecutionId};
 use leasehold_memory::{CommitFault, CrashPoint};
@@ -24,7 +24,7 @@ async fn submit(f: &Fixture, key: &str, on_failure: &str, count: usize) -> Vec<E
 }
 
 async fn start_replay(f: &Fixture, limit: Option<u32>) -> BulkId {
-    let filter = SearchExecutions { state: Some("failed,cancelled".into()), limit, ..SearchExecutions::default() };
+    let filter = BulkFilter { state: Some("failed,cancelled".into()), limit, ..BulkFilter::default() };
     f.engine.start_bulk(StartBulk::new(BulkAction::Replay, filter)).await.unwrap().bulk_id
 }
 

@@ -130,6 +130,10 @@ async fn earlier_work_gets_its_rounds_after_a_crash() {
     node.crash().await;
     node.pass(3).await;
     assert_eq!(share_of_b(&node, 6).await, 3);
-    let lane = node.engine.describe_lane(DescribeLane { lane_id: LaneId::new("lane"), limit: None }).await.unwrap();
+    let lane = node
+        .engine
+        .describe_lane(DescribeLane { lane_id: LaneId::new("lane"), limit: None, wait_ms: None })
+        .await
+        .unwrap();
     assert_eq!((lane.fair, lane.is_changing), (true, false));
 }

@@ -4,9 +4,9 @@ use crate::fixture::{Fixture, completion, settle, spawn};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Batch, Expected, Part};
 use leasehold_contract::{
-    CreateExecution, CreateQuotaPolicy, DeleteQuotaPolicy, Executions, ExplainExecution, FindExecutions, Leases,
-    ListQuotaKeys, ListQuotaPolicies, Looking, Quotas, ReadLaneDemand, ReadQuotaKey, Reads, ReconcileQuotaCounters,
-    ResumeQuotaPolicy, SetQuotaKey, Stats, StopQuotaPolicy, Task, UpdateQuotaPolicy, Work,
+    CreateExecution, CreateQuotaPolicy, DeleteQuotaPolicy, Executions, ExplainExecution, Leases, ListQuotaKeys,
+    ListQuotaPolicies, Looking, Quotas, ReadLaneDemand, ReadQuotaKey, Reads, ReconcileQuotaCounters, ResumeQuotaPolicy,
+    SearchExecutions, SetQuotaKey, Stats, StopQuotaPolicy, Task, UpdateQuotaPolicy, Work,
 };
 use leasehold_core::command::limits::{ApplyEffects, DeleteLimit, TakeKeySlots, TakeSlots};
 use leasehold_core::decision::{Change, ChangeSet};
@@ -214,8 +214,8 @@ async fn lists_search_demand_and_explain_know_the_keys_without_a_record() {
     }
     listed.sort();
     assert_eq!(listed, ["a 1/1", "b 1/1", "c 1/1", "own 1/2"]);
-    let search = serde_json::from_value::<FindExecutions>(json!({"slot_of": QUOTA})).unwrap();
-    assert_eq!(node.engine.find_executions(search).await.unwrap().items.len(), 4);
+    let search = serde_json::from_value::<SearchExecutions>(json!({"slot_of": QUOTA})).unwrap();
+    assert_eq!(node.engine.search_executions(search).await.unwrap().items.len(), 4);
     let second = submit(&node, "a", 1).await[0];
     let demand = serde_json::from_value::<ReadLaneDemand>(json!({"lane_id": "lane"})).unwrap();
     assert_eq!(node.engine.read_lane_demand(demand).await.unwrap().blocked, 1);
@@ -290,8 +290,8 @@ async fn explain_search_and_demand_know_the_key() {
     assert!(command.starts_with(&format!("leasehold quota key set {QUOTA} ")) && command.ends_with(" -- '-a b'"));
     assert_eq!(explained.limits.iter().map(ToString::to_string).collect::<Vec<_>>(), [subject]);
     for (field, count) in [("quota", 3), ("slot_of", 1)] {
-        let search = serde_json::from_value::<FindExecutions>(json!({field: QUOTA})).unwrap();
-        assert_eq!(node.engine.find_executions(search).await.unwrap().items.len(), count);
+        let search = serde_json::from_value::<SearchExecutions>(json!({field: QUOTA})).unwrap();
+        assert_eq!(node.engine.search_executions(search).await.unwrap().items.len(), count);
     }
 }
 

@@ -5,8 +5,8 @@ use crate::fixture::{Fixture, cancellation, settle};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Batch, Expected, Part};
 use leasehold_contract::{
-    Executions, FlowSpec, Flows, GetRetention, Leases, ReplayExecution, Retention, SetRetention, SetRetentionRule,
-    SubmitFlowOutcome, TrimRetention,
+    Executions, FlowSpec, Flows, GetRetention, Leases, ReplayExecution, Retention, SetRetention, SubmitFlowOutcome,
+    TrimRetention,
 };
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::handle::BackendTag;
@@ -276,7 +276,7 @@ async fn the_id_of_a_removed_flow_is_a_duplicate_for_the_window_of_a_key() {
     }
 }
 
-fn rule(json: &str) -> SetRetentionRule {
+fn rule(json: &str) -> SetRetention {
     serde_json::from_str(json).unwrap()
 }
 
@@ -294,7 +294,7 @@ async fn a_failure_outlasts_a_count_for_its_own_time() {
     for lane in ["null", r#""lane""#] {
         let mut fixture = Fixture::new().await;
         let rule = rule(&format!(r#"{{"lane": {lane}, "max_count": 20, "keep_failed_ms": 100000}}"#));
-        fixture.engine.set_retention_rule(rule).await.unwrap();
+        fixture.engine.set_retention(rule).await.unwrap();
         one_failure_among_many(&fixture).await;
         fixture.pass(3).await;
         assert_eq!(stored(&fixture), 21);
@@ -322,7 +322,7 @@ async fn a_dry_run_counts_what_would_go_and_sets_nothing() {
     ] {
         let mut rule = rule(json);
         rule.dry_run = true;
-        let counted = fixture.engine.set_retention_rule(rule).await.unwrap().would_remove.unwrap();
+        let counted = fixture.engine.set_retention(rule).await.unwrap().would_remove.unwrap();
         assert_eq!((counted.executions, counted.events, counted.is_partial), (executions, events, false), "{json}");
     }
     fixture.pass(3).await;

@@ -13,7 +13,7 @@ use serde_json::json;
 
 async fn set(node: &Fixture, field: &str, limit: u64) {
     let args = serde_json::from_value(json!({"quota_policy_id": QUOTA, field: limit})).unwrap();
-    node.engine.update_quota_policy_with_total(args).await.unwrap();
+    node.engine.update_quota_policy(args).await.unwrap();
 }
 
 async fn with_total(each: u64, total: u64) -> Fixture {

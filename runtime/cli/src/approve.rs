@@ -59,7 +59,7 @@ impl ApproveArgs {
         };
 
         let request = DeliverApprovalSignalRequest {
-            waitpoint_id,
+            waitpoint_id: Some(waitpoint_id),
             signal_name: signal_name.to_owned(),
             idempotency_suffix: by.clone(),
             source_identity: by.clone(),

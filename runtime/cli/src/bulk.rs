@@ -8,8 +8,7 @@ use crate::table::Table;
 use crate::{output, progress, render, search};
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
 use leasehold_contract::{
-    Bulk, BulkAction, BulkReport, BulkReports, BulkState, CancelBulk, DescribeBulk, ListBulks, SearchExecutions,
-    StartBulk,
+    Bulk, BulkAction, BulkFilter, BulkReport, BulkReports, BulkState, CancelBulk, DescribeBulk, ListBulks, StartBulk,
 };
 use leasehold_core::ids::BulkId;
 use leasehold_core::time::Rfc3339;
@@ -78,7 +77,7 @@ pub(crate) struct Filter(pub Given);
 
 impl FromArgMatches for Filter {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        Ok(Self(Given::read(&arguments::<SearchExecutions>(&[]), matches)))
+        Ok(Self(Given::read(&arguments::<BulkFilter>(&[]), matches)))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
@@ -88,7 +87,7 @@ impl FromArgMatches for Filter {
 
 impl Args for Filter {
     fn augment_args(command: Command) -> Command {
-        command.args(arguments::<SearchExecutions>(&[]))
+        command.args(arguments::<BulkFilter>(&[]))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -148,7 +147,7 @@ impl Change {
 
         if !as_json {
             if preview.matched > 0 && (self.dry_run || !self.yes) {
-                let sample = SearchExecutions { limit: Some(preview.matched.min(5) as u32), ..order.filter.clone() };
+                let sample = BulkFilter { limit: Some(preview.matched.min(5) as u32), ..order.filter.clone() };
                 output::data(&search::rows(&search::find(server, sample.into()).await?.items).to_string());
             }
             output::data(&format!("matches for {action}: {}", preview.matched));

@@ -91,11 +91,8 @@ macro_rules! rows {
 const ROWS: &[Row] = leasehold_operations::derived_operations!(rows);
 
 /// The fields that make a repeat safe and have another name than `idempotency_key`.
-const KEYS: &[(&Operation, &str)] = &[
-    (named("report_usage_admin_with_warnings"), "dedup_key"),
-    (named("reserve_budget_with_warnings"), "key"),
-    (named("settle_budget_with_warnings"), "key"),
-];
+const KEYS: &[(&Operation, &str)] =
+    &[(named("report_usage_admin"), "dedup_key"), (named("reserve_budget"), "key"), (named("settle_budget"), "key")];
 
 /// The sentences that the help of a command adds to the doc comment of its operation.
 const REMARKS: &[(&str, &str)] = &[

@@ -8,7 +8,7 @@ use crate::fields::typed;
 use crate::output;
 use crate::server::Server;
 use clap::Args;
-use leasehold_contract::{ERASE_IDS_MAX, EraseExecutions, EraseOutcome, FindExecutions, Looking, Retention};
+use leasehold_contract::{ERASE_IDS_MAX, EraseExecutions, EraseOutcome, Looking, Retention, SearchExecutions};
 use leasehold_core::erasure::ERASED_TAG;
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::time::Rfc3339;
@@ -38,7 +38,7 @@ pub(crate) enum Chosen {
     /// These, if they lie in the namespace.
     Ids(Vec<ExecutionId>, Option<Namespace>),
     /// The matches of a search, up to its limit.
-    Found(Box<FindExecutions>),
+    Found(Box<SearchExecutions>),
 }
 
 /// The sum of the answers.
@@ -85,15 +85,15 @@ impl EraseArgs {
     }
 
     async fn chosen(&self, server: &Server) -> Result<Chosen, CliError> {
-        let mut search: FindExecutions = typed(&self.filter.0.resolve(server).await?)?;
+        let mut search: SearchExecutions = typed(&self.filter.0.resolve(server).await?)?;
         if !self.ids.is_empty() {
             let namespace = search.namespace.take();
-            if search != FindExecutions::default() {
+            if search != SearchExecutions::default() {
                 return Err(invalid("ID", "pass either ids or a filter, not both"));
             }
             return Ok(Chosen::Ids(self.ids.clone(), namespace));
         }
-        if search.search().filter()? == leasehold_core::search::Filter::default() {
+        if search.bulk_filter().filter()? == leasehold_core::search::Filter::default() {
             return Err(invalid("ID", "pass execution ids or at least one filter, such as --tag app.customer=42"));
         }
         // Work that ends while the operator reads the preview stays out.
@@ -119,7 +119,7 @@ pub(crate) async fn run(server: &Server, chosen: &Chosen, dry_run: bool, as_json
             let mut examined = 0;
             while room > 0 {
                 search.limit = Some(room.min(PAGE_MAX));
-                let page = server.ask(server.patient().find_executions(search.clone())).await?;
+                let page = server.ask(server.patient().search_executions(search.clone())).await?;
                 let ids: Vec<_> = page.items.iter().map(|found| found.execution_id).collect();
                 for ids in ids.chunks(ERASE_IDS_MAX) {
                     // The search has checked the namespace, and copies in others must be listed too.

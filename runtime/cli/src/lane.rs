@@ -5,7 +5,7 @@ use crate::error::CliError;
 use crate::watch::Watch;
 use crate::{output, render};
 use clap::{Args, Subcommand};
-use leasehold_contract::{Controls, LANE_WAIT_MS_MAX, SetLaneShares, SetLaneState, WatchLane};
+use leasehold_contract::{Controls, DescribeLane, LANE_WAIT_MS_MAX, SetLaneShares, SetLaneState};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 
@@ -115,7 +115,8 @@ impl LaneArgs {
 async fn wait_until_drained(Target { lane, connection, .. }: &Target) -> Result<(), CliError> {
     let server = connection.server()?.watched(Watch::silent());
     loop {
-        let seen = server.ask(server.engine.watch_lane(WatchLane::new(lane.clone(), Some(LANE_WAIT_MS_MAX)))).await?;
+        let seen =
+            server.ask(server.engine.describe_lane(DescribeLane::new(lane.clone(), Some(LANE_WAIT_MS_MAX)))).await?;
         if seen.open == Some(0) {
             return Ok(());
         }

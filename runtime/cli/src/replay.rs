@@ -75,14 +75,14 @@ impl ReplayArgs {
             let from = server.ask(Box::pin(find_step(&server.engine, execution_id, name))).await?;
             let mut args = ReplaySteps::new(execution_id, from);
             (args.requested_by, args.reason, args.force, args.if_replays) = (requested_by, reason, force, if_replays);
-            server.engine.replay_steps_with_warnings(args)
+            server.engine.replay_steps(args)
         } else if self.keep_steps {
             let mut args = ReplayKeepingSteps::new(execution_id);
             (args.requested_by, args.reason, args.force, args.if_replays) = (requested_by, reason, force, if_replays);
             server.engine.replay_keeping_steps(args)
         } else {
             let args = ReplayExecution { execution_id, requested_by, reason, force, if_replays };
-            server.engine.replay_execution_with_warnings(args)
+            server.engine.replay_execution(args)
         };
         self.show(&server.ask(call).await?);
         Ok(())

@@ -6,11 +6,11 @@ use crate::output;
 use crate::refusal::Refusal;
 use crate::server::Server;
 use clap::{Arg, ArgAction};
-use leasehold_contract::{RefusalCause, Retention, RetentionPreview, SetRetentionRule};
+use leasehold_contract::{RefusalCause, Retention, RetentionPreview, SetRetention};
 use serde_json::Value;
 
 /// The operation that asks.
-pub(crate) const ASKS: &str = "set_retention_rule";
+pub(crate) const ASKS: &str = "set_retention";
 
 /// The id of the option that skips the question.
 pub(crate) const YES: &str = "yes";
@@ -26,11 +26,11 @@ fn is_uncountable(refusal: &Refusal) -> bool {
 
 /// Fails if the rule would delete data now, unless a person confirms it.
 pub(crate) async fn confirm(server: &Server, fields: &Value, as_json: bool) -> Result<(), CliError> {
-    let mut rule: SetRetentionRule = typed(fields)?;
+    let mut rule: SetRetention = typed(fields)?;
     if rule.forever || std::mem::replace(&mut rule.dry_run, true) {
         return Ok(());
     }
-    let loss = match server.ask(server.engine.set_retention_rule(rule.clone())).await {
+    let loss = match server.ask(server.engine.set_retention(rule.clone())).await {
         Ok(settings) => settings.would_remove.and_then(loss),
         Err(error) if error.refusal().is_some_and(is_uncountable) => {
             Some(format!("The data that the rule would delete cannot be counted: {error}."))

@@ -6,7 +6,7 @@ use crate::refusal::ClientError;
 use crate::server::Server;
 use crate::table::{Table, printable};
 use crate::{output, progress, render, time};
-use leasehold_contract::{ExplainExecution, FindExecutions, FoundExecution, Looking, SearchPage};
+use leasehold_contract::{ExplainExecution, FoundExecution, Looking, SearchExecutions, SearchPage};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::search::{IGNORE_CASE, IN_GROUP, is_end};
 use leasehold_core::steps::NEVER;
@@ -18,15 +18,15 @@ use serde_json::value::RawValue;
 const PAGES_MAX: usize = 100;
 
 /// Follows short pages until the limit is reached.
-pub(crate) async fn find(server: &Server, mut search: FindExecutions) -> Result<SearchPage, CliError> {
-    let mut found = server.ask(server.engine.find_executions(search.clone())).await?;
+pub(crate) async fn find(server: &Server, mut search: SearchExecutions) -> Result<SearchPage, CliError> {
+    let mut found = server.ask(server.engine.search_executions(search.clone())).await?;
     let limit = search.limit.unwrap_or(50) as usize;
     for _ in 1..PAGES_MAX {
         let Some(cursor) = found.next.as_deref().filter(|_| found.items.len() < limit) else { break };
         progress::show(&format!("{} found among {} executions so far", found.items.len(), found.examined));
         search.cursor = Some(cursor.to_owned());
         search.limit = Some((limit - found.items.len()) as u32);
-        let page = server.ask(server.engine.find_executions(search.clone())).await?;
+        let page = server.ask(server.engine.search_executions(search.clone())).await?;
         found.items.extend(page.items);
         found.next = page.next;
         found.examined += page.examined;
@@ -49,7 +49,7 @@ pub(crate) fn note_earlier_holders(answer: &RawValue) -> Result<(), CliError> {
 }
 
 pub(crate) async fn search(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
-    let search: FindExecutions = typed(&fields)?;
+    let search: SearchExecutions = typed(&fields)?;
     let heeds_case = |part: &str| {
         !part.starts_with(IGNORE_CASE) && !part.starts_with(IN_GROUP) && part.to_lowercase() != part.to_uppercase()
     };

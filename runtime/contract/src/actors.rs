@@ -132,10 +132,7 @@ impl PutActor {
     }
 }
 
-/// Arguments of `put_actor_with_warnings`.
-pub type PutActorWithWarnings = PutActor;
-
-/// Outcome of `put_actor_with_warnings`.
+/// Outcome of `put_actor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct ActorStored {

@@ -10,6 +10,11 @@ pub use leasehold_core::command::limits::{LimitOutcome, UsageOutcome};
 pub use leasehold_core::record::limits::StopWork;
 
 /// Arguments of `create_budget`. A budget has at most 64 dimensions.
+///
+/// After the budget rejects spending, its executions cannot start until that amount is available, or the budget is
+/// reset or updated. Spending over a soft limit is added to the usage, and produces the event `budget_breached`.
+/// Creating a budget again with different limits changes nothing, and gives a warning. A stopped budget stays
+/// stopped if you reset or update it.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CreateBudget {
     /// A UUID of the caller's choice.
@@ -20,7 +25,8 @@ pub struct CreateBudget {
     /// The usage above which a report is answered with a warning. 0 is no limit.
     #[serde(default)]
     pub soft_limits: BTreeMap<String, u64>,
-    /// The time between resets, at least one second. 0 is never.
+    /// The time between resets, at least one second. 0 is never. It counts from the creation or the last reset, so
+    /// one manual or late reset shifts all later ones. For a billing period, use `reset_cron`.
     #[serde(default)]
     pub reset_interval_ms: u64,
     /// The effect on a running execution whose reported usage exceeds a hard limit.
@@ -41,6 +47,21 @@ pub struct CreateBudget {
     /// A label that the engine stores and does not interpret.
     #[serde(default)]
     pub on_soft_limit: String,
+    /// A cron expression for the resets, such as `@monthly`. Setting it removes the reset interval. Use it for
+    /// a billing period, because a manual or late reset shifts all later resets of an interval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reset_cron: Option<String>,
+    /// The time zone of the cron expression, such as `Europe/Berlin`. The default is UTC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reset_time_zone: Option<String>,
+    /// True lets executions that have already started continue while the budget is used up, for example after a
+    /// sleep. Only new executions, new children and replays then wait. Those that continue can overspend unless
+    /// they reserve first, because a reservation over the limit is still rejected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub finish_started: Option<bool>,
+    /// The name that lists show. The id must be the UUID of version 5 of `budget/NAME` under the nil UUID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
 }
 
 impl CreateBudget {
@@ -57,7 +78,16 @@ impl CreateBudget {
             enforcement_mode: String::new(),
             on_hard_limit: String::new(),
             on_soft_limit: String::new(),
+            reset_cron: None,
+            reset_time_zone: None,
+            finish_started: None,
+            name: None,
         }
+    }
+
+    /// Sets a name and [its id](BudgetId::named), and leaves every other field unset.
+    pub fn named(name: &str) -> Self {
+        Self { name: Some(name.to_owned()), ..Self::new(BudgetId::named(name)) }
     }
 }
 
@@ -75,10 +105,22 @@ pub struct UpdateBudget {
     /// The soft limits to change. 0 removes one.
     #[serde(default)]
     pub soft_limits: BTreeMap<String, u64>,
-    /// A new time between resets, counted from now. 0 is never.
+    /// A new time between resets, counted from now. 0 is never. It replaces a cron expression.
     pub reset_interval_ms: Option<u64>,
     /// A new fate for executions that breach a hard limit.
     pub stop_work: Option<StopWork>,
+    /// A cron expression for the resets, such as `@monthly`. Setting it removes the reset interval. Use it for
+    /// a billing period, because a manual or late reset shifts all later resets of an interval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reset_cron: Option<String>,
+    /// The time zone of the cron expression, such as `Europe/Berlin`. The default is UTC.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reset_time_zone: Option<String>,
+    /// True lets executions that have already started continue while the budget is used up, for example after a
+    /// sleep. Only new executions, new children and replays then wait. Those that continue can overspend unless
+    /// they reserve first, because a reservation over the limit is still rejected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub finish_started: Option<bool>,
 }
 
 impl UpdateBudget {
@@ -91,7 +133,51 @@ impl UpdateBudget {
             soft_limits: BTreeMap::new(),
             reset_interval_ms: None,
             stop_work: None,
+            reset_cron: None,
+            reset_time_zone: None,
+            finish_started: None,
         }
+    }
+}
+
+/// The response to creating a budget or a quota policy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct LimitAnswer {
+    /// The outcome.
+    #[serde(flatten)]
+    pub outcome: LimitOutcome,
+    /// Warnings: each limit of 0, and each field in which an existing definition differs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl From<LimitOutcome> for LimitAnswer {
+    fn from(outcome: LimitOutcome) -> Self {
+        Self { outcome, warnings: Vec::new() }
+    }
+}
+
+/// The response to counting or reserving amounts.
+///
+/// A budget that rejects an amount still responds with status 200, so check the outcome for `hard_breach`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct UsageAnswer {
+    /// The outcome.
+    #[serde(flatten)]
+    pub outcome: UsageOutcome,
+    /// When to try again, if the reservation failed only because of other reservations and the caller keeps its lease.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_at: Option<Rfc3339>,
+    /// Warnings: a budget that does not exist or is stopped, and each dimension without a limit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl From<UsageOutcome> for UsageAnswer {
+    fn from(outcome: UsageOutcome) -> Self {
+        Self { outcome, retry_at: None, warnings: Vec::new() }
     }
 }
 

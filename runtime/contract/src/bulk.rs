@@ -1,6 +1,6 @@
 //! The types of bulk jobs, which cancel, replay or reprioritise all executions that match a filter.
 
-use crate::looking::SearchExecutions;
+use crate::looking::BulkFilter;
 use leasehold_core::bulk::{BulkJob, IncompleteFlows};
 use leasehold_core::ids::{BulkId, FlowId};
 use leasehold_core::time::Rfc3339;
@@ -23,7 +23,7 @@ pub struct StartBulk {
     /// The change.
     pub action: BulkAction,
     /// The executions. It must not be empty, and a replay needs `state`.
-    pub filter: SearchExecutions,
+    pub filter: BulkFilter,
     /// The new priority, for the action `priority`.
     pub priority: Option<i32>,
     /// The reason of each cancellation or replay.
@@ -37,7 +37,7 @@ pub struct StartBulk {
 
 impl StartBulk {
     /// Names the change and the executions.
-    pub const fn new(action: BulkAction, filter: SearchExecutions) -> Self {
+    pub const fn new(action: BulkAction, filter: BulkFilter) -> Self {
         Self { action, filter, priority: None, reason: None, dry_run: false, bulk_id: None }
     }
 }
@@ -118,7 +118,7 @@ pub struct BulkReport {
     /// The cause of the state `failed`.
     pub error: Option<String>,
     /// The filter, narrowed to the states that the action applies to.
-    pub filter: SearchExecutions,
+    pub filter: BulkFilter,
     /// The refusals by error code.
     pub refusals: BTreeMap<String, u64>,
     /// The first 20 refusals.
@@ -152,7 +152,7 @@ impl From<&BulkJob> for BulkReport {
             created_at: Rfc3339(job.created_at),
             ended_at: job.ended_at.map(Rfc3339),
             error: job.error.clone().or(unreadable),
-            filter: SearchExecutions { limit: job.order.limit, ..job.order.filter.clone().into() },
+            filter: BulkFilter { limit: job.order.limit, ..job.order.filter.clone().into() },
             refusals: job.refusals.clone(),
             examples: job.examples.clone(),
             incomplete_flows: incomplete.count,

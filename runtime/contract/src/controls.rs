@@ -1,4 +1,4 @@
-//! The types of `describe_lane`, `watch_lane`, `set_lane_state` and `set_lane_shares`.
+//! The types of `describe_lane`, `set_lane_state` and `set_lane_shares`.
 
 pub use leasehold_core::command::SetLaneState;
 use leasehold_core::ids::LaneId;
@@ -11,23 +11,12 @@ use utoipa::ToSchema;
 /// The most executions that `describe_lane` counts.
 pub const LANE_COUNT_MAX: u32 = 10_000;
 
-/// Arguments of `describe_lane`. Refused with `invalid_input` for a malformed name or a limit out of range.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct DescribeLane {
-    /// The lane.
-    pub lane_id: LaneId,
-    /// The most executions to count, from 1 to the default of 10,000.
-    pub limit: Option<u32>,
-}
-
-/// The longest wait of `watch_lane`.
+/// The longest wait of `describe_lane`.
 pub const LANE_WAIT_MS_MAX: u64 = 20_000;
 
-/// Arguments of `watch_lane`. Refused with `invalid_input` for a malformed name or a number out of range.
+/// Arguments of `describe_lane`. Refused with `invalid_input` for a malformed name or a number out of range.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[schema(as = DescribeLane)]
-#[non_exhaustive]
-pub struct WatchLane {
+pub struct DescribeLane {
     /// The lane.
     pub lane_id: LaneId,
     /// The most ready executions to count, from 1 to the default of 10,000.
@@ -37,18 +26,10 @@ pub struct WatchLane {
     pub wait_ms: Option<u64>,
 }
 
-impl WatchLane {
+impl DescribeLane {
     /// Names the lane and the time to wait.
     pub const fn new(lane_id: LaneId, wait_ms: Option<u64>) -> Self {
         Self { lane_id, limit: None, wait_ms }
-    }
-}
-
-impl TryFrom<WatchLane> for DescribeLane {
-    type Error = ();
-
-    fn try_from(WatchLane { lane_id, limit, wait_ms }: WatchLane) -> Result<Self, ()> {
-        wait_ms.is_none().then_some(Self { lane_id, limit }).ok_or(())
     }
 }
 

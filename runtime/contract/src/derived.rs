@@ -4,7 +4,6 @@
 pub use crate::actors::*;
 pub use crate::api_keys::*;
 pub use crate::audit::*;
-pub use crate::budget_calendar::*;
 use crate::erase::{EraseExecutions, ExecutionsErased};
 pub use crate::error_groups::*;
 pub use crate::groups::*;
@@ -12,15 +11,13 @@ pub use crate::lookups::*;
 use crate::method::method;
 pub use crate::nodes::*;
 pub use crate::quota_keys::*;
-pub use crate::quota_totals::*;
 pub use crate::replays::*;
 pub use crate::schedules::*;
 pub use crate::steps::*;
 pub use crate::supervision::*;
 pub use crate::tasks::*;
 pub use crate::throughput::*;
-pub use crate::warnings::*;
-use crate::{Executions, Flows, Leases, Maintenance, Operator, Reads, Replayed, Suspension, Work};
+use crate::{Executions, Flows, Leases, Maintenance, Operator, Reads, Suspension, Work};
 
 /// Re-exports the argument and outcome types of a `command` row from the core. Other rows define theirs in this crate.
 macro_rules! types {
@@ -41,7 +38,7 @@ macro_rules! traits {
 
         $(#[$about])*
         pub trait $trait: Send + Sync {$(
-            method! { $attributes $(#[doc = $doc])* $name($args) -> $outcome }
+            method! { $(#[doc = $doc])* $name($args) -> $outcome }
         )*}
     )*
         /// Everything an engine does.

@@ -1,6 +1,6 @@
 //! The types of `list_errors`.
 
-use crate::SearchExecutions;
+use crate::BulkFilter;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::time::Rfc3339;
 use serde::{Deserialize, Serialize};
@@ -96,7 +96,7 @@ pub struct ErrorGroup {
     ///
     /// It selects the final failures if there are any, and else the executions that wait for a retry.
     /// A search does not see the errors of steps. For those alone it selects the kind's delayed executions.
-    pub search: SearchExecutions,
+    pub search: BulkFilter,
 }
 
 impl ErrorGroup {
@@ -118,7 +118,7 @@ impl ErrorGroup {
             last_at: at,
             sample: String::new(),
             execution_ids: Vec::new(),
-            search: SearchExecutions::default(),
+            search: BulkFilter::default(),
         }
     }
 

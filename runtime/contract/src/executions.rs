@@ -1,11 +1,10 @@
 //! Creating executions and changing them from outside.
 
-use crate::method::method;
 use crate::{EngineResult, ReplayAnswer};
 use async_trait::async_trait;
 use leasehold_core::command::{
     CancelExecution, Cancelled, ChangePriority, Changed, CreateExecution, CreateOutcome, ExpireExecution,
-    ExpireOutcome, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayExecution, Replayed, SetExecutionTag, TagSet,
+    ExpireOutcome, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayExecution, SetExecutionTag, TagSet,
 };
 use leasehold_core::handle::Handle;
 use leasehold_core::ids::ExecutionId;
@@ -43,14 +42,8 @@ pub trait Executions: Send + Sync {
     /// Cancels under a lease.
     async fn cancel(&self, handle: &Handle, reason: String) -> EngineResult<Cancelled>;
 
-    /// Runs a terminal execution once more.
-    async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<Replayed>;
-
-    method! {
-        [extends(replay_execution)]
-        /// As [`Executions::replay_execution`], and also returns warnings about its steps.
-        replay_execution_with_warnings(ReplayExecution) -> ReplayAnswer
-    }
+    /// Runs a terminal execution once more, and returns warnings about its steps.
+    async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<ReplayAnswer>;
 
     /// Changes the priority of an eligible or delayed execution.
     async fn change_priority(&self, args: ChangePriority) -> EngineResult<Changed>;

@@ -17,7 +17,6 @@
 mod actors;
 mod api_keys;
 mod audit;
-mod budget_calendar;
 mod budgets;
 mod bulk;
 mod controls;
@@ -38,7 +37,6 @@ mod method;
 mod nodes;
 mod operator;
 mod quota_keys;
-mod quota_totals;
 mod quotas;
 mod reads;
 mod replays;
@@ -56,7 +54,6 @@ mod terms;
 mod throughput;
 mod transcript;
 mod upkeep;
-mod warnings;
 mod work;
 mod workers;
 

@@ -1,4 +1,4 @@
-//! The types of `find_executions`, `search_executions`, `explain_execution` and `list_approvals`.
+//! The types of `search_executions`, `explain_execution` and `list_approvals`.
 
 use crate::EngineResult;
 use leasehold_core::command::fitted;
@@ -18,11 +18,12 @@ pub use leasehold_core::explain::{AttachedLimit, Blocker, Explanation, ReplayFro
 /// The most executions that one page of a search reads.
 pub const SEARCH_READ_MAX: usize = 10_000;
 
-/// Arguments of `search_executions`, and the filter of a bulk job. All conditions must hold.
+/// The executions that a bulk job acts on. All conditions must hold.
 ///
 /// The time of an ended execution is its end, and that of any other its creation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct SearchExecutions {
+#[schema(as = SearchExecutions)]
+pub struct BulkFilter {
     /// States separated by commas, such as `failed,expired`. `open` and `ended` each stand for several.
     pub state: Option<String>,
     /// The lane. A search also takes several, separated by commas.
@@ -49,7 +50,7 @@ pub struct SearchExecutions {
     pub limit: Option<u32>,
 }
 
-impl SearchExecutions {
+impl BulkFilter {
     /// Returns its conditions, or refuses them with `invalid_input` or `invalid_tag_key`.
     pub fn filter(&self) -> EngineResult<Filter> {
         let Self { state, lane: lane_id, kind, namespace, tag, flow_id, error, since, until, .. } = self.clone();
@@ -61,7 +62,7 @@ impl SearchExecutions {
     }
 }
 
-impl From<Filter> for SearchExecutions {
+impl From<Filter> for BulkFilter {
     fn from(Filter { states, lane_id: lane, kind, namespace, tag, flow_id, error, since, until }: Filter) -> Self {
         let names: Vec<_> = states.into_iter().map(PublicState::as_str).collect();
         let state = (!names.is_empty()).then(|| names.join(","));
@@ -71,15 +72,15 @@ impl From<Filter> for SearchExecutions {
     }
 }
 
-/// Arguments of `find_executions`. All conditions must hold.
+/// Arguments of `search_executions`. All conditions must hold.
 ///
 /// The time of an ended execution is its end, and that of any other its creation.
 ///
 /// To speed up a search, filter by `tag`, `slot_of` or a time range, or ask for only open or only finished executions.
 /// To find one actor's messages, use the tag `mailbox.address=NAME/KEY` and a namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct FindExecutions {
+#[schema(as = SearchQuery)]
+pub struct SearchExecutions {
     /// States separated by commas, such as `failed,expired`. `open` and `ended` each stand for several.
     pub state: Option<String>,
     /// The lane, or several separated by commas.
@@ -122,27 +123,18 @@ pub struct FindExecutions {
     pub waits_for: Option<String>,
 }
 
-impl FindExecutions {
-    /// Returns the arguments that `search_executions` also has.
-    pub fn search(&self) -> SearchExecutions {
+impl SearchExecutions {
+    /// Returns the arguments that a bulk job also takes.
+    pub fn bulk_filter(&self) -> BulkFilter {
         let Self { state, lane, kind, namespace, tag, flow_id, error, since, until, cursor, limit, .. } = self.clone();
-        SearchExecutions { state, lane, kind, namespace, tag, flow_id, error, since, until, cursor, limit }
+        BulkFilter { state, lane, kind, namespace, tag, flow_id, error, since, until, cursor, limit }
     }
 }
 
-impl From<SearchExecutions> for FindExecutions {
-    fn from(search: SearchExecutions) -> Self {
-        let SearchExecutions { state, lane, kind, namespace, tag, flow_id, error, since, until, cursor, limit } =
-            search;
+impl From<BulkFilter> for SearchExecutions {
+    fn from(search: BulkFilter) -> Self {
+        let BulkFilter { state, lane, kind, namespace, tag, flow_id, error, since, until, cursor, limit } = search;
         Self { state, lane, kind, namespace, tag, flow_id, error, since, until, cursor, limit, ..Self::default() }
-    }
-}
-
-impl TryFrom<FindExecutions> for SearchExecutions {
-    type Error = ();
-
-    fn try_from(args: FindExecutions) -> Result<Self, ()> {
-        Some(args.search()).filter(|search| FindExecutions::from(search.clone()) == args).ok_or(())
     }
 }
 

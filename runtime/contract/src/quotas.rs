@@ -25,12 +25,39 @@ pub struct CreateQuotaPolicy {
     /// The most that `check_admission` adds at random to `retry_after_ms`.
     #[serde(default)]
     pub jitter_ms: u64,
+    /// The name that lists show. The id must be the UUID of version 5 of `quota/NAME` under the nil UUID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The most executions that run at once over all keys, up to 65,536. 0 is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_max_concurrent: Option<u64>,
+    /// The most admissions within a window over all keys. 0 is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_max_requests_per_window: Option<u64>,
+    /// The length of the window over all keys. The default is `window_seconds`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_window_seconds: Option<u64>,
 }
 
 impl CreateQuotaPolicy {
     /// Leaves every optional field unset.
     pub const fn new(quota_policy_id: QuotaPolicyId) -> Self {
-        Self { quota_policy_id, window_seconds: None, max_requests_per_window: 0, max_concurrent: 0, jitter_ms: 0 }
+        Self {
+            quota_policy_id,
+            window_seconds: None,
+            max_requests_per_window: 0,
+            max_concurrent: 0,
+            jitter_ms: 0,
+            name: None,
+            total_max_concurrent: None,
+            total_max_requests_per_window: None,
+            total_window_seconds: None,
+        }
+    }
+
+    /// Sets a name and [its id](QuotaPolicyId::named), and leaves every other field unset.
+    pub fn named(name: &str) -> Self {
+        Self { name: Some(name.to_owned()), ..Self::new(QuotaPolicyId::named(name)) }
     }
 }
 
@@ -49,6 +76,15 @@ pub struct UpdateQuotaPolicy {
     pub max_concurrent: Option<u64>,
     /// The most that `check_admission` adds at random to `retry_after_ms`.
     pub jitter_ms: Option<u64>,
+    /// The most executions that run at once over all keys, up to 65,536. 0 is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_max_concurrent: Option<u64>,
+    /// The most admissions within a window over all keys. 0 is no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_max_requests_per_window: Option<u64>,
+    /// The length of the window over all keys. With 0, as at first, it is `window_seconds`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total_window_seconds: Option<u64>,
 }
 
 impl UpdateQuotaPolicy {
@@ -60,6 +96,9 @@ impl UpdateQuotaPolicy {
             max_requests_per_window: None,
             max_concurrent: None,
             jitter_ms: None,
+            total_max_concurrent: None,
+            total_max_requests_per_window: None,
+            total_window_seconds: None,
         }
     }
 }

@@ -17,37 +17,14 @@ pub struct GetRetention {
 }
 
 /// Arguments of `set_retention`. Refused with `invalid_input` unless they hold limits, `forever` or `inherit`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-pub struct SetRetention {
-    /// Set the rule of this lane. It replaces the store's rule there.
-    #[serde(alias = "lane")]
-    pub lane_id: Option<LaneId>,
-    /// Set the rule of the event log.
-    #[serde(default)]
-    pub events: bool,
-    /// The time to keep each one after it finishes, at least one second.
-    pub max_age_ms: Option<u64>,
-    /// The number of the newest to keep, at least 1.
-    pub max_count: Option<u64>,
-    /// Keep everything.
-    #[serde(default)]
-    pub forever: bool,
-    /// Delete the lane's rule, so that the store's applies.
-    #[serde(default)]
-    pub inherit: bool,
-}
-
-/// Arguments of `set_retention_rule`. Refused with `invalid_input` unless they hold limits, `forever` or `inherit`.
 ///
 /// An execution's payload, result, attempts, tags, waitpoints, signals and stream frames are deleted with it. Its
 /// events follow the rule for events. A submit that repeats its idempotency key is a duplicate until the key expires,
 /// with `differs` set to `["unknown"]`. An SDK's automatic retry of a submit never runs the task twice, even if the
 /// first execution has been deleted.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[schema(as = SetRetention)]
-#[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "they are the flags of a command")]
-pub struct SetRetentionRule {
+pub struct SetRetention {
     /// Set the rule of this lane. It replaces the store's rule there.
     #[serde(alias = "lane")]
     pub lane_id: Option<LaneId>,
@@ -71,32 +48,6 @@ pub struct SetRetentionRule {
     /// Change nothing, and count what the rule would remove now.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
-}
-
-impl From<SetRetention> for SetRetentionRule {
-    fn from(SetRetention { lane_id, events, max_age_ms, max_count, forever, inherit }: SetRetention) -> Self {
-        Self { lane_id, events, max_age_ms, max_count, keep_failed_ms: None, forever, inherit, dry_run: false }
-    }
-}
-
-impl TryFrom<SetRetentionRule> for SetRetention {
-    type Error = SetRetentionRule;
-
-    fn try_from(args: SetRetentionRule) -> Result<Self, SetRetentionRule> {
-        match args {
-            SetRetentionRule {
-                lane_id,
-                events,
-                max_age_ms,
-                max_count,
-                keep_failed_ms: None,
-                forever,
-                inherit,
-                dry_run: false,
-            } => Ok(Self { lane_id, events, max_age_ms, max_count, forever, inherit }),
-            args => Err(args),
-        }
-    }
 }
 
 /// The count of all that a rule would remove now.

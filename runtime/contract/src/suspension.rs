@@ -15,11 +15,10 @@ pub use views::{
 };
 
 use crate::EngineResult;
-use crate::method::method;
 use async_trait::async_trait;
 use leasehold_core::command::{
-    CloseWaitpoint, CloseWaitpointOutcome, DeliverApprovalSignal, DeliverSignal, ExpireSuspensionOutcome, FenceTriple,
-    PendingWaitpoint, ResumeExecution, Resumed, SignalOutcome,
+    CloseWaitpoint, CloseWaitpointOutcome, DeliverSignal, ExpireSuspensionOutcome, FenceTriple, PendingWaitpoint,
+    ResumeExecution, Resumed, SignalOutcome,
 };
 use leasehold_core::handle::Handle;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
@@ -76,14 +75,8 @@ pub trait Suspension: Send + Sync {
 
     /// Sends a signal on behalf of somebody whom the caller has
     /// authenticated; the token is read inside. Refused as
-    /// [`DeliverApprovalSignal`] says.
-    async fn deliver_approval_signal(&self, args: DeliverApprovalSignal) -> EngineResult<SignalOutcome>;
-
-    method! {
-        [extends(deliver_approval_signal)]
-        /// As [`Suspension::deliver_approval_signal`], and also takes the waitpoint's key.
-        deliver_approval(DeliverApproval) -> SignalOutcome
-    }
+    /// [`leasehold_core::command::DeliverApprovalSignal`] says.
+    async fn deliver_approval_signal(&self, args: DeliverApproval) -> EngineResult<SignalOutcome>;
 
     /// Resumes a suspended execution, whatever its condition says. Fails with `execution_not_found`, or with
     /// `execution_not_suspended`, which a repeat also gets.

@@ -1,6 +1,6 @@
 //! Builds the addresses of all pages. Only this file knows the prefix under which they are served.
 
-use leasehold_contract::FindExecutions;
+use leasehold_contract::SearchExecutions;
 use leasehold_core::ids::{BulkId, ExecutionId, FlowId, Namespace};
 use maud::Render;
 use std::collections::BTreeSet;
@@ -142,7 +142,7 @@ impl Links {
     }
 
     /// Returns the list of the executions that match a filter.
-    pub fn search(&self, filter: &FindExecutions) -> Link {
+    pub fn search(&self, filter: &SearchExecutions) -> Link {
         let link = (self.executions().maybe("state", filter.state.as_ref()))
             .maybe("lane", filter.lane.as_ref())
             .maybe("kind", filter.kind.as_ref())

@@ -22,7 +22,7 @@ pub use operation::{Class, LeaseFields, Operation, Tier};
 ///
 /// ```
 /// use leasehold_operations::{Operation, row};
-/// const ROW: Operation = row!(reads count: GET "/v1/count" [needs(Read, Server), added]);
+/// const ROW: Operation = row!(reads count: GET "/v1/count" [needs(Read, Server)]);
 /// assert_eq!(ROW.scope.name(), "read");
 /// ```
 ///
@@ -30,7 +30,7 @@ pub use operation::{Class, LeaseFields, Operation, Tier};
 ///
 /// ```compile_fail
 /// use leasehold_operations::{Operation, row};
-/// const ROW: Operation = row!(reads count: GET "/v1/count" [added]);
+/// const ROW: Operation = row!(reads count: GET "/v1/count" [everyday]);
 /// assert_eq!(ROW.scope.name(), "read");
 /// ```
 #[macro_export]
@@ -50,8 +50,6 @@ macro_rules! row {
     ($concern:ident $name:ident: $($rest:tt)*) => {
         compile_error!(concat!("the attributes of `", stringify!($name), "` must begin with `needs(Scope, Subject)`"))
     };
-    // `extends` names a method, which the contract's macro calls.
-    (@value extends $released:ident) => { stringify!($released) };
     (@value topic $module:ident) => { stringify!($module) };
     (@value or $scope:ident) => { $crate::Scope::$scope };
     (@value and $scope:ident) => { $crate::Scope::$scope };
@@ -212,12 +210,10 @@ mod tests {
     #[test]
     fn the_needs_of_a_row_agree_with_its_other_columns() {
         for row in all() {
-            let needs = |row: &Operation| (row.scope, row.subject, row.or_scope, row.and_scope, row.redacts);
             assert!(!row.path.starts_with("/v1/admin/") || row.scope == Scope::Admin, "{}", row.name);
             assert!(row.lease_fields.is_none() || row.scope == Scope::Work, "{}", row.name);
             assert!(row.scope != Scope::Any || row.subject == Subject::Nothing, "{}", row.name);
             assert!(row.or_scope.is_none() || row.and_scope.is_none(), "{}", row.name);
-            assert!(row.extends.is_none_or(|released| needs(named(released)) == needs(row)), "{}", row.name);
         }
     }
 
@@ -232,10 +228,8 @@ mod tests {
     #[test]
     fn a_derived_operation_has_a_route_and_a_command_of_its_own() {
         for row in DERIVED {
-            let origin = |row: &Operation| row.extends.unwrap_or(row.name);
             for other in all().filter(|other| *other != row) {
-                let shares_route = (other.method, other.path) == (row.method, row.path);
-                assert!(!shares_route || origin(other) == origin(row), "{}", row.name);
+                assert_ne!((other.method, other.path), (row.method, row.path), "{}", row.name);
                 assert!(row.cli.is_none() || other.cli != row.cli, "{}", row.name);
             }
         }
@@ -253,20 +247,5 @@ mod tests {
     fn the_everyday_operations_fit_one_screen() {
         let count = all().filter(|row| row.tier == Tier::Everyday).count();
         assert!((20..=30).contains(&count), "{count}");
-    }
-
-    #[test]
-    fn every_operation_since_the_first_release_is_marked() {
-        let released = all().filter(|row| !row.is_added).count();
-        assert_eq!(released, 156, "a new row needs `added` or `extends`, or other engines stop compiling");
-    }
-
-    #[test]
-    fn a_row_that_extends_another_is_the_first_of_their_route() {
-        for (row, released) in all().filter_map(|row| Some((row, named(row.extends?)))) {
-            let first = all().find(|other| (other.method, other.path) == (released.method, released.path));
-            assert_eq!(first, Some(row));
-            assert_eq!(row.topic_name(), released.topic_name());
-        }
     }
 }

@@ -78,10 +78,6 @@ pub struct Operation {
     pub in_namespace: bool,
     /// True if its route has a body, and also takes a mailbox's `key` and `namespace` in the query.
     pub at_address: bool,
-    /// True if it is newer than its trait. Its method then has a default body.
-    pub is_added: bool,
-    /// The released operation to which it adds arguments. It serves that operation's route.
-    pub extends: Option<&'static str>,
     /// The scope that its caller needs.
     pub scope: Scope,
     /// The thing that it is about, for a caller who is confined to a namespace.
@@ -97,8 +93,6 @@ pub struct Operation {
     pub is_further_read: bool,
     /// True if its answer holds the secret of an API key.
     pub issues_key: bool,
-    /// True if the audit and denials call it by the name that it extends.
-    pub keeps_released_name: bool,
     /// Overrides whether calls are audited, which otherwise follows from the scope.
     audit: Option<bool>,
     topic: &'static str,
@@ -181,8 +175,6 @@ impl Operation {
             lease_fields: None,
             in_namespace: false,
             at_address: false,
-            is_added: false,
-            extends: None,
             scope,
             subject,
             or_scope: None,
@@ -190,7 +182,6 @@ impl Operation {
             redacts: false,
             is_further_read: false,
             issues_key: false,
-            keeps_released_name: false,
             audit: None,
             topic: concern,
         }
@@ -232,10 +223,6 @@ impl Operation {
 
     pub(crate) const fn issues_key(self) -> Self {
         Self { issues_key: true, ..self }
-    }
-
-    pub(crate) const fn released_name(self) -> Self {
-        Self { keeps_released_name: true, ..self }
     }
 
     pub(crate) const fn topic(self, topic: &'static str) -> Self {
@@ -314,17 +301,5 @@ impl Operation {
 
     pub(crate) const fn by_epoch(self) -> Self {
         Self { lease_fields: Some(LeaseFields::Epoch), ..self }
-    }
-
-    /// Marks an operation that is newer than its trait. Its default method answers `unavailable`.
-    #[must_use]
-    pub const fn added(self) -> Self {
-        Self { is_added: true, ..self }
-    }
-
-    /// Marks an operation that adds arguments to a released one. Its default method calls that one where it can.
-    #[must_use]
-    pub const fn extends(self, released: &'static str) -> Self {
-        Self { extends: Some(released), ..self.added() }
     }
 }

@@ -10,7 +10,6 @@
 //! on. The subject `Server` means all namespaces at once, so a key that is confined to one is refused. The other
 //! attributes are builder methods of `Operation`, and are documented there. The common ones are:
 //!
-//! * `added`: the operation is newer than its trait, so its method has a default body that returns `unavailable`.
 //! * `grows`: it adds data, so a full store refuses it.
 //! * `reads`: it changes no record, although its method is not `GET`.
 //! * `repeatable`: a caller may send the same arguments again after an unknown outcome.

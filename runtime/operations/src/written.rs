@@ -21,12 +21,10 @@ macro_rules! operations {
                     summary("Cancel an execution, whatever its state.")];
                 cancel: POST "/v1/executions/{execution_id}/cancel" [needs(Work, Lease), holder, touches_flow,
                     summary("Cancel an execution as the holder of its lease.")];
-                replay_execution_with_warnings: POST "/v1/executions/{execution_id}/replay" [
-                    needs(Operate, Execution), released_name, extends(replay_execution), everyday, touches_flow,
+                replay_execution: POST "/v1/executions/{execution_id}/replay" [
+                    needs(Operate, Execution), everyday, touches_flow,
                     cli("replay"),
                     summary("Run a finished execution again.")];
-                replay_execution: POST "/v1/executions/{execution_id}/replay" [needs(Operate, Execution), touches_flow,
-                    summary("Run a finished execution again, without returning warnings.")];
                 change_priority: PUT "/v1/executions/{execution_id}/priority" [
                     needs(Operate, Execution), repeatable, cli("priority"),
                     summary("Change the priority of a waiting or delayed execution.")];
@@ -123,12 +121,9 @@ macro_rules! operations {
                 deliver_signal: POST "/v1/executions/{execution_id}/signal" [
                     needs(Signal, Execution), everyday, holder, cli("signal"),
                     summary("Send a signal to a waitpoint, with its token.")];
-                deliver_approval: POST "/v1/executions/{execution_id}/approval-signal" [
-                    needs(Approve, Execution), extends(deliver_approval_signal), everyday, holder, cli("approve"),
-                    summary("Approve or reject for a person whom the caller has authenticated.")];
                 deliver_approval_signal: POST "/v1/executions/{execution_id}/approval-signal" [
-                    needs(Approve, Execution), holder,
-                    summary("Approve or reject at the waitpoint with the given id.")];
+                    needs(Approve, Execution), everyday, holder, cli("approve"),
+                    summary("Approve or reject for a person whom the caller has authenticated.")];
                 resume_execution: POST "/v1/executions/{execution_id}/resume" [needs(Operate, Execution), cli("resume"),
                     summary("Resume a suspended execution, whatever its condition.")];
                 read_waitpoint_token: GET "/v1/partitions/{partition}/waitpoints/{waitpoint_id}/token" [
@@ -265,11 +260,9 @@ macro_rules! operations {
                     summary("List the members of a flow with their states and reasons.")];
             }
             work {
-                poll_assignments: POST "/v1/workers/{worker_id}/poll-tasks" [
-                    needs(Work, Lane), and(Payloads), extends(poll_tasks), everyday,
+                poll_tasks: POST "/v1/workers/{worker_id}/poll-tasks" [
+                    needs(Work, Lane), and(Payloads), everyday,
                     summary("Wait for work, and claim as many executions as the worker has credits.")];
-                poll_tasks: POST "/v1/workers/{worker_id}/poll-tasks" [needs(Work, Lane), and(Payloads),
-                    summary("Wait for work, and claim executions without their steps.")];
                 wait_terminal: GET "/v1/executions/{execution_id}/wait" [needs(Read, Execution), everyday, cli("wait"),
                     summary("Wait until an execution has ended.")];
             }

@@ -7,7 +7,7 @@ use crate::payload::JsonPayload;
 use crate::values::{Named, tagged};
 use leasehold_contract::{
     CancelExecution, Cancelled, ChangePriority, Changed, CreateExecution, CreateOutcome, EngineError, EngineResult,
-    ExpireExecution, ExpireOutcome, ProgressUpdated, PromoteOutcome, ReplayAnswer, ReplayExecution, Replayed, TagSet,
+    ExpireExecution, ExpireOutcome, ProgressUpdated, PromoteOutcome, ReplayAnswer, ReplayExecution, TagSet,
 };
 use leasehold_core::error::ValidationKind;
 use leasehold_core::ids::AttemptIndex;
@@ -228,8 +228,7 @@ impl From<ReplayExecution> for ReplayExecutionRequest {
     }
 }
 
-tagged!(ReplayExecutionAnswer: Replayed(Replayed));
-tagged!(#[schema(as = ReplayExecutionAnswer)] #[non_exhaustive] ReplayWithWarningsAnswer: Replayed(ReplayAnswer));
+tagged!(ReplayExecutionAnswer: Replayed(ReplayAnswer));
 
 /// The request of `change_priority`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]

@@ -86,11 +86,11 @@ impl Endpoint {
         Self { concern, name, method, path, ..Self::default() }
     }
 
-    /// Returns the endpoint of a row of the table, without types. It keeps the name of an operation that it extends.
+    /// Returns the endpoint of a row of the table, without types.
     pub fn of(row: &Operation) -> Self {
         let query =
             row.in_namespace.then(Shape::of::<NamespaceQuery>).or(row.at_address.then(Shape::of::<AddressQuery>));
-        Self { query, ..Self::new(row.concern, row.extends.unwrap_or(row.name), row.method, row.path) }
+        Self { query, ..Self::new(row.concern, row.name, row.method, row.path) }
     }
 
     /// Sets the arguments `A` and the answer `O`.

@@ -13,7 +13,6 @@ pub mod import_actors;
 pub mod list_actors;
 pub mod pause_mailbox;
 pub mod put_actor;
-pub mod put_actor_with_warnings;
 pub mod read_actor;
 pub mod replay_keeping_steps;
 pub mod resume_mailbox;

@@ -19,7 +19,7 @@ pub async fn steps_on_a_changed_state_need_a_choice_and_a_completed_message_stay
         put(case, "{}").await.unwrap();
         let error = case.other_refused(id, case.engine.replay_execution(act::replay(id)), "invalid_input").await;
         assert!(error.to_string().contains("--keep-steps"), "{error}");
-        if keeps { keep(id) } else { case.engine.replay_steps_with_warnings(ReplaySteps::new(id, 1)) }.await.unwrap();
+        if keeps { keep(id) } else { case.engine.replay_steps(ReplaySteps::new(id, 1)) }.await.unwrap();
         let entries = crate::journal::entries(case, id).await;
         assert_eq!(entries.iter().any(|entry| entry.from == Some(1)), !keeps);
     }

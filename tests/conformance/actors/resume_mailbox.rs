@@ -52,11 +52,11 @@ pub async fn a_replay_puts_poison_first_and_any_other_message_last(case: &mut Ca
     for _ in 0..2 {
         fail_for_good(case, &claim(case).await, "bug").await;
     }
-    let answer = case.engine.replay_execution_with_warnings(act::replay(skipped)).await.unwrap();
+    let answer = case.engine.replay_execution(act::replay(skipped)).await.unwrap();
     assert_eq!(answer.public_state, PublicState::WaitingChildren);
     assert!(answer.warnings.concat().contains("cart/ann"), "{answer:?}");
     assert!(mailbox(case).await.paused.is_some());
-    let answer = case.engine.replay_execution_with_warnings(act::replay(poison)).await.unwrap();
+    let answer = case.engine.replay_execution(act::replay(poison)).await.unwrap();
     let shown = mailbox(case).await;
     assert_eq!(
         (answer.public_state, shown.paused, shown.messages),

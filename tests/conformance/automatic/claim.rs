@@ -125,7 +125,7 @@ pub async fn a_breach_stops_only_the_lease_that_reported(case: &mut Case) {
     let usage = |epoch: u64, tokens: u64| {
         with(json!({"execution_id": id, "lease_epoch": epoch, "dimensions": {"tokens": tokens}}))
     };
-    assert_eq!(case.engine.report_usage(usage(1, 6)).await, Ok(UsageOutcome::Ok));
+    assert_eq!(case.engine.report_usage(usage(1, 6)).await.unwrap().outcome, UsageOutcome::Ok);
     assert_eq!(case.engine.report_usage(usage(1, 6)).await, Ok(hard(6, 10)));
     meets(case.engine.complete(&held.handle, None).await, "execution_not_active");
     case.pass(4999).await;

@@ -15,7 +15,7 @@ pub async fn usage_keys_ledgers_and_reservations_go_with_the_budget(case: &mut C
     crate::case::meets(case.engine.get_budget_status(plain()).await, "budget_not_found");
     budget(case, 100, 0).await;
     assert_eq!(report(case, 7, "key").await, UsageOutcome::Ok);
-    assert_eq!(case.engine.reserve_budget(keyed(3, "call")).await, Ok(UsageOutcome::Ok));
+    assert_eq!(case.engine.reserve_budget(keyed(3, "call")).await.unwrap().outcome, UsageOutcome::Ok);
     case.engine.release_budget(about(id)).await.unwrap();
     assert_eq!(tokens(case).await, [7, 3]);
 }

@@ -1,7 +1,7 @@
 //! `record_spend`: the ledger of an execution holds what was counted.
 
 use crate::case::Case;
-use crate::limited::{about, budget, hard, report, soft, spend, status};
+use crate::limited::{ID, about, budget, hard, report, soft, spend, status, with};
 use leasehold_contract::UsageOutcome;
 use serde_json::json;
 
@@ -24,7 +24,15 @@ pub async fn only_counted_spending_enters_the_ledger(case: &mut Case) {
     assert_eq!(json!(status(case).await.usage), json!({"tokens": 6, "cents": 0}));
 }
 
+pub async fn an_unknown_budget_is_named(case: &mut Case) {
+    let args = with(json!({"execution_id": case.id(), "dimensions": {"tokens": 5}}));
+    let answer = case.engine.record_spend(args).await.unwrap();
+    assert_eq!(answer.outcome, UsageOutcome::Ok);
+    assert_eq!(answer.warnings, [format!("budget {ID} does not exist, so it limits nothing")]);
+}
+
 crate::suite::cases! {
     codes []
     only_counted_spending_enters_the_ledger
+    an_unknown_budget_is_named
 }

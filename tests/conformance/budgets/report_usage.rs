@@ -1,7 +1,7 @@
 //! `report_usage`: a report counts once, whatever became of the lease.
 
 use crate::case::Case;
-use crate::limited::{budget, hard, soft, tokens, with};
+use crate::limited::{ID, budget, hard, soft, tokens, with};
 use leasehold_contract::UsageOutcome;
 use serde_json::json;
 
@@ -23,7 +23,15 @@ pub async fn keyed_reports_count_once_even_after_the_lease(case: &mut Case) {
     assert_eq!(case.vector(running.execution_id).await, crate::states::LEASED, "a breach stops no work by default");
 }
 
+pub async fn an_unknown_budget_is_named(case: &mut Case) {
+    let args = with(json!({"execution_id": case.id(), "lease_epoch": 1, "dimensions": {"tokens": 5}}));
+    let answer = case.engine.report_usage(args).await.unwrap();
+    assert_eq!(answer.outcome, UsageOutcome::Ok);
+    assert_eq!(answer.warnings, [format!("budget {ID} does not exist, so it limits nothing")]);
+}
+
 crate::suite::cases! {
     codes []
     keyed_reports_count_once_even_after_the_lease
+    an_unknown_budget_is_named
 }

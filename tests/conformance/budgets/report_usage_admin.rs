@@ -1,7 +1,7 @@
 //! `report_usage_admin`: check and count in one step.
 
 use crate::case::Case;
-use crate::limited::{budget, hard, report, soft, status, tokens, with};
+use crate::limited::{ID, budget, hard, report, soft, status, tokens, with};
 use leasehold_contract::UsageOutcome;
 use serde_json::json;
 
@@ -24,7 +24,17 @@ pub async fn a_hard_breach_moves_nothing_and_a_key_lasts_a_day(case: &mut Case) 
     assert_eq!(tokens(case).await, [100, 0]);
 }
 
+pub async fn a_misspelt_dimension_is_named(case: &mut Case) {
+    budget(case, u64::MAX, 900).await;
+    for (dimension, warnings) in [("tokens", vec![]), ("token", vec![format!("budget {ID} has no limit on token")])] {
+        let args = with(json!({"dimensions": {dimension: 500}}));
+        let answer = case.engine.report_usage_admin(args).await.unwrap();
+        assert_eq!((answer.outcome, answer.warnings), (UsageOutcome::Ok, warnings));
+    }
+}
+
 crate::suite::cases! {
     codes []
     a_hard_breach_moves_nothing_and_a_key_lasts_a_day
+    a_misspelt_dimension_is_named
 }

@@ -1,7 +1,7 @@
 //! `start_bulk`: changes all executions that match a filter.
 
 use crate::case::Case;
-use crate::executions::replay_execution_with_warnings::refunded;
+use crate::executions::replay_execution::refunded;
 use crate::flows::graph;
 use crate::journal;
 use leasehold_contract::{BULK_WAIT_MS_MAX, BulkReport, BulkState, DescribeBulk, EngineResult};

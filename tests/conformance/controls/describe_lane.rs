@@ -7,7 +7,7 @@ use leasehold_core::time::Rfc3339;
 use leasehold_tests::harness::LANE;
 
 async fn describe(case: &Case, lane: &'static str, limit: Option<u32>) -> EngineResult<LaneDescription> {
-    case.engine.describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit }).await
+    case.engine.describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit, wait_ms: None }).await
 }
 
 pub async fn only_ready_work_of_the_lane_counts_by_requirements(case: &mut Case) {
@@ -43,8 +43,17 @@ pub async fn counting_passes_a_page_and_stops_at_the_limit(case: &mut Case) {
     }
 }
 
+pub async fn open_work_counts_and_an_empty_lane_needs_no_wait(case: &mut Case) {
+    case.delayed(5000).await;
+    case.leased().await;
+    let watch = |lane, wait_ms| case.engine.describe_lane(DescribeLane::new(LaneId::new(lane), Some(wait_ms)));
+    assert_eq!([watch(LANE, 0).await, watch("other", 20_000).await].map(|lane| lane.unwrap().open), [Some(2), Some(0)]);
+    case.code(watch(LANE, 20_001).await, "invalid_input");
+}
+
 crate::suite::cases! {
     codes [invalid_input]
     only_ready_work_of_the_lane_counts_by_requirements
     counting_passes_a_page_and_stops_at_the_limit
+    open_work_counts_and_an_empty_lane_needs_no_wait
 }

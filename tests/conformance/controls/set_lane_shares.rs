@@ -56,7 +56,7 @@ async fn turns(case: &Case, count: usize) -> String {
 }
 
 async fn describe(case: &Case) -> LaneDescription {
-    case.engine.describe_lane(DescribeLane { lane_id: LaneId::new(LANE), limit: None }).await.unwrap()
+    case.engine.describe_lane(DescribeLane { lane_id: LaneId::new(LANE), limit: None, wait_ms: None }).await.unwrap()
 }
 
 pub async fn the_first_key_makes_a_lane_fair_and_a_newcomer_enters_the_next_round(case: &mut Case) {

@@ -20,7 +20,7 @@ async fn set(case: &Case, state: LaneState) -> LaneChange {
 }
 
 async fn describe(case: &Case) -> LaneDescription {
-    case.engine.describe_lane(DescribeLane { lane_id: LaneId::new(LANE), limit: None }).await.unwrap()
+    case.engine.describe_lane(DescribeLane { lane_id: LaneId::new(LANE), limit: None, wait_ms: None }).await.unwrap()
 }
 
 async fn polled(case: &Case) -> usize {

@@ -10,5 +10,4 @@ pub mod get_execution_tag;
 pub mod progress;
 pub mod promote_delayed;
 pub mod replay_execution;
-pub mod replay_execution_with_warnings;
 pub mod set_execution_tag;

@@ -1,7 +1,7 @@
 //! `replay_flow`: a flow goes on from where it failed.
 
 use crate::case::Case;
-use crate::executions::replay_execution_with_warnings::refunded;
+use crate::executions::replay_execution::refunded;
 use crate::flows::cascade_completion::{go_on, smallest_step};
 use crate::flows::graph::{
     all_of, cancelling, contents, counts, fail, flow_id, public, refused, succeed, succeed_with, unheard,

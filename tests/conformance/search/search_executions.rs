@@ -2,7 +2,9 @@
 
 use crate::case::Case;
 use crate::flows::graph;
-use leasehold_contract::SearchExecutions;
+use crate::flows::graph::all_of;
+use crate::flows::shapes::{fan_in, submit};
+use leasehold_contract::{CreateQuotaPolicy, HoldExecution, SearchExecutions};
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::time::Rfc3339;
 use leasehold_tests::harness::act;
@@ -90,9 +92,34 @@ pub async fn a_filter_that_nothing_can_meet_is_refused(case: &mut Case) {
     case.code(search(json!({"tag": "user=7"})).await, "invalid_tag_key");
 }
 
+async fn found(case: &Case, filter: Value) -> Vec<ExecutionId> {
+    let page = case.engine.search_executions(serde_json::from_value(filter).unwrap()).await.unwrap();
+    page.items.iter().map(|item| item.execution_id).collect()
+}
+
+pub async fn slots_and_holds_beneath_dependencies_are_found(case: &mut Case) {
+    let quota = case.id().uuid().into();
+    case.engine
+        .create_quota_policy(CreateQuotaPolicy { max_concurrent: 1, ..CreateQuotaPolicy::new(quota) })
+        .await
+        .unwrap();
+    let policy = json!({"quota_policy_id": quota}).to_string();
+    let running = case.created(|create| create.policy_json = Some(policy.clone().into())).await;
+    assert_eq!(case.engine.poll_tasks(case.poll()).await.unwrap().len(), 1);
+    case.advance(1);
+    let behind = case.created(|create| create.policy_json = Some(policy.clone().into())).await;
+    submit(case, fan_in(case, 1, all_of())).await;
+    let (_, members) = submit(case, fan_in(case, 1, all_of())).await;
+    case.engine.hold_execution(HoldExecution { execution_id: members[1], reason: None }).await.unwrap();
+    assert_eq!(found(case, json!({"quota": quota})).await, [behind, running]);
+    assert_eq!(found(case, json!({"slot_of": quota})).await, [running]);
+    assert_eq!(found(case, json!({"held": true})).await, [members[1]]);
+}
+
 crate::suite::cases! {
     codes [invalid_input invalid_tag_key]
     each_condition_narrows_and_an_end_moves_to_the_front
     pages_within_one_millisecond_have_no_gap_and_no_repeat
     #[pure] a_filter_that_nothing_can_meet_is_refused
+    slots_and_holds_beneath_dependencies_are_found
 }

@@ -2,6 +2,5 @@
 
 pub mod list_steps;
 pub mod replay_steps;
-pub mod replay_steps_with_warnings;
 pub mod send_message;
 pub mod write_steps;

@@ -1,6 +1,7 @@
 //! `replay_steps`: runs an ended execution again from one of its steps.
 
 use crate::case::Case;
+use crate::executions::replay_execution::unwound;
 use crate::journal::{claim, entries, kinds, result, start};
 use leasehold_contract::{ReplaySteps, find_step};
 use leasehold_tests::harness::act;
@@ -31,7 +32,20 @@ pub async fn a_replay_forgets_from_a_step_or_all_of_a_success_or_nothing(case: &
     case.code(case.engine.replay_steps(ReplaySteps::new(case.id(), 1)).await, "execution_not_found");
 }
 
+pub async fn only_the_steps_that_stay_are_named(case: &mut Case) {
+    let id = unwound(case, true).await;
+    let mut args = ReplaySteps::new(id, 3);
+    case.refused(id, case.engine.replay_steps(args.clone()), "unsafe_replay").await;
+    args.force = true;
+    let warnings = case.engine.replay_steps(args).await.unwrap().warnings.concat();
+    assert!(warnings.contains("charge") && !warnings.contains("ship"), "{warnings}");
+    claim(case).await.fail(case).await;
+    case.settle().await;
+    assert_eq!(case.engine.replay_steps(ReplaySteps::new(id, 1)).await.unwrap().warnings, [""; 0]);
+}
+
 crate::suite::cases! {
-    codes [execution_not_found execution_not_terminal invalid_input]
+    codes [execution_not_found execution_not_terminal invalid_input unsafe_replay]
     a_replay_forgets_from_a_step_or_all_of_a_success_or_nothing
+    only_the_steps_that_stay_are_named
 }

@@ -4,11 +4,15 @@
 use crate::case::Case;
 use crate::states::eligible;
 use crate::suspension::detail;
-use leasehold_contract::{DeliverApprovalSignal, RotateHmacSecret, SecretHex, SignalOutcome};
+use leasehold_contract::{
+    DeliverApproval, DeliverApprovalSignal, EngineResult, RotateHmacSecret, SecretHex, SignalOutcome, SuspendArgs,
+    WaitpointName,
+};
 use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::ids::{ExecutionId, LaneId, WaitpointId};
 use leasehold_core::record::SignalKey;
-use leasehold_core::suspension::{CompositeBody, CountKind, ResumeCondition};
+use leasehold_core::state::PublicState;
+use leasehold_core::suspension::{CompositeBody, CountKind, ResumeCondition, SignalMatcher};
 use leasehold_tests::harness::act::cancellation;
 use leasehold_tests::harness::{LANE, Waiting, by_name, resumption};
 
@@ -33,7 +37,7 @@ fn of(case: &Case, waiting: &Waiting) -> DeliverApprovalSignal {
 }
 
 async fn accepted(case: &Case, args: DeliverApprovalSignal) -> &'static str {
-    match case.engine.deliver_approval_signal(args).await {
+    match case.engine.deliver_approval_signal(args.into()).await {
         Ok(SignalOutcome::Accepted { effect, .. }) => effect.as_str(),
         other => panic!("not accepted: {other:?}"),
     }
@@ -63,7 +67,7 @@ pub async fn each_answer_is_a_key_of_its_own(case: &mut Case) {
     let approved = of(case, &waiting);
     assert_eq!(accepted(case, approved.clone()).await, "no_op");
     let again = of(case, &waiting);
-    let outcome = case.changes_nothing(waiting.id, case.engine.deliver_approval_signal(again)).await;
+    let outcome = case.changes_nothing(waiting.id, case.engine.deliver_approval_signal(again.into())).await;
     assert_eq!(outcome, SignalOutcome::Duplicate { existing_signal_id: approved.signal_id });
     let rejected = DeliverApprovalSignal { signal_name: "rejected".into(), ..of(case, &waiting) };
     assert_eq!(accepted(case, rejected).await, "no_op");
@@ -73,7 +77,7 @@ pub async fn each_answer_is_a_key_of_its_own(case: &mut Case) {
     assert_eq!(accepted(case, unkeyed()).await, "no_op");
     assert_eq!(accepted(case, unkeyed()).await, "no_op");
     case.advance(DAY_MS);
-    assert_eq!(case.engine.deliver_approval_signal(of(case, &waiting)).await, Ok(outcome), "tomorrow too");
+    assert_eq!(case.engine.deliver_approval_signal(of(case, &waiting).into()).await, Ok(outcome), "tomorrow too");
     assert_eq!(case.waits(waiting.id).await.signal_count, 5);
 }
 
@@ -97,7 +101,7 @@ pub async fn it_stays_a_duplicate_after_the_resume(case: &mut Case) {
     let first = of(case, &waiting);
     assert_eq!(accepted(case, first.clone()).await, "resume_condition_satisfied");
     case.kill().await;
-    let again = case.engine.deliver_approval_signal(of(case, &waiting));
+    let again = case.engine.deliver_approval_signal(of(case, &waiting).into());
     let outcome = case.changes_nothing(waiting.id, again).await;
     assert_eq!(outcome, SignalOutcome::Duplicate { existing_signal_id: first.signal_id });
 }
@@ -124,15 +128,15 @@ pub async fn checks_run_in_their_order(case: &mut Case) {
     let elsewhere = || LaneId::new("elsewhere");
     for id in [case.id(), case.id_in(case.partitions())] {
         let nowhere = DeliverApprovalSignal { lane_id: elsewhere(), ..approval(case, id, case.waitpoint_id()) };
-        case.refused(id, case.engine.deliver_approval_signal(nowhere), "execution_not_found").await;
+        case.refused(id, case.engine.deliver_approval_signal(nowhere.into()), "execution_not_found").await;
     }
     let no_waitpoint =
         DeliverApprovalSignal { lane_id: elsewhere(), ..approval(case, waiting.id, case.waitpoint_id()) };
-    let call = case.engine.deliver_approval_signal(no_waitpoint);
+    let call = case.engine.deliver_approval_signal(no_waitpoint.into());
     let error = case.refused(waiting.id, call, "waitpoint_not_found").await;
     assert_eq!(error, EngineError::not_found(Entity::Waitpoint));
     let wrong_lane = DeliverApprovalSignal { lane_id: elsewhere(), ..of(case, &waiting) };
-    let error = case.refused(waiting.id, case.engine.deliver_approval_signal(wrong_lane), "invalid_input").await;
+    let error = case.refused(waiting.id, case.engine.deliver_approval_signal(wrong_lane.into()), "invalid_input").await;
     assert_eq!(detail(&error), "lane_mismatch: args.lane_id=elsewhere exec_core.lane_id=mail");
 }
 
@@ -140,13 +144,13 @@ pub async fn the_waitpoint_of_another_execution_is_refused(case: &mut Case) {
     let waiting = case.waiting_for_signal().await;
     let other = case.waiting_for_signal().await;
     let args = approval(case, waiting.id, other.primary().waitpoint_id);
-    case.code(case.engine.deliver_approval_signal(args).await, "waitpoint_not_found");
+    case.code(case.engine.deliver_approval_signal(args.into()).await, "waitpoint_not_found");
     assert_eq!(case.waits(other.id).await.signal_count, 0);
 }
 
 pub async fn who_takes_no_signals_says_so(case: &mut Case) {
     let waiting = case.waiting_for_signal().await;
-    let late = || case.engine.deliver_approval_signal(of(case, &waiting));
+    let late = || case.engine.deliver_approval_signal(of(case, &waiting).into());
     case.engine.resume_execution(resumption(waiting.id)).await.unwrap();
     case.refused(waiting.id, late(), "target_not_signalable").await;
     let held = case.take_again(waiting.id).await;
@@ -154,7 +158,7 @@ pub async fn who_takes_no_signals_says_so(case: &mut Case) {
     let second = case.suspend(held, args).await;
     case.refused(waiting.id, late(), "waitpoint_closed").await;
     let limited = DeliverApprovalSignal { max_signals_per_execution: 1, ..of(case, &second) };
-    let held = case.engine.deliver_approval_signal(limited.clone()).await.unwrap();
+    let held = case.engine.deliver_approval_signal(limited.clone().into()).await.unwrap();
     assert!(matches!(held, SignalOutcome::Accepted { .. }), "{held:?}");
     case.engine.cancel_execution(cancellation(waiting.id)).await.unwrap();
     case.refused(waiting.id, late(), "target_not_signalable").await;
@@ -168,7 +172,7 @@ pub async fn an_execution_accepts_so_many_signals_in_its_life(case: &mut Case) {
         idempotency_suffix: "step-2".into(),
         ..of(case, &waiting)
     };
-    case.refused(waiting.id, case.engine.deliver_approval_signal(args), "signal_limit_exceeded").await;
+    case.refused(waiting.id, case.engine.deliver_approval_signal(args.into()), "signal_limit_exceeded").await;
 }
 
 pub async fn it_needs_no_key_that_still_verifies(case: &mut Case) {
@@ -215,7 +219,7 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
             "source_identity: must not contain a NUL byte",
         ),
     ] {
-        let error = case.refused(waiting.id, case.engine.deliver_approval_signal(args), "invalid_input").await;
+        let error = case.refused(waiting.id, case.engine.deliver_approval_signal(args.into()), "invalid_input").await;
         assert_eq!(detail(&error), words);
     }
     let longest = "x".repeat(256);
@@ -224,11 +228,101 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
     assert_eq!(accepted(case, args).await, "resume_condition_satisfied");
 }
 
+fn approval(case: &Case, id: ExecutionId, waitpoint: WaitpointName) -> DeliverApproval {
+    DeliverApproval::new(id, LaneId::new(LANE), waitpoint, case.signal_id(), "approved", "ann")
+}
+
+fn key(key: &str) -> WaitpointName {
+    WaitpointName::Key(key.to_owned())
+}
+
+pub async fn a_key_and_an_id_name_one_waitpoint_also_after_the_resume(case: &mut Case) {
+    let waiting = case.suspended(|args| args.resume_condition = by_name("a", "approved")).await;
+    let first = approval(case, waiting.id, key("a"));
+    let existing_signal_id = first.signal_id;
+    let outcome = case.engine.deliver_approval_signal(first).await.unwrap();
+    assert!(
+        matches!(outcome, SignalOutcome::Accepted { effect, .. } if effect.as_str() == "resume_condition_satisfied")
+    );
+    for name in [key("a"), WaitpointName::Id(waiting.primary().waitpoint_id)] {
+        let again = case.engine.deliver_approval_signal(approval(case, waiting.id, name)).await;
+        assert_eq!(again, Ok(SignalOutcome::Duplicate { existing_signal_id }));
+    }
+}
+
+pub async fn a_key_that_names_nothing_is_refused(case: &mut Case) {
+    let waiting = case.suspended(|args| args.resume_condition = by_name("a", "approved")).await;
+    let running = case.leased().await.execution.execution_id;
+    for (id, name) in [(waiting.id, "A"), (running, "a")] {
+        case.refused(id, case.engine.deliver_approval_signal(approval(case, id, key(name))), "waitpoint_not_found")
+            .await;
+    }
+    for id in [case.id(), case.id_in(case.partitions())] {
+        case.refused(id, case.engine.deliver_approval_signal(approval(case, id, key("a"))), "execution_not_found")
+            .await;
+    }
+}
+
+const APPROVERS: [&str; 3] = ["ann", "ben", "cleo"];
+
+/// Suspends until two of three approve.
+async fn quorum(case: &Case, options: fn(SuspendArgs) -> SuspendArgs) -> ExecutionId {
+    let condition = ResumeCondition::Composite(CompositeBody::Count {
+        n: 2,
+        count_kind: CountKind::DistinctWaitpoints,
+        matcher: Some(SignalMatcher::ByName("approved".to_owned())),
+        waitpoints: APPROVERS.map(str::to_owned).into(),
+    });
+    let args = options(case.suspension_on(&APPROVERS, condition)).with_subject("a refund");
+    case.suspend(case.leased().await, args.with_continuation_metadata_pointer("sign-off")).await.id
+}
+
+async fn vote(case: &Case, id: ExecutionId, approver: &str, name: &str) -> EngineResult<SignalOutcome> {
+    let signal_id = case.signal_id();
+    let args = DeliverApproval::new(id, LaneId::new(LANE), key(approver), signal_id, name, signal_id.to_string());
+    case.engine.deliver_approval_signal(args).await
+}
+
+pub async fn rejections_end_a_quorum_that_asks_for_it_once_it_cannot_be_reached(case: &mut Case) {
+    let (yes, no) = ("approved", "rejected");
+    let (plain, ending): (fn(_) -> _, fn(_) -> _) = (|args| args, SuspendArgs::until_rejected);
+    for (options, votes, expected) in [
+        (plain, &[("ann", no), ("ben", no), ("cleo", no)][..], None),
+        (ending, &[("ann", no), ("ann", no), ("ben", yes), ("ben", no)], None),
+        (ending, &[("ann", no), ("ben", no)], Some((false, "ann rejected, ben rejected"))),
+        (
+            ending,
+            &[("cleo", yes), ("ann", no), ("ben", no)],
+            Some((false, "cleo approved, ann rejected, ben rejected")),
+        ),
+        (ending, &[("ann", no), ("ben", yes), ("cleo", yes)], Some((true, "ben approved, cleo approved"))),
+    ] {
+        let id = quorum(case, options).await;
+        for (approver, name) in votes {
+            vote(case, id, approver, name).await.unwrap();
+        }
+        let view = case.engine.read_suspension(id).await.unwrap().unwrap();
+        let shown: Vec<_> =
+            view.signals.iter().map(|one| format!("{} {}", one.waitpoint_key, one.signal.signal_name)).collect();
+        let shown = shown.join(", ");
+        let end = view.closed.as_ref().map(|_| (view.satisfied_at.is_some(), shown.as_str()));
+        assert_eq!((end, view.continuation_metadata_pointer.as_deref()), (expected, Some("sign-off")), "{votes:?}");
+        assert!(view.closed.is_none_or(|closed| closed.resume_trigger.is_none()));
+        assert_eq!(case.engine.read_execution_state(id).await == Ok(Some(PublicState::Suspended)), end.is_none());
+    }
+}
+
+pub async fn a_rejection_that_counts_is_final_and_only_a_quorum_has_the_option(case: &mut Case) {
+    let id = quorum(case, SuspendArgs::until_rejected).await;
+    vote(case, id, "ann", "rejected").await.unwrap();
+    let refusal = case.code(vote(case, id, "ann", "approved").await, "invalid_input");
+    assert!(format!("{refusal:?}").contains("ann has voted already"), "{refusal:?}");
+    let held = case.leased().await;
+    case.code(case.engine.suspend(&held.handle, case.suspension().until_rejected()).await, "invalid_input");
+}
+
 crate::suite::cases! {
-    codes [
-        execution_not_found invalid_input signal_limit_exceeded target_not_signalable waitpoint_closed
-        waitpoint_not_found
-    ]
+    codes [execution_not_found invalid_input signal_limit_exceeded target_not_signalable waitpoint_closed waitpoint_not_found]
     it_resumes_without_the_caller_knowing_the_token
     each_answer_is_a_key_of_its_own
     who_answers_counts_as_a_source
@@ -241,4 +335,8 @@ crate::suite::cases! {
     an_execution_accepts_so_many_signals_in_its_life
     it_needs_no_key_that_still_verifies
     texts_no_store_can_keep_are_refused
+    a_key_and_an_id_name_one_waitpoint_also_after_the_resume
+    a_key_that_names_nothing_is_refused
+    rejections_end_a_quorum_that_asks_for_it_once_it_cannot_be_reached
+    a_rejection_that_counts_is_final_and_only_a_quorum_has_the_option
 }

@@ -11,7 +11,6 @@
 
 pub mod close_waitpoint;
 pub mod create_waitpoint;
-pub mod deliver_approval;
 pub mod deliver_approval_signal;
 pub mod deliver_signal;
 pub mod expire_suspension;

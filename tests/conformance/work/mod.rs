@@ -1,5 +1,4 @@
 //! Taking work and waiting for its end.
 
-pub mod poll_assignments;
 pub mod poll_tasks;
 pub mod wait_terminal;

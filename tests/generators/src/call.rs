@@ -34,19 +34,6 @@ macro_rules! command_of {
     };
 }
 
-macro_rules! call_from {
-    // An alias cannot have a conversion of its own.
-    (ReplayStepsWithWarnings) => {};
-    (PutActorWithWarnings) => {};
-    ($args:ident) => {
-        impl From<$args> for Call {
-            fn from(args: $args) -> Self {
-                Self::$args(args)
-            }
-        }
-    };
-}
-
 /// Defines [`Call`] and [`Reply`].
 ///
 /// An operation of the first list takes one struct, which names its variant. With `command` that struct is a command
@@ -76,7 +63,11 @@ macro_rules! calls {
             BackendLabel(&'static str),
         }
 
-        $(call_from!($args);)*
+        $(impl From<$args> for Call {
+            fn from(args: $args) -> Self {
+                Self::$args(args)
+            }
+        })*
 
         impl Call {
             /// Returns the name of the operation.
@@ -100,7 +91,7 @@ macro_rules! calls {
             /// Calls the engine.
             pub async fn run(self, engine: &dyn Engine) -> EngineResult<Reply> {
                 match self {
-                    $(Self::$args(args) => engine.$name(args).await.map(Reply::$args),)*
+                    $(Self::$args(args) => engine.$name(args.into()).await.map(Reply::$args),)*
                     $(Self::$variant $(($($field),*))? => engine.$method($($value),*).await.map(Reply::$variant),)*
                     Self::Capabilities => Ok(Reply::Capabilities(engine.capabilities())),
                     Self::BackendLabel => Ok(Reply::BackendLabel(engine.backend_label())),
@@ -118,7 +109,7 @@ macro_rules! with_derived {
             $($($kind $name $args -> $outcome;)*)*
             command create_execution(CreateExecution) -> CreateOutcome;
             command cancel_execution(CancelExecution) -> Cancelled;
-            command replay_execution(ReplayExecution) -> Replayed;
+            command replay_execution(ReplayExecution) -> ReplayAnswer;
             command change_priority(ChangePriority) -> Changed;
             command expire_execution(ExpireExecution) -> ExpireOutcome;
             command promote_delayed(PromoteDelayed) -> PromoteOutcome;

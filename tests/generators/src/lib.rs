@@ -25,13 +25,5 @@ pub use model::{KnownWaitpoint, Model, State};
 pub use shapes::Declared;
 
 /// Operations that are never drawn, each with its reason.
-pub const EXEMPT: &[(&str, &str)] = &[
-    ("shutdown_prepare", "it ends the engine's service; the differential calls it before a restart"),
-    ("find_executions", "`search_executions`, which is drawn, is this call without limits and holds"),
-    ("watch_lane", "`describe_lane`, which is drawn, is this call without a wait"),
-    ("deliver_approval", "it looks up a key and calls `deliver_approval_signal`, which is drawn"),
-    ("put_actor_with_warnings", "it reads the catalogue and calls `put_actor`, which is drawn"),
-    ("replay_execution_with_warnings", "it reads the journal and calls `replay_execution`, which is drawn"),
-    ("replay_steps_with_warnings", "it reads the journal and calls `replay_steps`, which is drawn"),
-    ("set_retention_rule", "`set_retention`, which is drawn, calls it; older servers refuse its further arguments"),
-];
+pub const EXEMPT: &[(&str, &str)] =
+    &[("shutdown_prepare", "it ends the engine's service; the differential calls it before a restart")];

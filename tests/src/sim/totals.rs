@@ -11,7 +11,7 @@ use crate::harness::act::completion;
 use leasehold_backend::PAGE_MAX;
 use leasehold_backend::prelude::*;
 use leasehold_contract::{
-    ClaimedExecution, CreateExecution, CreateQuotaPolicy, Executions, Leases, Quotas, UpdateQuotaPolicyWithTotal,
+    ClaimedExecution, CreateExecution, CreateQuotaPolicy, Executions, Leases, Quotas, UpdateQuotaPolicy,
 };
 use leasehold_core::ids::{ExecutionId, LaneId, QuotaPolicyId};
 use leasehold_core::partition::PartitionFamily;
@@ -47,8 +47,8 @@ struct Act {
 }
 
 /// Returns the update that sets the total, with so many starts in a second.
-fn total(rate: u64) -> UpdateQuotaPolicyWithTotal {
-    let mut args = UpdateQuotaPolicyWithTotal::new(QUOTA);
+fn total(rate: u64) -> UpdateQuotaPolicy {
+    let mut args = UpdateQuotaPolicy::new(QUOTA);
     args.window_seconds = Some(1);
     args.total_max_concurrent = Some(TOTAL);
     args.total_max_requests_per_window = Some(rate);
@@ -58,7 +58,7 @@ fn total(rate: u64) -> UpdateQuotaPolicyWithTotal {
 impl Act {
     async fn set_total(&mut self, rate: u64) {
         let engine = self.world.engine().expect(CALM);
-        self.world.answer(async move { engine.update_quota_policy_with_total(total(rate)).await }).await.expect(CALM);
+        self.world.answer(async move { engine.update_quota_policy(total(rate)).await }).await.expect(CALM);
         self.is_bound = true;
     }
 
@@ -175,7 +175,7 @@ impl Act {
                 if let Some(total) = self.stored_total().await {
                     self.is_bound = total.counting.is_none() && total.load.active <= TOTAL;
                 } else if let Some(engine) = self.world.engine() {
-                    tokio::spawn(async move { engine.update_quota_policy_with_total(total(rate)).await });
+                    tokio::spawn(async move { engine.update_quota_policy(total(rate)).await });
                 }
             }
         }

@@ -21,9 +21,6 @@ that the request selects. `cargo xtask operations` writes this page from the tab
 Most programs need only the [everyday operations](#everyday-operations). The [advanced operations](#advanced-operations)
 follow by topic. The engine takes the [manual steps](#manual-steps) by itself.
 
-In a row with two names, the first extends the second by further arguments or a fuller response. Both are methods in
-Rust. OpenAPI names the route after the second.
-
 The error codes are those that the operation's conformance cases reach. An overloaded engine or a failing store adds
 others.
 
@@ -74,7 +71,7 @@ fn render(root: &Path) -> Outcome<String> {
     let mut page = HEAD.to_owned();
     for (tier, heading) in TIERS {
         page.push_str(heading);
-        let mut rows: Vec<_> = all().filter(|row| row.tier == tier && !is_extended(row)).collect();
+        let mut rows: Vec<_> = all().filter(|row| row.tier == tier).collect();
         rows.sort_by_key(|row| all().position(|first| first.topic_name() == row.topic_name()));
         for table in rows.chunk_by(|one, next| tier == Tier::Everyday || one.topic_name() == next.topic_name()) {
             if tier != Tier::Everyday {
@@ -83,10 +80,9 @@ fn render(root: &Path) -> Outcome<String> {
             }
             page.push_str(COLUMNS);
             for row in table {
-                let names = || [row.name].into_iter().chain(row.extends);
-                let codes: BTreeSet<_> = names().flat_map(|name| &codes[name]).collect();
+                let codes: BTreeSet<_> = codes[row.name].iter().collect();
                 let cells = [
-                    names().map(quoted).collect::<Vec<_>>().join(", "),
+                    quoted(row.name),
                     row.summary.to_owned(),
                     format!("`{} {}`", row.method, row.path),
                     row.cli.map(quoted).unwrap_or_default(),
@@ -99,11 +95,6 @@ fn render(root: &Path) -> Outcome<String> {
         }
     }
     Ok(page)
-}
-
-/// Returns true if a newer operation extends this one. The page lists both in the row of the newer one.
-fn is_extended(row: &Operation) -> bool {
-    all().any(|newer| newer.extends == Some(row.name))
 }
 
 fn attributes(row: &Operation) -> String {

@@ -17,7 +17,7 @@ pub(crate) use check::check_mailboxes;
 pub(crate) use keys::{delete_actors, forget_reminder};
 pub(crate) use list::list_actors;
 pub(crate) use records::task_of;
-pub(crate) use schema::put_actor_with_warnings;
+pub(crate) use schema::put_actor;
 pub(crate) use send::send_to_actor;
 pub(crate) use transfer::{export_actors, import_actors};
 pub(crate) use watch::watch_actor;
@@ -25,20 +25,13 @@ pub(crate) use watch::watch_actor;
 use crate::engine::EngineHandle;
 use leasehold_contract::{
     ActorSnapshot, DeleteActor, DescribeMailbox, EngineResult, FinishMessages, MailboxView, MessagesFinished,
-    PauseMailbox, PoisonChoice, PutActor, ReadActor, ResumeMailbox,
+    PauseMailbox, PoisonChoice, ReadActor, ResumeMailbox,
 };
-use leasehold_core::command::{EditActor, ReadMailbox, RemoveActor, StartMailbox, StopMailbox};
+use leasehold_core::command::{ReadMailbox, RemoveActor, StartMailbox, StopMailbox};
 use leasehold_core::time::Rfc3339;
 
 pub(crate) async fn read_actor(engine: &EngineHandle, args: ReadActor) -> EngineResult<ActorSnapshot> {
     records::state_of(engine, args.address()?).await
-}
-
-pub(crate) async fn put_actor(engine: &EngineHandle, args: PutActor) -> EngineResult<ActorSnapshot> {
-    let address = args.address()?;
-    let version = engine.env.entropy.uuid();
-    let PutActor { state, schema, if_version, force, .. } = args;
-    engine.router.submit(EditActor { address, state, schema, if_version, version, force }).await
 }
 
 pub(crate) async fn delete_actor(engine: &EngineHandle, args: DeleteActor) -> EngineResult<ActorSnapshot> {

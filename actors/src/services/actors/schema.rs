@@ -1,18 +1,23 @@
-//! Warns if an actor's first state is stored with the default schema, 1, although its workers use a later one.
+//! Stores an actor's state. Warns if its first state gets the default schema, 1, although its workers use a later one.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{ActorStored, EngineResult, MailboxAddress, PutActor};
 use leasehold_core::catalogue::DeclaredTask;
+use leasehold_core::command::EditActor;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKind;
 
 /// The most task declarations that are read. The scan starts at the actor's methods.
 const METHODS_MAX: usize = 64;
 
-pub(crate) async fn put_actor_with_warnings(engine: &EngineHandle, args: PutActor) -> EngineResult<ActorStored> {
+pub(crate) async fn put_actor(engine: &EngineHandle, args: PutActor) -> EngineResult<ActorStored> {
     let is_default = args.schema.is_none() && args.if_version.is_none();
-    let warning = if is_default { warning(engine, &args.address()?).await? } else { None };
-    let mut stored = ActorStored::from(super::put_actor(engine, args).await?);
+    let address = args.address()?;
+    let warning = if is_default { warning(engine, &address).await? } else { None };
+
+    let PutActor { state, schema, if_version, force, .. } = args;
+    let edit = EditActor { address, state, schema, if_version, version: engine.env.entropy.uuid(), force };
+    let mut stored = ActorStored::from(engine.router.submit(edit).await?);
     stored.warnings.extend(warning);
     Ok(stored)
 }

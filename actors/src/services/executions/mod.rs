@@ -13,7 +13,7 @@ use crate::services::limits::known::LimitCheck;
 use leasehold_contract::{BULK_MAX, EngineResult, Executions, Handle, ReplayAnswer};
 use leasehold_core::command::{
     CancelExecution, Cancelled, ChangePriority, Changed, CommandSource, CreateExecution, CreateOutcome,
-    ExpireExecution, ExpireOutcome, Minted, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayExecution, Replayed,
+    ExpireExecution, ExpireOutcome, Minted, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayExecution,
     SetExecutionTag, TagSet, UpdateProgress,
 };
 use leasehold_core::error::EngineError;
@@ -59,12 +59,8 @@ impl Executions for EngineHandle {
         .await
     }
 
-    async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<Replayed> {
-        replays::replay_with_warnings(self, args).await.map(Into::into)
-    }
-
-    async fn replay_execution_with_warnings(&self, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
-        replays::replay_with_warnings(self, args).await
+    async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
+        replays::replay_execution(self, args).await
     }
 
     async fn change_priority(&self, args: ChangePriority) -> EngineResult<Changed> {

@@ -17,18 +17,12 @@ use std::collections::BTreeMap;
 
 const OP: &str = "replay_execution";
 
-pub(super) async fn replay_with_warnings(
-    engine: &EngineHandle,
-    mut args: ReplayExecution,
-) -> EngineResult<ReplayAnswer> {
+pub(super) async fn replay_execution(engine: &EngineHandle, mut args: ReplayExecution) -> EngineResult<ReplayAnswer> {
     let warnings = check_replay(engine, args.execution_id, None, args.force, &mut args.if_replays).await?;
     Ok(answer(engine, engine.submit(args.execution_id, args).await?, warnings).await)
 }
 
-pub(crate) async fn replay_steps_with_warnings(
-    engine: &EngineHandle,
-    mut args: ReplaySteps,
-) -> EngineResult<ReplayAnswer> {
+pub(crate) async fn replay_steps(engine: &EngineHandle, mut args: ReplaySteps) -> EngineResult<ReplayAnswer> {
     let warnings = check_replay(engine, args.execution_id, Some(args.from), args.force, &mut args.if_replays).await?;
     Ok(answer(engine, engine.submit(args.execution_id, args).await?, warnings).await)
 }

@@ -1,4 +1,4 @@
-//! Implements `describe_lane` and `watch_lane`.
+//! Implements `describe_lane` and `describe_lane`.
 //!
 //! Ready work is counted in the store's index, up to a limit. The counts of all open work come from the nodes' memory,
 //! and are left out if they are not exact in time.
@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use leasehold_backend::{Backend, PAGE_MAX, ReadyGroup, StoreResult};
 use leasehold_contract::{
     DescribeLane, EngineError, EngineResult, LANE_COUNT_MAX, LANE_WAIT_MS_MAX, LaneDescription, LaneGroup, LaneStats,
-    ReadStats, WatchLane,
+    ReadStats,
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
@@ -28,12 +28,6 @@ const COUNT_WAIT: Duration = Duration::from_secs(1);
 
 /// The interval between counts while a caller waits for the lane to become empty.
 const COUNT_EVERY: Duration = Duration::from_millis(200);
-
-pub(crate) async fn describe_lane(engine: &EngineHandle, args: DescribeLane) -> EngineResult<LaneDescription> {
-    let mut watch = WatchLane::new(args.lane_id, None);
-    watch.limit = args.limit;
-    watch_lane(engine, watch).await
-}
 
 /// Counts the open work of a lane until there is none or the wait is over. Returns `None` without exact counts.
 async fn count_open(engine: &EngineHandle, lane: &LaneId, wait: Duration) -> EngineResult<Option<LaneStats>> {
@@ -58,7 +52,7 @@ async fn count_open(engine: &EngineHandle, lane: &LaneId, wait: Duration) -> Eng
     }
 }
 
-pub(crate) async fn watch_lane(engine: &EngineHandle, args: WatchLane) -> EngineResult<LaneDescription> {
+pub(crate) async fn describe_lane(engine: &EngineHandle, args: DescribeLane) -> EngineResult<LaneDescription> {
     let lane: LaneId =
         args.lane_id.as_str().parse().map_err(|error| EngineError::invalid_input(format!("lane_id: {error}")))?;
     let limit = args.limit.unwrap_or(LANE_COUNT_MAX);

@@ -8,7 +8,7 @@ mod describe;
 pub(crate) mod orders;
 mod shares;
 
-pub(crate) use describe::{describe_lane, watch_lane};
+pub(crate) use describe::describe_lane;
 pub(crate) use shares::set_lane_shares;
 
 use crate::engine::EngineHandle;
@@ -42,7 +42,7 @@ pub(crate) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) ->
     change.warnings.extend(warning);
     change.state = state;
     change.previous_state = previous_state;
-    let lane = match describe_lane(engine, DescribeLane { lane_id, limit: None }).await {
+    let lane = match describe_lane(engine, DescribeLane { lane_id, limit: None, wait_ms: None }).await {
         Ok(lane) => lane,
         Err(error) => {
             change.has_more = !state.hands_out();

@@ -8,12 +8,10 @@ use super::warnings::{budget_differences, calendar_differences, finishing_differ
 use crate::engine::EngineHandle;
 use leasehold_contract::retry::is_overload;
 use leasehold_contract::{
-    BudgetPage, BudgetStatus, BudgetUsage, CountersReconciled, CreateBudget, CreateBudgetWithWarnings, DeleteBudget,
-    EngineError, EngineResult, GetBudgetStatus, LimitAnswer, LimitOutcome, ListBudgets, ReadBudgetUsageAndLimits,
-    ReconcileBudgetCounters, RecordSpend, RecordSpendWithWarnings, ReleaseBudget, ReportUsage, ReportUsageAdmin,
-    ReportUsageAdminWithWarnings, ReportUsageWithWarnings, ReserveBudget, ReserveBudgetWithWarnings, ResetBudget,
-    ResumeBudget, SettleBudget, SettleBudgetWithWarnings, StopBudget, UpdateBudget, UpdateBudgetWithCalendar,
-    UsageAnswer, UsageOutcome,
+    BudgetPage, BudgetStatus, BudgetUsage, CountersReconciled, CreateBudget, DeleteBudget, EngineError, EngineResult,
+    GetBudgetStatus, LimitAnswer, LimitOutcome, ListBudgets, ReadBudgetUsageAndLimits, ReconcileBudgetCounters,
+    RecordSpend, ReleaseBudget, ReportUsage, ReportUsageAdmin, ReserveBudget, ResetBudget, ResumeBudget, SettleBudget,
+    StopBudget, UpdateBudget, UsageAnswer,
 };
 use leasehold_core::command::limits::{
     AdjustBudget, ApplyEffects, BudgetChange, CountAmounts, DefineBudget, ResetUsage, SetResetCalendar, SpendBudget,
@@ -61,23 +59,15 @@ fn terms(args: CreateBudget) -> BudgetTerms {
     }
 }
 
-pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> EngineResult<LimitOutcome> {
-    let id = args.budget_id;
-    engine.router.submit(DefineBudget { home: partition_of(engine, id), id, terms: terms(args) }).await
-}
-
-pub(crate) async fn create_budget_with_warnings(
-    engine: &EngineHandle,
-    args: CreateBudgetWithWarnings,
-) -> EngineResult<LimitAnswer> {
+pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> EngineResult<LimitAnswer> {
     let name = names::check(engine, LimitId::Budget(args.budget_id), args.name.as_deref())?;
-    let finish_started = args.finish_started;
-    let (args, cron, time_zone) = args.into_parts();
-    let id = args.budget_id;
+    let CreateBudget { budget_id: id, finish_started, .. } = args;
+    let cron = args.reset_cron.clone();
+    let time_zone = args.reset_time_zone.clone();
     let home = partition_of(engine, args.budget_id);
     let terms = terms(args);
 
-    // `SetResetCalendar` wraps the plain command to add the newer options, including `finish_started`.
+    // `SetResetCalendar` wraps the plain command, and adds the calendar and `finish_started`.
     let define = DefineBudget { home, id, terms: terms.clone() };
     let (outcome, calendar) = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
         (engine.router.submit(define).await?, None)
@@ -105,17 +95,8 @@ pub(crate) async fn create_budget_with_warnings(
 }
 
 pub(crate) async fn update_budget(engine: &EngineHandle, args: UpdateBudget) -> EngineResult<BudgetStatus> {
-    update_budget_with_calendar(engine, args.into()).await
-}
-
-pub(crate) async fn update_budget_with_calendar(
-    engine: &EngineHandle,
-    args: UpdateBudgetWithCalendar,
-) -> EngineResult<BudgetStatus> {
-    let finish_started = args.finish_started;
-    let (args, cron, time_zone) = args.into_parts();
-    let UpdateBudget { budget_id: id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, stop_work } =
-        args;
+    let UpdateBudget { budget_id: id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, .. } = args;
+    let UpdateBudget { stop_work, reset_cron: cron, reset_time_zone: time_zone, finish_started, .. } = args;
     let home = partition_of(engine, id);
 
     let adjust = AdjustBudget { home, id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, stop_work };
@@ -211,54 +192,22 @@ async fn spend(
     Ok(answer)
 }
 
-pub(crate) async fn report_usage(engine: &EngineHandle, args: ReportUsage) -> EngineResult<UsageOutcome> {
-    Ok(report_usage_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn report_usage_with_warnings(
-    engine: &EngineHandle,
-    args: ReportUsageWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = ReportUsage::from(args);
+pub(crate) async fn report_usage(engine: &EngineHandle, args: ReportUsage) -> EngineResult<UsageAnswer> {
     let spender = Spender { execution_id: Some(args.execution_id), lease_epoch: Some(args.lease_epoch) };
     spend(engine, args.budget_id, Spending::Report, args.dimensions, args.dedup_key, spender).await
 }
 
-pub(crate) async fn report_usage_admin(engine: &EngineHandle, args: ReportUsageAdmin) -> EngineResult<UsageOutcome> {
-    Ok(report_usage_admin_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn report_usage_admin_with_warnings(
-    engine: &EngineHandle,
-    args: ReportUsageAdminWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = ReportUsageAdmin::from(args);
+pub(crate) async fn report_usage_admin(engine: &EngineHandle, args: ReportUsageAdmin) -> EngineResult<UsageAnswer> {
     let spender = Spender { execution_id: None, lease_epoch: None };
     spend(engine, args.budget_id, Spending::Report, args.dimensions, args.dedup_key, spender).await
 }
 
-pub(crate) async fn record_spend(engine: &EngineHandle, args: RecordSpend) -> EngineResult<UsageOutcome> {
-    Ok(record_spend_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn record_spend_with_warnings(
-    engine: &EngineHandle,
-    args: RecordSpendWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = RecordSpend::from(args);
+pub(crate) async fn record_spend(engine: &EngineHandle, args: RecordSpend) -> EngineResult<UsageAnswer> {
     let spender = Spender { execution_id: Some(args.execution_id), lease_epoch: args.lease_epoch };
     spend(engine, args.budget_id, Spending::Record, args.dimensions, args.idempotency_key, spender).await
 }
 
-pub(crate) async fn reserve_budget(engine: &EngineHandle, args: ReserveBudget) -> EngineResult<UsageOutcome> {
-    Ok(reserve_budget_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn reserve_budget_with_warnings(
-    engine: &EngineHandle,
-    args: ReserveBudgetWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = ReserveBudget::from(args);
+pub(crate) async fn reserve_budget(engine: &EngineHandle, args: ReserveBudget) -> EngineResult<UsageAnswer> {
     // If the caller names an execution but no lease, use its current lease.
     let lease_epoch = match (args.execution_id, args.lease_epoch) {
         (Some(id), None) => {
@@ -271,15 +220,7 @@ pub(crate) async fn reserve_budget_with_warnings(
     spend(engine, args.budget_id, Spending::Reserve(args.ttl_ms), args.dimensions, Some(args.key), spender).await
 }
 
-pub(crate) async fn settle_budget(engine: &EngineHandle, args: SettleBudget) -> EngineResult<UsageOutcome> {
-    Ok(settle_budget_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn settle_budget_with_warnings(
-    engine: &EngineHandle,
-    args: SettleBudgetWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = SettleBudget::from(args);
+pub(crate) async fn settle_budget(engine: &EngineHandle, args: SettleBudget) -> EngineResult<UsageAnswer> {
     let spender = Spender { execution_id: args.execution_id, lease_epoch: args.lease_epoch };
     spend(engine, args.budget_id, Spending::Settle, args.dimensions, Some(args.key), spender).await
 }

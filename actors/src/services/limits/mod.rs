@@ -10,9 +10,6 @@
 //! * While a key is below its limit, it needs no record. Its slots are *pooled* in the policy's records, which saves
 //!   writes.
 //! * The policy's *total* is an optional limit across all its keys.
-//!
-//! An operation named `*_with_warnings`, `*_with_total` or `*_with_calendar` extends a released one, whose arguments
-//! and response cannot gain fields.
 
 pub(crate) mod budgets;
 pub(crate) mod keys;

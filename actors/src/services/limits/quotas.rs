@@ -14,10 +14,10 @@ use super::warnings::{quota_differences, quota_zeros, total_differences, total_z
 use crate::engine::EngineHandle;
 use crate::write::limits::maintenance::LimitMaintenance;
 use leasehold_contract::{
-    AdmissionOutcome, CheckAdmission, CountersReconciled, CreateQuotaPolicy, CreateQuotaPolicyWithWarnings,
-    DeleteQuotaPolicy, EngineError, EngineResult, LimitAnswer, LimitOutcome, ListQuotaPolicies, QuotaLimits,
-    QuotaPolicyPage, QuotaStatus, QuotaTotal, ReadQuotaPolicyLimits, ReconcileQuotaCounters, ReleaseAdmission,
-    ResumeQuotaPolicy, StopQuotaPolicy, UpdateQuotaPolicy, UpdateQuotaPolicyWithTotal,
+    AdmissionOutcome, CheckAdmission, CountersReconciled, CreateQuotaPolicy, DeleteQuotaPolicy, EngineError,
+    EngineResult, LimitAnswer, LimitOutcome, ListQuotaPolicies, QuotaLimits, QuotaPolicyPage, QuotaStatus, QuotaTotal,
+    ReadQuotaPolicyLimits, ReconcileQuotaCounters, ReleaseAdmission, ResumeQuotaPolicy, StopQuotaPolicy,
+    UpdateQuotaPolicy,
 };
 use leasehold_core::command::limits::{
     AdjustQuota, ApplyEffects, DefineQuota, QuotaChange, SetTotal, StopLimit, TakeGuard,
@@ -68,36 +68,28 @@ fn terms(args: &CreateQuotaPolicy) -> QuotaTerms {
     }
 }
 
-pub(crate) async fn create_quota_policy(engine: &EngineHandle, args: CreateQuotaPolicy) -> EngineResult<LimitOutcome> {
-    let id = args.quota_policy_id;
-    engine.router.submit(DefineQuota { home: partition_of(engine, id), id, terms: terms(&args) }).await
-}
-
 /// Creates a policy with an optional total and name. An existing policy keeps its terms, and each difference is a
 /// warning.
-pub(crate) async fn create_quota_policy_with_warnings(
-    engine: &EngineHandle,
-    args: CreateQuotaPolicyWithWarnings,
-) -> EngineResult<LimitAnswer> {
+pub(crate) async fn create_quota_policy(engine: &EngineHandle, args: CreateQuotaPolicy) -> EngineResult<LimitAnswer> {
     let name = names::check(engine, LimitId::Quota(args.quota_policy_id), args.name.as_deref())?;
     let total = OwnTerms {
         window_seconds: args.total_window_seconds,
         rate: args.total_max_requests_per_window,
         cap: args.total_max_concurrent,
     };
-    let args = CreateQuotaPolicy::from(args);
     let id = args.quota_policy_id;
     let given = terms(&args);
 
     let has_total = total.cap.max(total.rate).max(total.window_seconds) > Some(0);
+    let home = partition_of(engine, id);
+    let define = DefineQuota { home, id, terms: given };
     let outcome = if has_total {
-        let home = partition_of(engine, id);
-        let change = QuotaChange::Define(DefineQuota { home, id, terms: given });
+        let change = QuotaChange::Define(define);
         let is_created = engine.router.submit(SetTotal { home, change, terms: total }).await?;
         load_after_counting_keys(engine, id).await?;
         if is_created { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }
     } else {
-        create_quota_policy(engine, args).await?
+        engine.router.submit(define).await?
     };
 
     let mut answer = LimitAnswer::from(outcome);
@@ -120,19 +112,16 @@ pub(crate) async fn create_quota_policy_with_warnings(
 }
 
 pub(crate) async fn update_quota_policy(engine: &EngineHandle, args: UpdateQuotaPolicy) -> EngineResult<QuotaStatus> {
-    update_quota_policy_with_total(engine, args.into()).await
-}
-
-pub(crate) async fn update_quota_policy_with_total(
-    engine: &EngineHandle,
-    args: UpdateQuotaPolicyWithTotal,
-) -> EngineResult<QuotaStatus> {
-    let UpdateQuotaPolicyWithTotal { quota_policy_id: id, window_seconds, jitter_ms, .. } = args;
+    let UpdateQuotaPolicy { quota_policy_id: id, window_seconds, jitter_ms, .. } = args;
     let home = partition_of(engine, id);
     let rate = args.max_requests_per_window;
     let cap = args.max_concurrent;
     let adjust = AdjustQuota { home, id, window_seconds, rate, cap, jitter_ms };
-    let total = args.total();
+    let total = OwnTerms {
+        window_seconds: args.total_window_seconds,
+        rate: args.total_max_requests_per_window,
+        cap: args.total_max_concurrent,
+    };
 
     let quota: Arc<Quota> = if total == OwnTerms::default() {
         engine.router.submit(adjust).await?.into()

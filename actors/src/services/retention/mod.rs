@@ -31,7 +31,7 @@ use crate::cluster::Peer;
 use crate::engine::{EngineHandle, remote_calls};
 use leasehold_contract::{
     EngineResult, FlowRetentionSet, GetRetention, LaneRetention, ReadRemovalHorizon, RemovalHorizon, RetentionSettings,
-    RetentionTrimmed, SetFlowRetention, SetRetention, SetRetentionRule, TrimRetention,
+    RetentionTrimmed, SetFlowRetention, SetRetention, TrimRetention,
 };
 use leasehold_core::command::{ChangeRetention, KeepFlow, RuleChange};
 use leasehold_core::error::EngineError;
@@ -80,15 +80,8 @@ pub(crate) async fn get_retention(engine: &EngineHandle, args: GetRetention) -> 
     settings(engine, &rules, args.lane_id.as_ref())
 }
 
-pub(crate) async fn set_retention(engine: &EngineHandle, args: SetRetention) -> EngineResult<RetentionSettings> {
-    set_retention_rule(engine, args.into()).await
-}
-
 /// Changes a rule. This runs on the sweeping node, so that no deletion starts under the old rule once it has returned.
-pub(crate) async fn set_retention_rule(
-    engine: &EngineHandle,
-    args: SetRetentionRule,
-) -> EngineResult<RetentionSettings> {
+pub(crate) async fn set_retention(engine: &EngineHandle, args: SetRetention) -> EngineResult<RetentionSettings> {
     let args = &args;
     let change = change(engine, args)?;
     if args.dry_run {
@@ -108,7 +101,7 @@ pub(crate) async fn set_retention_rule(
 }
 
 /// Checks the arguments, and returns their command.
-fn change(engine: &EngineHandle, args: &SetRetentionRule) -> EngineResult<ChangeRetention> {
+fn change(engine: &EngineHandle, args: &SetRetention) -> EngineResult<ChangeRetention> {
     let keep = Keep { max_age_ms: args.max_age_ms, max_count: args.max_count };
     if [keep != Keep::FOREVER, args.forever, args.inherit].into_iter().filter(|given| *given).count() != 1 {
         return Err(EngineError::invalid_input(
@@ -141,7 +134,7 @@ fn change(engine: &EngineHandle, args: &SetRetentionRule) -> EngineResult<Change
 }
 
 /// Changes a rule on the node that owns the system partition. The lock on the plan keeps the sweep out meanwhile.
-pub(crate) async fn set_here(engine: &EngineHandle, args: SetRetentionRule) -> EngineResult<RetentionSettings> {
+pub(crate) async fn set_here(engine: &EngineHandle, args: SetRetention) -> EngineResult<RetentionSettings> {
     let shared = &engine.env.retention;
     let change = change(engine, &args)?;
     let mut plan = shared.plan.lock().await;

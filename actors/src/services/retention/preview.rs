@@ -2,7 +2,7 @@
 
 use crate::engine::EngineHandle;
 use leasehold_backend::PAGE_MAX;
-use leasehold_contract::{EngineResult, RetentionPreview, SetRetentionRule};
+use leasehold_contract::{EngineResult, RetentionPreview, SetRetention};
 use leasehold_core::retention::{Keep, RetentionRules};
 use leasehold_core::search::SearchCursor;
 
@@ -15,7 +15,7 @@ const READ_MAX: usize = 100_000;
 pub(super) async fn count(
     engine: &EngineHandle,
     rules: &RetentionRules,
-    args: &SetRetentionRule,
+    args: &SetRetention,
 ) -> EngineResult<RetentionPreview> {
     let mut preview = RetentionPreview::default();
     let class = args.lane_id.as_ref().map_or(0, |lane| rules.class_of(lane));

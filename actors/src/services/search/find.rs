@@ -6,7 +6,7 @@ use crate::engine::EngineHandle;
 use crate::engine::records::typed;
 use crate::services::limits::quota_record;
 use leasehold_backend::PAGE_MAX;
-use leasehold_contract::{EngineError, EngineResult, FindExecutions, FoundExecution, SearchExecutions, SearchPage};
+use leasehold_contract::{EngineError, EngineResult, FoundExecution, SearchExecutions, SearchPage};
 use leasehold_core::explain::Cause;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
@@ -19,7 +19,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-const OP: &str = "find_executions";
+const OP: &str = "search_executions";
 
 /// A possible match. If it has a member's key, it matches only if that record shows a hold.
 ///
@@ -27,11 +27,7 @@ const OP: &str = "find_executions";
 type Candidate = (SearchCursor, FoundExecution, Option<FlowKey>);
 
 pub(crate) async fn search_executions(engine: &EngineHandle, args: SearchExecutions) -> EngineResult<SearchPage> {
-    find_executions(engine, args.into()).await
-}
-
-pub(crate) async fn find_executions(engine: &EngineHandle, args: FindExecutions) -> EngineResult<SearchPage> {
-    let mut filter = args.search().filter()?;
+    let mut filter = args.bulk_filter().filter()?;
     let limit = page_length(args.limit)?;
     let cursor = args.cursor.as_deref().map(str::parse).transpose()?;
     if args.held && filter.states.is_empty() {

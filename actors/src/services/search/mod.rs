@@ -11,7 +11,7 @@ mod tree;
 pub(crate) use approvals::list_approvals;
 pub(crate) use executions::scan;
 pub(crate) use explain::explain_execution;
-pub(crate) use find::{find_executions, search_executions};
+pub(crate) use find::search_executions;
 pub(crate) use history::{list_execution_events, seek};
 pub(crate) use lookups::{find_execution, read_execution_policy};
 pub(crate) use tree::review_replay;

@@ -9,9 +9,7 @@
 use super::{known_since, within};
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::failures::{NAMED_MAX, step_of};
-use leasehold_contract::{
-    ERROR_STEP_MS, EngineError, EngineResult, ErrorGroup, ErrorPage, ListErrors, SearchExecutions,
-};
+use leasehold_contract::{BulkFilter, ERROR_STEP_MS, EngineError, EngineResult, ErrorGroup, ErrorPage, ListErrors};
 use leasehold_core::search::{Filter, IN_GROUP};
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
@@ -65,7 +63,7 @@ pub(crate) async fn list_errors(engine: &EngineHandle, args: ListErrors) -> Engi
     page.items.truncate(end);
     page.items.drain(..skipped.min(page.items.len()));
     for group in &mut page.items {
-        group.search = SearchExecutions { lane: lane_id.clone(), ..search(group) };
+        group.search = BulkFilter { lane: lane_id.clone(), ..search(group) };
     }
     Ok(page)
 }
@@ -102,7 +100,7 @@ fn add(sum: &mut ErrorGroup, part: &ErrorGroup) -> bool {
 }
 
 /// Returns the search that finds a group's executions.
-fn search(group: &ErrorGroup) -> SearchExecutions {
+fn search(group: &ErrorGroup) -> BulkFilter {
     let error = Some(format!("{IN_GROUP}{}", group.id));
     // A search orders open executions by creation, which may be long before the failure, so they get no `since`.
     let (state, error, since) = match group.failed {
@@ -112,5 +110,5 @@ fn search(group: &ErrorGroup) -> SearchExecutions {
     };
     let namespace = Some(group.namespace.clone());
     let kind = Some(group.kind.clone());
-    SearchExecutions { state: Some(state.to_owned()), namespace, kind, error, since, ..SearchExecutions::default() }
+    BulkFilter { state: Some(state.to_owned()), namespace, kind, error, since, ..BulkFilter::default() }
 }

@@ -4,11 +4,11 @@ pub(crate) mod check;
 mod page;
 pub(crate) mod stranded;
 
-pub(crate) use super::executions::replays::replay_steps_with_warnings;
+pub(crate) use super::executions::replays::replay_steps;
 pub(crate) use page::list_steps;
 
 use crate::engine::EngineHandle;
-use leasehold_contract::{EngineResult, MessageSent, ReplaySteps, Replayed, SendMessage, StepsWritten, WriteSteps};
+use leasehold_contract::{EngineResult, MessageSent, SendMessage, StepsWritten, WriteSteps};
 use leasehold_core::command::{AppendSteps, Minted};
 use leasehold_core::steps::WRITE_SPAWNS_MAX;
 
@@ -23,8 +23,4 @@ pub(crate) async fn write_steps(engine: &EngineHandle, args: WriteSteps) -> Engi
 
 pub(crate) async fn send_message(engine: &EngineHandle, args: SendMessage) -> EngineResult<MessageSent> {
     engine.submit(args.execution_id, args).await
-}
-
-pub(crate) async fn replay_steps(engine: &EngineHandle, args: ReplaySteps) -> EngineResult<Replayed> {
-    replay_steps_with_warnings(engine, args).await.map(Into::into)
 }

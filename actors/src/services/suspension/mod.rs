@@ -11,8 +11,8 @@ use leasehold_contract::{
     SuspensionView, WaitpointTokenRead,
 };
 use leasehold_core::command::{
-    CloseWaitpoint, CloseWaitpointOutcome, CreateWaitpoint, DeliverApprovalSignal, DeliverSignal, ExpireSuspension,
-    ExpireSuspensionOutcome, FenceTriple, Minted, PendingWaitpoint, ResumeExecution, Resumed, SignalOutcome, Suspend,
+    CloseWaitpoint, CloseWaitpointOutcome, CreateWaitpoint, DeliverSignal, ExpireSuspension, ExpireSuspensionOutcome,
+    FenceTriple, Minted, PendingWaitpoint, ResumeExecution, Resumed, SignalOutcome, Suspend,
 };
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
@@ -76,13 +76,9 @@ impl Suspension for EngineHandle {
         self.submit(args.execution_id, args).await
     }
 
-    async fn deliver_approval_signal(&self, args: DeliverApprovalSignal) -> EngineResult<SignalOutcome> {
-        self.submit(args.execution_id, args).await
-    }
-
-    async fn deliver_approval(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
+    async fn deliver_approval_signal(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
         let waitpoint_id = urgency::needed(self.find_waitpoint(args.execution_id, &args.waitpoint)).await?;
-        self.deliver_approval_signal(args.into_signal(waitpoint_id)).await
+        self.submit(args.execution_id, args.into_signal(waitpoint_id)).await
     }
 
     async fn resume_execution(&self, args: ResumeExecution) -> EngineResult<Resumed> {

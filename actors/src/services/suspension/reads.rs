@@ -15,9 +15,9 @@ use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::handle::HandlePayload;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Record, SignalBytes, SignalKey, WaitRecord};
 use leasehold_core::record::{
-    RecordKey, RecordKind, Signal, SignalPayload, Suspended, WaitKey, Waitpoint, WaitpointOwner, Waits,
+    Record, RecordKey, RecordKind, Signal, SignalBytes, SignalKey, SignalPayload, Suspended, WaitKey, WaitRecord,
+    Waitpoint, WaitpointOwner, Waits,
 };
 use leasehold_core::token::{Keyring, Kids};
 use leasehold_core::wait_lists::{self, Page, SuspendedCursor, SuspendedInfo, observed_signals};
@@ -65,7 +65,7 @@ impl EngineHandle {
 
     /// Resolves a waitpoint's id or key to its id. A key is looked up in the execution's latest suspension.
     pub(super) async fn find_waitpoint(&self, id: ExecutionId, name: &WaitpointName) -> EngineResult<WaitpointId> {
-        const OP: &str = "deliver_approval";
+        const OP: &str = "deliver_approval_signal";
         if let Some(waitpoint_id) = name.id() {
             return Ok(waitpoint_id);
         }

@@ -181,7 +181,7 @@ async fn the_watchers_of_an_actor_get_each_last_state_over_a_move_and_a_crash() 
         for (put, feed) in &mut actors {
             let stored = cluster.engine(0).put_actor(put.clone()).await.unwrap();
             put.if_version = stored.version;
-            assert_eq!(cluster.time(feed.next()).await.0, Some(Ok(stored)), "{event}");
+            assert_eq!(cluster.time(feed.next()).await.0.unwrap().map(Into::into), Ok(stored), "{event}");
         }
     }
 }

@@ -50,13 +50,6 @@ macro_rules! mailbox {
     };
 }
 
-/// Converts the arguments of a `_with_warnings` operation to those of the operation that it extends.
-macro_rules! with_warnings {
-    ($args:ident as $released:ident) => {
-        contract::$released::from($args.clone())
-    };
-}
-
 names! {
     HoldExecution => |args| vec![Execution(&mut args.execution_id), Change(Ok(json!({"reason": args.reason})))];
     ReplaySteps => |args| vec![whole!(args), Execution(&mut args.execution_id)];
@@ -72,7 +65,7 @@ names! {
         vec![whole!(args), Flow(&mut args.flow_id), Name::Retention(kept_ms)]
     };
     SetLaneState SetLaneShares => |args| vec![whole!(args), Lane(args.lane_id.clone())];
-    WatchLane DescribeLane ReadLaneDemand => |args| vec![Lane(args.lane_id.clone())];
+    DescribeLane ReadLaneDemand => |args| vec![Lane(args.lane_id.clone())];
     ReadStats => |args| args.lane_id.clone().map(Lane).into_iter().collect();
     ReadThroughput
         => |args| args.lane_id.clone().map(Lane).into_iter().chain([Namespace(&mut args.namespace)]).collect();
@@ -94,7 +87,7 @@ names! {
     PutSchedule GetSchedule DeleteSchedule PauseSchedule ResumeSchedule TriggerSchedule
         => |args| vec![Label(&args.name), Namespace(&mut args.namespace)];
     BackfillSchedule => |args| vec![whole!(args), Label(&args.name), Namespace(&mut args.namespace)];
-    DeclareSchedules HeartbeatWorker MarkWorkerDead ListWorkers FindExecutions SearchExecutions FindExecution
+    DeclareSchedules HeartbeatWorker MarkWorkerDead ListWorkers SearchExecutions FindExecution
     ListApprovals ListErrors ListTasks ListFindings ListKinds ListActors ListSchedules
         => |args| vec![Namespace(&mut args.namespace)];
     RegisterWorker => |args| args.lanes.iter().cloned().map(Lane).chain([Namespace(&mut args.namespace)]).collect();
@@ -111,23 +104,6 @@ names! {
     GetBudgetStatus ReadBudgetUsageAndLimits ReportUsageAdmin => |args| vec![Budget(args.budget_id)];
     ReportUsage RecordSpend => |args| spending(args.budget_id, Some(args.execution_id));
     ReserveBudget SettleBudget => |args| spending(args.budget_id, args.execution_id);
-    ReportUsageAdminWithWarnings => |args| vec![Budget(with_warnings!(args as ReportUsageAdmin).budget_id)];
-    ReportUsageWithWarnings => |args| {
-        let args = with_warnings!(args as ReportUsage);
-        spending(args.budget_id, Some(args.execution_id))
-    };
-    RecordSpendWithWarnings => |args| {
-        let args = with_warnings!(args as RecordSpend);
-        spending(args.budget_id, Some(args.execution_id))
-    };
-    ReserveBudgetWithWarnings => |args| {
-        let args = with_warnings!(args as ReserveBudget);
-        spending(args.budget_id, args.execution_id)
-    };
-    SettleBudgetWithWarnings => |args| {
-        let args = with_warnings!(args as SettleBudget);
-        spending(args.budget_id, args.execution_id)
-    };
     ReadQuotaPolicyLimits => |args| vec![Quota(args.quota_policy_id)];
 
     // These operations are confined by their methods on `Checked`.
@@ -147,15 +123,14 @@ names! {
     ListBulks ListBudgets ListQuotaPolicies => |_| Vec::new();
 
     // The rows of these operations reject confined callers, so their names serve only the audit log.
-    CreateBudgetWithWarnings CreateBudget UpdateBudgetWithCalendar UpdateBudget StopBudget ResumeBudget DeleteBudget
+    CreateBudget UpdateBudget StopBudget ResumeBudget DeleteBudget
     ResetBudget ReleaseBudget
         => |args| vec![whole!(args), Budget(args.budget_id)];
-    CreateQuotaPolicyWithWarnings UpdateQuotaPolicyWithTotal
     CreateQuotaPolicy UpdateQuotaPolicy StopQuotaPolicy ResumeQuotaPolicy DeleteQuotaPolicy
         => |args| vec![whole!(args), Quota(args.quota_policy_id)];
     ListQuotaKeys CheckAdmission ReleaseAdmission => |args| vec![Quota(args.quota_policy_id)];
     ReadQuotaKey SetQuotaKey UnsetQuotaKey => |args| vec![whole!(args), Quota(args.quota_policy_id), Label(&args.key)];
-    SetRetentionRule SetRetention => |args| args.lane_id.clone().map(Lane).into_iter().chain([whole!(args)]).collect();
+    SetRetention => |args| args.lane_id.clone().map(Lane).into_iter().chain([whole!(args)]).collect();
     CreateApiKey => |args| vec![whole!(args), Label(&args.name)];
     UpdateApiKey RotateApiKey => |args| vec![whole!(args), Label(&args.key)];
     GetApiKey RevokeApiKey => |args| vec![Label(&args.key)];

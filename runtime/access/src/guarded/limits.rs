@@ -6,30 +6,12 @@
 use super::Checked;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use leasehold_contract as c;
 use leasehold_contract::{
     BudgetPage, EngineError, EngineResult, GetBudgetStatus, ListBudgets, ListQuotaPolicies, QuotaPolicyPage,
-    ReadQuotaPolicyLimits,
+    ReadQuotaPolicyLimits, RecordSpend, ReportUsage, ReportUsageAdmin, ReserveBudget, SettleBudget, UsageAnswer,
 };
 use leasehold_core::command::KIND_BYTES_MAX;
 use sha2::{Digest, Sha256};
-
-/// Implements an operation that charges a budget, and its `_with_warnings` form. The closure selects the idempotency
-/// key or reservation key in the arguments.
-macro_rules! spending {
-    ($($name:ident($args:ident) $warning:ident($wrapped:ident) |$given:ident| $key:expr;)*) => {$(
-        pub(super) async fn $name(&self, mut $given: c::$args) -> EngineResult<c::UsageOutcome> {
-            self.namespace_key($key);
-            self.engine().$name($given).await
-        }
-
-        pub(super) async fn $warning(&self, args: c::$wrapped) -> EngineResult<c::UsageAnswer> {
-            let mut $given = c::$args::from(args);
-            self.namespace_key($key);
-            self.engine().$warning($given.into()).await
-        }
-    )*};
-}
 
 impl Checked {
     /// Replaces the key of a report or a reservation with one that no other namespace can send.
@@ -43,15 +25,29 @@ impl Checked {
         }
     }
 
-    spending! {
-        report_usage(ReportUsage) report_usage_with_warnings(ReportUsageWithWarnings) |args| args.dedup_key.as_mut();
-        report_usage_admin(ReportUsageAdmin) report_usage_admin_with_warnings(ReportUsageAdminWithWarnings)
-            |args| args.dedup_key.as_mut();
-        record_spend(RecordSpend) record_spend_with_warnings(RecordSpendWithWarnings)
-            |args| args.idempotency_key.as_mut();
-        reserve_budget(ReserveBudget) reserve_budget_with_warnings(ReserveBudgetWithWarnings)
-            |args| Some(&mut args.key);
-        settle_budget(SettleBudget) settle_budget_with_warnings(SettleBudgetWithWarnings) |args| Some(&mut args.key);
+    pub(super) async fn report_usage(&self, mut args: ReportUsage) -> EngineResult<UsageAnswer> {
+        self.namespace_key(args.dedup_key.as_mut());
+        self.engine().report_usage(args).await
+    }
+
+    pub(super) async fn report_usage_admin(&self, mut args: ReportUsageAdmin) -> EngineResult<UsageAnswer> {
+        self.namespace_key(args.dedup_key.as_mut());
+        self.engine().report_usage_admin(args).await
+    }
+
+    pub(super) async fn record_spend(&self, mut args: RecordSpend) -> EngineResult<UsageAnswer> {
+        self.namespace_key(args.idempotency_key.as_mut());
+        self.engine().record_spend(args).await
+    }
+
+    pub(super) async fn reserve_budget(&self, mut args: ReserveBudget) -> EngineResult<UsageAnswer> {
+        self.namespace_key(Some(&mut args.key));
+        self.engine().reserve_budget(args).await
+    }
+
+    pub(super) async fn settle_budget(&self, mut args: SettleBudget) -> EngineResult<UsageAnswer> {
+        self.namespace_key(Some(&mut args.key));
+        self.engine().settle_budget(args).await
     }
 
     /// Lists the budgets. A confined caller gets a page that is built from its own budgets, without any that were

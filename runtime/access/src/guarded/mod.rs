@@ -103,11 +103,7 @@ const fn row(name: &str) -> &'static Operation {
     let row = leasehold_operations::named(name);
     // This panics, and so fails the build, if the row does not say whether it is audited.
     let _ = row.is_audited(row.scope);
-    // An operation that only extends a released one is checked and audited under the released name.
-    match row.extends {
-        Some(released) if row.keeps_released_name => leasehold_operations::named(released),
-        _ => row,
-    }
+    row
 }
 
 /// An engine that checks each call against one caller. It is cheap to create and to clone.

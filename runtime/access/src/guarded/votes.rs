@@ -6,8 +6,7 @@
 use super::Checked;
 use crate::denial::Denial;
 use leasehold_contract::{
-    DeliverApproval, DeliverApprovalSignal, DeliverSignal, EngineResult, ExplainExecution, ListPendingWaitpoints,
-    SignalOutcome, WaitpointName,
+    DeliverApproval, DeliverSignal, EngineResult, ExplainExecution, ListPendingWaitpoints, SignalOutcome, WaitpointName,
 };
 use leasehold_core::approval::{personal_key, voted_already};
 
@@ -17,17 +16,8 @@ impl Checked {
         (self.is_for_pages || self.caller.is_personal()) && !self.caller.is_anonymous()
     }
 
-    pub(super) async fn deliver_approval(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
-        if self.votes_in_person() { self.vote(args).await } else { self.engine().deliver_approval(args).await }
-    }
-
-    pub(super) async fn deliver_approval_signal(&self, args: DeliverApprovalSignal) -> EngineResult<SignalOutcome> {
-        if !self.votes_in_person() {
-            return self.engine().deliver_approval_signal(args).await;
-        }
-        let DeliverApprovalSignal { execution_id, lane_id, waitpoint_id, signal_id, signal_name, .. } = args;
-        let waitpoint = WaitpointName::Id(waitpoint_id);
-        self.vote(DeliverApproval::new(execution_id, lane_id, waitpoint, signal_id, signal_name, "")).await
+    pub(super) async fn deliver_approval_signal(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
+        if self.votes_in_person() { self.vote(args).await } else { self.engine().deliver_approval_signal(args).await }
     }
 
     /// Rejects a personal API key's signal to an approval. With the waitpoint's token, it could vote under any name.
@@ -80,6 +70,6 @@ impl Checked {
         args.source_identity = name.to_owned();
         // The key is derived from the name, which lets the partition count each person once.
         args.idempotency_key = personal_key(name);
-        self.engine().deliver_approval(args).await
+        self.engine().deliver_approval_signal(args).await
     }
 }

@@ -9,9 +9,9 @@ use crate::watch::Watch;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use leasehold_contract::{
-    CancelFlow, CancelFlowOutcome, CancelWait, Ending, EngineError, EngineResult, EventFeed, Feed, FollowExecution,
-    FollowFeed, LaneDescription, StreamFrames, Subscribe, SubscribeCompletion, SubscribeInstanceTags,
-    SubscribeLeaseHistory, SubscribeSignalDelivery, TailStream, WatchLane,
+    CancelFlow, CancelFlowOutcome, CancelWait, DescribeLane, Ending, EngineError, EngineResult, EventFeed, Feed,
+    FollowExecution, FollowFeed, LaneDescription, StreamFrames, Subscribe, SubscribeCompletion, SubscribeInstanceTags,
+    SubscribeLeaseHistory, SubscribeSignalDelivery, TailStream,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
@@ -95,8 +95,8 @@ impl Checked {
         self.check_still_own(id).await.map(|()| ending)
     }
 
-    pub(super) async fn watch_lane(&self, args: WatchLane) -> EngineResult<LaneDescription> {
-        self.watched(self.engine().watch_lane(args)).await
+    pub(super) async fn describe_lane(&self, args: DescribeLane) -> EngineResult<LaneDescription> {
+        self.watched(self.engine().describe_lane(args)).await
     }
 
     pub(super) async fn cancel_flow(&self, args: CancelFlow, wait: CancelWait) -> EngineResult<CancelFlowOutcome> {

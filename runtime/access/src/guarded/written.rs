@@ -102,8 +102,7 @@ guard! { c::Executions {
         = vec![];
     cancel_execution(args: CancelExecution) -> c::Cancelled = cancelling(&mut args);
     cancel(handle: &Handle, reason: String) -> c::Cancelled = unchecked_lease(handle);
-    replay_execution(args: c::ReplayExecution) -> c::Replayed = execution!(args.execution_id);
-    replay_execution_with_warnings(args: c::ReplayExecution) -> c::ReplayAnswer = execution!(args.execution_id);
+    replay_execution(args: c::ReplayExecution) -> c::ReplayAnswer = execution!(args.execution_id);
     change_priority(args: c::ChangePriority) -> c::Changed = vec![
         Execution(&mut args.execution_id),
         Name::Priority(args.new_priority),
@@ -185,11 +184,7 @@ guard! { c::Suspension {
     observe_signals(handle: &Handle) -> Vec<c::ResumeSignal> = unchecked_lease(handle);
     read_suspension(id: ExecutionId) -> Option<c::SuspensionView> = vec![Task(&mut id)];
     deliver_signal(args: c::DeliverSignal) -> c::SignalOutcome = execution!(args.execution_id);
-    deliver_approval_signal(args: c::DeliverApprovalSignal) -> c::SignalOutcome = {
-        let at = c::WaitpointName::Id(args.waitpoint_id);
-        voting(&mut args.execution_id, &args.signal_name, &args.source_identity, &at)
-    };
-    deliver_approval(args: c::DeliverApproval) -> c::SignalOutcome
+    deliver_approval_signal(args: c::DeliverApproval) -> c::SignalOutcome
         = voting(&mut args.execution_id, &args.signal_name, &args.source_identity, &args.waitpoint);
     resume_execution(args: c::ResumeExecution) -> c::Resumed = execution!(args.execution_id);
     read_waitpoint_token(partition: Partition, id: WaitpointId) -> Option<c::WaitpointTokenRead>
@@ -262,8 +257,8 @@ guard! { c::Operator {
 
 guard! { c::Work {
     poll_tasks(args: c::PollTasks) -> Vec<c::Task> = args.lanes.iter().cloned().map(Lane).collect();
-    poll_assignments(args: c::PollTasks) -> Vec<c::Assignment> = args.lanes.iter().cloned().map(Lane).collect();
-    poll_with_prefetch as poll_assignments(args: c::PollTasks, prefetch: u32) -> Vec<c::Assignment>
+    poll_assignments as poll_tasks(args: c::PollTasks) -> Vec<c::Assignment> = args.lanes.iter().cloned().map(Lane).collect();
+    poll_with_prefetch as poll_tasks(args: c::PollTasks, prefetch: u32) -> Vec<c::Assignment>
         = args.lanes.iter().cloned().map(Lane).collect();
     wait_result as get_execution_result(id: ExecutionId, max_wait: Duration) -> Option<c::Ending> = execution!(id);
     wait_terminal(id: ExecutionId, max_wait: Duration) -> Option<PublicState> = execution!(id);

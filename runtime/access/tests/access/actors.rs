@@ -25,7 +25,7 @@ async fn a_token_shows_the_listed_fields_of_one_actor_until_it_expires() {
     assert_eq!(drain(&mut states).await, [Ok(seen)]);
 
     let of_root = world.guard(&issue(&world.guard(ROOT).await, &["*"]).await.unwrap().text).await;
-    assert_eq!(of_root.read_actor(room.clone()).await, Ok(stored));
+    assert_eq!(of_root.read_actor(room.clone()).await.map(Into::into), Ok(stored));
     for other in
         [ReadActor::new("a:room", "2"), ReadActor::new("a:cart", &room.key), room.clone().in_namespace(namespace("b"))]
     {

@@ -161,7 +161,7 @@ async fn feeds_and_long_calls_end_five_seconds_after_the_last_read_of_a_revoked_
     let calls = [
         Call::PollAssignments(PollTasks { max_wait: minute, ..poll("a:video") }),
         Call::WaitTerminal(id(1), minute),
-        WatchLane::new(lane("a:mail"), Some(20_000)).into(),
+        DescribeLane::new(lane("a:mail"), Some(20_000)).into(),
         tail.into(),
     ];
     let mut waits = calls.map(|call| Box::pin(call.run(&a)));

@@ -2,6 +2,7 @@
 
 use crate::scopes::wait_for;
 use crate::world::*;
+use leasehold_contract::BulkFilter;
 use leasehold_contract::*;
 use leasehold_core::handle::{BackendTag, HandleKind};
 use leasehold_core::ids::{BulkId, WorkerId, WorkerInstanceId};
@@ -18,7 +19,7 @@ async fn a_foreign_id_gets_the_answer_that_the_engine_gives_for_an_unknown_one()
     b.submit_flow(flow(flow_id(0), "b", vec![create(id(1), "b", "b:mail")])).await.unwrap();
     let vote =
         DeliverApproval::new(id(1), lane("b:mail"), WaitpointName::Key("k".into()), Uuid::nil().into(), "yes", "");
-    assert_eq!(a.deliver_approval(vote.clone()).await, empty.engine.deliver_approval(vote).await);
+    assert_eq!(a.deliver_approval_signal(vote.clone()).await, empty.engine.deliver_approval_signal(vote).await);
     for call in [
         Call::ReadExecutionContext(id(1)),
         Call::ReadExecutionStatus(id(1)),
@@ -147,7 +148,7 @@ async fn a_bulk_job_reaches_only_its_namespace() {
     a.create_execution(create(id(1), "a", "a:mail")).await.unwrap();
     b.create_execution(create(id(2), "b", "b:mail")).await.unwrap();
     world.advance(10).await;
-    let empty = StartBulk::new(BulkAction::Cancel, SearchExecutions::default());
+    let empty = StartBulk::new(BulkAction::Cancel, BulkFilter::default());
     assert!(a.start_bulk(empty.clone()).await.unwrap_err().to_string().contains("at least one condition"));
     let (mut all, bulk_id) = (empty, BulkId::from(Uuid::from_u128(1)));
     (all.filter.state, all.bulk_id) = (Some("open".to_owned()), Some(bulk_id));

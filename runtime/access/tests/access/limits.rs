@@ -95,7 +95,7 @@ async fn a_key_reads_and_spends_only_its_limits_and_never_changes_their_terms() 
         [(OWN, id(1), "ok"), (OTHER, id(1), "limit_refused"), (OWN, id(2), "execution_not_found")]
     {
         let spend = RecordSpend::new(budget, id, BTreeMap::from([("tokens".to_owned(), 1)]));
-        assert_eq!(code(a.record_spend_with_warnings(spend.clone().into()).await), expected);
+        assert_eq!(code(a.record_spend(spend.clone().into()).await), expected);
         assert_eq!(code(a.record_spend(spend).await), expected);
     }
 }
@@ -108,9 +108,9 @@ async fn a_key_settles_and_repeats_only_what_its_namespace_has_sent() {
         |amount| ReportUsageAdmin { dedup_key: Some("call".to_owned()), ..ReportUsageAdmin::new(OWN, tokens(amount)) };
     world.engine.reserve_budget(ReserveBudget::new(OWN, "turn".to_owned(), tokens(100))).await.unwrap();
     a.reserve_budget(ReserveBudget::new(OWN, "turn".to_owned(), tokens(5))).await.unwrap();
-    a.settle_budget_with_warnings(SettleBudget::new(OWN, "turn".to_owned(), tokens(1)).into()).await.unwrap();
+    a.settle_budget(SettleBudget::new(OWN, "turn".to_owned(), tokens(1)).into()).await.unwrap();
     a.report_usage_admin(report(2)).await.unwrap();
-    a.report_usage_admin_with_warnings(report(2).into()).await.unwrap();
+    a.report_usage_admin(report(2).into()).await.unwrap();
     world.engine.report_usage_admin(report(40)).await.unwrap();
     let status = a.get_budget_status(GetBudgetStatus { budget_id: OWN }).await.unwrap();
     assert_eq!((status.reserved, status.usage), (tokens(100), tokens(43)));
@@ -143,7 +143,7 @@ async fn a_hook_is_judged_as_new_work() {
 #[tokio::test(start_paused = true)]
 async fn a_key_does_not_see_the_name_of_a_foreign_limit() {
     let (world, a) = limited().await;
-    world.engine.create_budget_with_warnings(CreateBudgetWithWarnings::named("secret")).await.unwrap();
+    world.engine.create_budget(CreateBudget::named("secret")).await.unwrap();
     let budget = BudgetId::named("secret");
     world.engine.stop_budget(StopBudget::new(budget)).await.unwrap();
     let args = with_policy(create(id(1), "a", "a:mail"), &format!(r#"{{"budget_ids":["{budget}"]}}"#));

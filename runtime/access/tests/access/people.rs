@@ -15,7 +15,7 @@ pub async fn vote(voter: &Guarded, at: &str, answer: &str) -> &'static str {
     let mut args =
         DeliverApproval::new(id(1), lane("a:mail"), WaitpointName::Key(at.to_owned()), signal_id, answer, at);
     args.source_identity = format!("head of {at}");
-    code(voter.deliver_approval(args).await)
+    code(voter.deliver_approval_signal(args).await)
 }
 
 async fn voters(world: &World) -> Vec<String> {

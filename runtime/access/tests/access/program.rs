@@ -145,9 +145,10 @@ impl Program {
             | Call::ListWorkers(ListWorkers { namespace, .. })
             | Call::FindExecution(FindExecution { namespace, .. })
             | Call::ListApprovals(ListApprovals { namespace, .. }) => self.maybe_namespace(namespace),
-            Call::SearchExecutions(filter) | Call::StartBulk(StartBulk { filter, .. }) => {
-                self.maybe_namespace(&mut filter.namespace);
-                filter.lane.iter_mut().for_each(|one| self.lane(one));
+            Call::SearchExecutions(SearchExecutions { namespace, lane, .. })
+            | Call::StartBulk(StartBulk { filter: BulkFilter { namespace, lane, .. }, .. }) => {
+                self.maybe_namespace(namespace);
+                lane.iter_mut().for_each(|one| self.lane(one));
             }
             Call::PutSchedule(args) => self.schedule(args),
             Call::DeclareSchedules(args) => args.schedules.iter_mut().for_each(|one| self.schedule(one)),
@@ -159,7 +160,7 @@ impl Program {
 /// Returns a call that the common programs lack, or seldom draw.
 fn further(dice: &Dice, execution_id: ExecutionId, fence: LeaseFence) -> Call {
     match dice.below(9) {
-        0 => FindExecutions::default().into(),
+        0 => SearchExecutions::default().into(),
         1 => Subscribe::after(EventCursor::START).into(),
         2 => ListWorkers::default().into(),
         3 => Call::ListRecentFlows(None, 100),
@@ -179,7 +180,7 @@ fn further(dice: &Dice, execution_id: ExecutionId, fence: LeaseFence) -> Call {
 pub async fn answer(engine: &dyn Engine, call: &Call) -> Option<(EngineResult<Reply>, String)> {
     let mut answer = unless_stuck(call.clone().run(engine)).await?;
     let text = match &mut answer {
-        Ok(Reply::SearchExecutions(page) | Reply::FindExecutions(page)) => format!("{:?}", page.items),
+        Ok(Reply::SearchExecutions(page)) => format!("{:?}", page.items),
         Ok(Reply::ListLanes(page)) => format!("{:?}", page.lanes),
         Ok(Reply::ListSchedules(page)) => format!("{:?}", page.items),
         Ok(Reply::ListWorkers(page)) => format!("{:?}", page.items),

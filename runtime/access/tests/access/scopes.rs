@@ -146,7 +146,7 @@ async fn a_person_votes_under_their_own_name_at_their_own_waitpoint_and_once() {
         let (waitpoint, signal_id) = (WaitpointName::Key(key.to_owned()), Uuid::from_u128(world.now().0 as u128));
         let mut args = DeliverApproval::new(id, lane("a:mail"), waitpoint, signal_id.into(), "approved", signal_id);
         args.source_identity = "somebody else".to_owned();
-        code(voter.deliver_approval(args).await)
+        code(voter.deliver_approval_signal(args).await)
     };
     let voters = async |id| {
         let signals = world.engine.read_suspension(id).await.unwrap().unwrap().signals;
@@ -172,12 +172,12 @@ async fn a_person_votes_under_their_own_name_at_their_own_waitpoint_and_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_audit_calls_a_replay_with_warnings_by_its_released_name() {
+async fn the_audit_calls_a_replay_by_its_name() {
     let world = World::new().await;
     let a = world.tenant("a").await;
     let replay = ReplayExecution::new(id(1));
-    assert_eq!(code(a.replay_execution_with_warnings(replay).await), "execution_not_found");
-    assert_eq!(code(a.replay_steps_with_warnings(ReplaySteps::new(id(1), 1)).await), "execution_not_found");
+    assert_eq!(code(a.replay_execution(replay).await), "execution_not_found");
+    assert_eq!(code(a.replay_steps(ReplaySteps::new(id(1), 1)).await), "execution_not_found");
     let audit = world.engine.list_audit(ListAudit::default()).await.unwrap().items;
     assert_eq!([&audit[0].call.operation, &audit[1].call.operation], ["replay_steps", "replay_execution"]);
 }

@@ -74,7 +74,7 @@ async fn mark(world: &World) -> (Vec<Call>, Held) {
         news.into(),
         Call::ObserveSignals(held.clone()),
         Call::PollAssignments(poll("a:beta")),
-        FindExecutions::default().into(),
+        SearchExecutions::default().into(),
         Subscribe::after(EventCursor::START).into(),
     ];
     for id in [id(1), id(2), id(3), child_id] {

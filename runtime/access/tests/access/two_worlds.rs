@@ -60,7 +60,7 @@ async fn records_of_b(world: &World, b: &Guarded) -> Vec<String> {
     calls
         .extend(b.list_recent_flows(None, 1000).await.unwrap().flows.iter().map(|one| Call::DescribeFlow(one.flow_id)));
     for lane_id in b.list_lanes(None, 1000).await.unwrap().lanes {
-        calls.push(DescribeLane { lane_id, limit: None }.into());
+        calls.push(DescribeLane { lane_id, limit: None, wait_ms: None }.into());
     }
     let actors = b.list_actors(ListActors::default()).await.unwrap().items;
     calls.extend(actors.into_iter().map(|actor| ReadActor::new(actor.name, actor.key).into()));
@@ -137,9 +137,9 @@ async fn run(seed: u64, coverage: &mut Coverage) -> Result<(), String> {
                 }
             }
         }
-        let mut search = FindExecutions::default();
+        let mut search = SearchExecutions::default();
         search.limit = Some(1000);
-        let executions = b.find_executions(search).await.unwrap().items;
+        let executions = b.search_executions(search).await.unwrap().items;
         let flows = b.list_recent_flows(None, 1000).await.unwrap().flows;
         let ids =
             executions.iter().map(|one| one.execution_id.uuid()).chain(flows.iter().map(|one| one.flow_id.as_uuid()));

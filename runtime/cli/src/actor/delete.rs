@@ -9,7 +9,7 @@ use crate::{output, progress};
 use clap::Args;
 use futures::future::join_all;
 use leasehold_contract::{
-    CancelExecution, CommandSource, DeleteActors, Executions, FenceTriple, FindExecutions, KeysChanged, Streams,
+    CancelExecution, CommandSource, DeleteActors, Executions, FenceTriple, KeysChanged, SearchExecutions, Streams,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::ADDRESS_TAG;
@@ -60,7 +60,7 @@ impl Delete {
     }
 
     /// Refuses what a deletion would refuse. Returns the search for the key's ended messages, and what would go.
-    async fn look(&self, server: &Server, target: &Target) -> Result<(FindExecutions, String), CliError> {
+    async fn look(&self, server: &Server, target: &Target) -> Result<(SearchExecutions, String), CliError> {
         let mailbox = server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, target))).await?;
         let address = format!("{}/{}", mailbox.name, mailbox.key);
         if mailbox.count > 0 && !self.cancel {
@@ -79,7 +79,7 @@ impl Delete {
             mailbox.reminders.len(),
             mailbox.count
         );
-        let mut search = FindExecutions::default();
+        let mut search = SearchExecutions::default();
         search.state = Some("ended".to_owned());
         search.tag = Some(format!("{ADDRESS_TAG}={address}"));
         search.namespace = Some(mailbox.namespace);

@@ -94,7 +94,7 @@ impl Edit {
             );
             return Err(invalid("--schema", format!("the workers of {name} write schema {declared}; {remedy}")));
         }
-        let mut stored = server.ask(server.engine.put_actor_with_warnings(args)).await?;
+        let mut stored = server.ask(server.engine.put_actor(args)).await?;
         if let Some((kept, declared)) = stored.schema.zip(declared).filter(|(kept, declared)| kept < declared) {
             stored.warnings.push(format!(
                 "the state keeps schema {kept}, and the workers will migrate it to {declared}; \

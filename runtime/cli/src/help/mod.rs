@@ -14,7 +14,7 @@ use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, Error};
 use examples::EXAMPLES;
-use leasehold_contract::FindExecutions;
+use leasehold_contract::SearchExecutions;
 use leasehold_operations::{Tier, named};
 use std::ffi::OsString;
 
@@ -213,7 +213,7 @@ fn is_listed(words: &str) -> bool {
 pub(crate) fn with_remedy(mut error: Error, word: Option<&str>) -> Error {
     if let (ErrorKind::UnknownArgument, Some("list")) = (error.kind(), word)
         && let Some(ContextValue::String(given)) = error.get(ContextKind::InvalidArg)
-        && arguments::<FindExecutions>(&[]).iter().any(|filter| filter.get_long() == given.strip_prefix("--"))
+        && arguments::<SearchExecutions>(&[]).iter().any(|filter| filter.get_long() == given.strip_prefix("--"))
     {
         let tip = StyledStr::from(format!("`list` has no filters; use `leasehold search {given} …`"));
         error.remove(ContextKind::SuggestedArg);

@@ -4,7 +4,7 @@ use super::{HttpEngine, handle_fields};
 use leasehold_contract::{
     CancelExecution, Cancelled, ChangePriority, Changed, CreateExecution, CreateOutcome, EngineError, EngineResult,
     Executions, ExpireExecution, ExpireOutcome, Handle, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayAnswer,
-    ReplayExecution, Replayed, SetExecutionTag, TagSet,
+    ReplayExecution, SetExecutionTag, TagSet,
 };
 use leasehold_core::envelope::{WAITS, for_older_node};
 use leasehold_core::ids::ExecutionId;
@@ -12,7 +12,7 @@ use leasehold_macros::async_impl;
 use leasehold_wire::{
     CancelExecutionAnswer, CancelExecutionRequest, ChangePriorityAnswer, ChangePriorityRequest, CreateExecutionAnswer,
     CreateExecutionRequest, CreateExecutionsAnswer, CreateExecutionsRequest, CreatedItem, ExpireExecutionRequest,
-    ProgressAnswer, ProgressRequest, ReplayExecutionRequest, ReplayWithWarningsAnswer, SetExecutionTagAnswer,
+    ProgressAnswer, ProgressRequest, ReplayExecutionAnswer, ReplayExecutionRequest, SetExecutionTagAnswer,
     SetExecutionTagRequest, TagAnswer,
 };
 
@@ -49,13 +49,9 @@ impl Executions for HttpEngine {
         self.call::<CancelExecutionAnswer>(call!(cancel, id).json(&request)).await.map(Into::into)
     }
 
-    async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<Replayed> {
-        self.replay_execution_with_warnings(args).await.map(Into::into)
-    }
-
-    async fn replay_execution_with_warnings(&self, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
+    async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
         let call = call!(replay_execution, args.execution_id).json(&ReplayExecutionRequest::from(args));
-        self.call::<ReplayWithWarningsAnswer>(call).await.map(Into::into)
+        self.call::<ReplayExecutionAnswer>(call).await.map(Into::into)
     }
 
     async fn change_priority(&self, args: ChangePriority) -> EngineResult<Changed> {

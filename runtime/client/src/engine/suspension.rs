@@ -2,10 +2,10 @@
 
 use super::{HttpEngine, handle_fields, is_key, partition_number};
 use leasehold_contract::{
-    CloseWaitpoint, CloseWaitpointOutcome, DeliverApproval, DeliverApprovalSignal, DeliverSignal, EngineResult,
-    ExpireSuspensionOutcome, FenceTriple, Handle, ListPendingWaitpoints, PartitionRotation, PendingWaitpoint,
-    PendingWaitpointPage, ResumeExecution, ResumeSignal, Resumed, RotateHmacSecret, SeedHmacSecret, SignalOutcome,
-    SuspendArgs, SuspendOutcome, SuspendedPage, Suspension, SuspensionView, WaitpointTokenRead,
+    CloseWaitpoint, CloseWaitpointOutcome, DeliverApproval, DeliverSignal, EngineResult, ExpireSuspensionOutcome,
+    FenceTriple, Handle, ListPendingWaitpoints, PartitionRotation, PendingWaitpoint, PendingWaitpointPage,
+    ResumeExecution, ResumeSignal, Resumed, RotateHmacSecret, SeedHmacSecret, SignalOutcome, SuspendArgs,
+    SuspendOutcome, SuspendedPage, Suspension, SuspensionView, WaitpointTokenRead,
 };
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
@@ -14,10 +14,10 @@ use leasehold_core::token::{Kids, Seeded};
 use leasehold_core::wait_lists::SuspendedCursor;
 use leasehold_macros::async_impl;
 use leasehold_wire::{
-    CloseWaitpointRequest, CreateWaitpointAnswer, CreateWaitpointRequest, DeliverApprovalRequest,
-    DeliverApprovalSignalRequest, DeliverSignalRequest, ExpireSuspensionAnswer, LeaseRequest,
-    ListPendingWaitpointsAnswer, ListPendingWaitpointsQuery, ListSuspendedAnswer, ListWaitpointHmacKidsQuery,
-    ObserveSignalsAnswer, PartitionPageQuery, ReadWaitpointTokenAnswer, ResumeExecutionAnswer, ResumeExecutionRequest,
+    CloseWaitpointRequest, CreateWaitpointAnswer, CreateWaitpointRequest, DeliverApprovalSignalRequest,
+    DeliverSignalRequest, ExpireSuspensionAnswer, LeaseRequest, ListPendingWaitpointsAnswer,
+    ListPendingWaitpointsQuery, ListSuspendedAnswer, ListWaitpointHmacKidsQuery, ObserveSignalsAnswer,
+    PartitionPageQuery, ReadWaitpointTokenAnswer, ResumeExecutionAnswer, ResumeExecutionRequest,
     RotateWaitpointHmacSecretAllAnswer, RotateWaitpointHmacSecretAllRequest, SeedWaitpointHmacSecretRequest,
     SuspendAnswer, SuspendRequest, SuspensionAnswer, read_suspended_cursor, suspended_cursor,
 };
@@ -73,16 +73,11 @@ impl Suspension for HttpEngine {
         self.call(call.json(&DeliverSignalRequest::try_from(args)?)).await
     }
 
-    async fn deliver_approval_signal(&self, args: DeliverApprovalSignal) -> EngineResult<SignalOutcome> {
-        let call = call!(deliver_approval_signal, args.execution_id).repeatable(args.signal_dedup_ttl_ms > 0);
-        self.call(call.json(&DeliverApprovalSignalRequest::from(args))).await
-    }
-
-    async fn deliver_approval(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
+    async fn deliver_approval_signal(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
         // By the time of a repeat, a key may name the waitpoint of the next suspension.
         let is_repeatable = args.signal_dedup_ttl_ms > 0 && args.waitpoint.id().is_some();
-        let call = call!(deliver_approval, args.execution_id).repeatable(is_repeatable);
-        self.call(call.json(&DeliverApprovalRequest::from(args))).await
+        let call = call!(deliver_approval_signal, args.execution_id).repeatable(is_repeatable);
+        self.call(call.json(&DeliverApprovalSignalRequest::from(args))).await
     }
 
     async fn resume_execution(&self, args: ResumeExecution) -> EngineResult<Resumed> {

@@ -1,4 +1,4 @@
-//! The arguments of `deliver_approval`.
+//! The arguments of `deliver_approval_signal`.
 
 use leasehold_core::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS, DeliverApprovalSignal};
 use leasehold_core::ids::{ExecutionId, LaneId, SignalId, WaitpointId};
@@ -25,7 +25,7 @@ impl WaitpointName {
     }
 }
 
-/// Arguments of `deliver_approval`. Refused as [`DeliverApprovalSignal`] says.
+/// Arguments of `deliver_approval_signal`. Refused as [`DeliverApprovalSignal`] says.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct DeliverApproval {
@@ -88,14 +88,18 @@ impl DeliverApproval {
     }
 }
 
-/// Fails with the waitpoint's name unless that is an id.
-impl TryFrom<DeliverApproval> for DeliverApprovalSignal {
-    type Error = WaitpointName;
-
-    fn try_from(args: DeliverApproval) -> Result<Self, WaitpointName> {
-        match args.waitpoint {
-            WaitpointName::Id(waitpoint_id) => Ok(args.into_signal(waitpoint_id)),
-            key @ WaitpointName::Key(_) => Err(key),
+impl From<DeliverApprovalSignal> for DeliverApproval {
+    fn from(signal: DeliverApprovalSignal) -> Self {
+        Self {
+            execution_id: signal.execution_id,
+            lane_id: signal.lane_id,
+            waitpoint: WaitpointName::Id(signal.waitpoint_id),
+            signal_id: signal.signal_id,
+            signal_name: signal.signal_name,
+            idempotency_key: signal.idempotency_suffix,
+            source_identity: signal.source_identity,
+            signal_dedup_ttl_ms: signal.signal_dedup_ttl_ms,
+            max_signals_per_execution: signal.max_signals_per_execution,
         }
     }
 }

@@ -185,12 +185,11 @@ use execution_rule::{ExecutionRule, HasOutcome};
 use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_rule};
 use leasehold_operations::{Class, Operation as Row, named};
 use limits::{
-    AdjustBudget, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, DefineBudget, DefineQuota, DeleteLimit,
-    ExpireRecords, FreeSlot, HoldBack, RecountLimit, ResetUsage, SpendBudget, StopLease, TakeGuard, TakeSlots,
-    TendLimit, WakeWaiters,
+    AdjustBudget, AdjustKey, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, CountAmounts, DefineBudget,
+    DefineQuota, DeleteLimit, EndReservations, ExpireRecords, FreeSlot, HoldBack, RecountLimit, RecountTotal,
+    ResetUsage, SetResetCalendar, SetTotal, SpendBudget, StopLease, StopLimit, TakeGuard, TakeKeySlots, TakeSlots,
+    TendLimit, TendTotal, TieLease, WakeWaiters,
 };
-use limits::{AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots, TieLease};
-use limits::{RecountTotal, SetTotal, TendTotal};
 use partition_rule::PartitionRule;
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
 
@@ -251,7 +250,7 @@ commands! {
         ResetUsage => Box<Budget>, "reset_budget", THREE;
         DefineQuota => limits::LimitOutcome, "create_quota_policy", THREE;
         AdjustQuota => Box<Quota>, "update_quota_policy", THREE;
-        SetTotal => bool, "update_quota_policy_with_total", SIX;
+        SetTotal => bool, "update_quota_policy", SIX;
         TendTotal => (), "tend_limit", SIX;
         RecountTotal => Option<bool>, "tend_limit", SIX;
         AdjustKey => Box<Quota>, "adjust_quota_key", FOUR;
@@ -262,7 +261,7 @@ commands! {
         EndReservations => (), "apply_effects", FOUR;
         StopLimit => (), "stop_limit", FOUR;
         NameLimit => (), "name_limit", FIVE;
-        SetResetCalendar => bool, "update_budget_with_calendar", FOUR;
+        SetResetCalendar => bool, "update_budget", FOUR;
         CheckBudget => Option<limits::Refusal>, "ask_limit", THREE;
         TakeSlots => Vec<limits::AdmissionResult>, "ask_limit", THREE;
         TakeKeySlots => Vec<limits::AdmissionResult>, "ask_limit", FIVE;

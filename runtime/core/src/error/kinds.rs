@@ -170,6 +170,7 @@ code_table! {
         "fence_required" FenceRequired "the call needs the fence of the current lease";
         "partial_fence_triple" PartialFenceTriple "a fence is given whole or not at all";
         beyond {
+            "server_too_old" ServerTooOld "the server is older than this SDK";
             "corruption" Corruption "a stored or encoded value cannot be read";
             "handle_from_other_backend" HandleFromOtherBackend "the handle was issued by another backend";
             "missing_token" MissingToken "the call needs the token of its waitpoint";

@@ -127,7 +127,7 @@ async fn stored(site: &Site) -> String {
     );
     let mut lanes = Vec::new();
     for lane in engine.read_stats(ReadStats::default()).await.unwrap().items {
-        let args = leasehold_contract::DescribeLane { lane_id: lane.lane_id.unwrap(), limit: None };
+        let args = leasehold_contract::DescribeLane { lane_id: lane.lane_id.unwrap(), limit: None, wait_ms: None };
         lanes.push(engine.describe_lane(args).await.unwrap());
     }
     let mut actors = Vec::new();

@@ -2,8 +2,8 @@
 
 use crate::site::Site;
 use leasehold_contract::{
-    Budgets, Bulk, BulkAction, Controls, CreateBudget, CreateQuotaPolicy, DescribeBulk, JsonText, PutActor, Quotas,
-    SearchExecutions, SetLaneState, StartBulk, Streams,
+    Budgets, Bulk, BulkAction, BulkFilter, Controls, CreateBudget, CreateQuotaPolicy, DescribeBulk, JsonText, PutActor,
+    Quotas, SetLaneState, StartBulk, Streams,
 };
 use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, Namespace, QuotaPolicyId};
 use leasehold_core::state::{LaneState, PublicState};
@@ -76,10 +76,10 @@ pub async fn fill(site: &Site, namespace: &str, word: &str) -> World {
     executions.push(site.submit(new("later", "media").delay(Duration::from_hours(24))).await);
 
     executions.push(site.submit(new("drop", "media")).await);
-    let filter = SearchExecutions {
+    let filter = BulkFilter {
         kind: Some(format!("drop {word}")),
         namespace: Some(namespace.parse().unwrap()),
-        ..SearchExecutions::default()
+        ..BulkFilter::default()
     };
     let mut job = StartBulk::new(BulkAction::Cancel, filter);
     job.reason = Some(word.to_owned());

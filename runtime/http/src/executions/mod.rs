@@ -8,7 +8,6 @@ pub(crate) mod promote_delayed;
 
 // Operations that share the route of another.
 pub(crate) use cancel_execution as cancel;
-pub(crate) use replay_execution_with_warnings as replay_execution;
 
 use crate::body::Body;
 use crate::error::Refusal;
@@ -21,7 +20,7 @@ use leasehold_core::command::{REASON_BYTES_MAX, fitted};
 use leasehold_core::envelope::WAITS;
 use leasehold_wire::{
     ChangePriorityAnswer, ChangePriorityRequest, ExpireExecutionAnswer, ExpireExecutionRequest, ProgressAnswer,
-    ProgressRequest, ReplayExecutionRequest, ReplayWithWarningsAnswer, SetExecutionTagAnswer, SetExecutionTagRequest,
+    ProgressRequest, ReplayExecutionAnswer, ReplayExecutionRequest, SetExecutionTagAnswer, SetExecutionTagRequest,
     TagAnswer,
 };
 
@@ -59,7 +58,7 @@ handlers! {
         -> Json<ProgressAnswer>;
 
     // Run a finished execution again.
-    replay_execution_with_warnings(Target(execution_id = body.execution_id), Body<ReplayExecutionRequest>(body))
+    replay_execution(Target(execution_id = body.execution_id), Body<ReplayExecutionRequest>(body))
         calls(ReplayExecution {
             execution_id,
             requested_by: body.requested_by,
@@ -67,7 +66,7 @@ handlers! {
             force: body.force,
             if_replays: body.if_replays,
         })
-        -> Json<ReplayWithWarningsAnswer>;
+        -> Json<ReplayExecutionAnswer>;
 
     // Set one tag of an execution.
     set_execution_tag(

@@ -4,7 +4,7 @@
 //! *handle*, the opaque value that the claim returned, or a *fence*, the *triple* of ids that identifies the lease.
 //! `Unstored` marks a response that contains a token, and which no cache may keep.
 
-pub(crate) mod deliver_approval;
+pub(crate) mod deliver_approval_signal;
 pub(crate) mod deliver_signal;
 pub(crate) mod list_suspended;
 pub(crate) mod read_waitpoint_token;
@@ -13,7 +13,6 @@ pub(crate) mod seed_waitpoint_hmac_secret;
 pub(crate) mod suspend;
 
 // Operations that share the route of another.
-pub(crate) use deliver_approval as deliver_approval_signal;
 pub(crate) use suspend as suspend_by_triple;
 
 use crate::answer::{Created, Unstored};

@@ -5,4 +5,3 @@ pub(crate) mod poll_tasks;
 pub(crate) mod wait_terminal;
 
 // An operation that shares the route of another.
-pub(crate) use poll_tasks as poll_assignments;

@@ -85,8 +85,8 @@ impl Endpoint {
         let signal_id = engine.env().entropy.uuid().into();
         let vote = DeliverApproval::new(id, LaneId::try_new(lane)?, waitpoint, signal_id, "approved", "operator");
         match &self.proxy {
-            Some(proxy) => proxy.deliver_approval(vote).await?,
-            None => engine.deliver_approval(vote).await?,
+            Some(proxy) => proxy.deliver_approval_signal(vote).await?,
+            None => engine.deliver_approval_signal(vote).await?,
         };
         Ok(())
     }

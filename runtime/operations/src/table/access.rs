@@ -21,38 +21,38 @@ macro_rules! rows_of_access {
                 /// Names the lanes that are already private to its namespace.
                 call create_api_key(CreateApiKey) -> ApiKeyIssued:
                     POST "/v1/api-keys" [
-                        needs(Admin, Server), issues_key, topic(access), added, grows, cli("api-key create")
+                        needs(Admin, Server), issues_key, topic(access), grows, cli("api-key create")
                     ];
                 /// List the API keys by name.
                 call list_api_keys(ListApiKeys) -> ApiKeyPage:
-                    GET "/v1/api-keys" [needs(Admin, Server), topic(access), added, cli("api-key list")];
+                    GET "/v1/api-keys" [needs(Admin, Server), topic(access), cli("api-key list")];
                 /// Show an API key, without its secret.
                 call get_api_key(GetApiKey) -> ApiKeyView:
-                    GET "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), added, cli("api-key show")];
+                    GET "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), cli("api-key show")];
                 /// Change the lanes, limits, ceilings, groups or expiry of an API key.
                 ///
                 /// The change reaches every node within five seconds. Existing work and schedules keep their limits.
                 call update_api_key(UpdateApiKey) -> ApiKeyView:
                     POST "/v1/api-keys/{key}/update" [
-                        needs(Admin, Server), topic(access), added, repeatable, cli("api-key update")
+                        needs(Admin, Server), topic(access), repeatable, cli("api-key update")
                     ];
                 /// Give an API key a new secret.
                 ///
                 /// The old secret works for another day. One from an earlier rotation ends at once.
                 call rotate_api_key(RotateApiKey) -> ApiKeyIssued:
                     POST "/v1/api-keys/{key}/rotate" [
-                        needs(Admin, Server), issues_key, topic(access), added, cli("api-key rotate")
+                        needs(Admin, Server), issues_key, topic(access), cli("api-key rotate")
                     ];
                 /// Delete an API key.
                 ///
                 /// Every node rejects the key within five seconds. The work and schedules created with it continue.
                 call revoke_api_key(RevokeApiKey) -> ApiKeyView:
-                    DELETE "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), added, cli("api-key revoke")];
+                    DELETE "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), cli("api-key revoke")];
                 /// List the audited calls, newest first.
                 ///
                 /// A page reads at most 10,000 entries. It may be short although more follow.
                 call list_audit(ListAudit) -> AuditPage:
-                    GET "/v1/audit" [needs(Admin, Server), topic(access), added, cli("audit")];
+                    GET "/v1/audit" [needs(Admin, Server), topic(access), cli("audit")];
             }
         }
     };

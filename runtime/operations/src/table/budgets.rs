@@ -17,32 +17,24 @@ macro_rules! rows_of_budgets {
                 /// Create a budget.
                 ///
                 /// An existing budget stays as it is. Attach it through `budget_ids` in the policy of an execution.
-                call create_budget_with_warnings(CreateBudgetWithWarnings) -> LimitAnswer:
+                call create_budget(CreateBudget) -> LimitAnswer:
                     POST "/v1/budgets" [
-                        needs(Operate, Server), extends(create_budget), grows, repeatable, cli("budget create")
-                    ];
-                /// Create a budget.
-                ///
-                /// An existing budget stays as it is. Attach it through `budget_ids` in the policy of an execution.
-                call create_budget(CreateBudget) -> LimitOutcome:
-                    POST "/v1/budgets" [needs(Operate, Server), grows, repeatable];
-                /// Change the limits of a budget.
-                call update_budget_with_calendar(UpdateBudgetWithCalendar) -> BudgetStatus:
-                    POST "/v1/budgets/{budget_id}/update" [
-                        needs(Operate, Server), extends(update_budget), repeatable, cli("budget update")
+                        needs(Operate, Server), grows, repeatable, cli("budget create")
                     ];
                 /// Change the limits of a budget.
                 call update_budget(UpdateBudget) -> BudgetStatus:
-                    POST "/v1/budgets/{budget_id}/update" [needs(Operate, Server), repeatable];
+                    POST "/v1/budgets/{budget_id}/update" [
+                        needs(Operate, Server), repeatable, cli("budget update")
+                    ];
                 /// Stop a budget, so that its executions cannot start or make reservations.
                 ///
                 /// Running executions continue, and their usage is still counted.
                 call stop_budget(StopBudget) -> BudgetStatus:
-                    POST "/v1/budgets/{budget_id}/stop" [needs(Operate, Server), added, repeatable, cli("budget stop")];
+                    POST "/v1/budgets/{budget_id}/stop" [needs(Operate, Server), repeatable, cli("budget stop")];
                 /// Resume a stopped budget.
                 call resume_budget(ResumeBudget) -> BudgetStatus:
                     POST "/v1/budgets/{budget_id}/resume" [
-                        needs(Operate, Server), added, repeatable, cli("budget resume")
+                        needs(Operate, Server), repeatable, cli("budget resume")
                     ];
                 /// Delete a budget and its usage.
                 ///
@@ -64,35 +56,22 @@ macro_rules! rows_of_budgets {
                 /// Record the usage of a running execution.
                 ///
                 /// Usage that would exceed a hard limit is not counted, and closes the budget to new claims.
-                call report_usage_with_warnings(ReportUsageWithWarnings) -> UsageAnswer:
+                call report_usage(ReportUsage) -> UsageAnswer:
                     POST "/v1/executions/{execution_id}/usage" [
-                        needs(Work, Limit), extends(report_usage), by_epoch, holder
+                        needs(Work, Limit), by_epoch, holder
                     ];
-                /// Record the usage of a running execution.
-                ///
-                /// Usage that would exceed a hard limit is not counted, and closes the budget to new claims.
-                call report_usage(ReportUsage) -> UsageOutcome:
-                    POST "/v1/executions/{execution_id}/usage" [needs(Work, Limit), by_epoch, holder];
                 /// Record usage that does not belong to an execution.
                 ///
                 /// Usage that would exceed a hard limit is not counted, and closes the budget to new claims.
-                call report_usage_admin_with_warnings(ReportUsageAdminWithWarnings) -> UsageAnswer:
+                call report_usage_admin(ReportUsageAdmin) -> UsageAnswer:
                     POST "/v1/budgets/{budget_id}/usage" [
-                        needs(Work, Limit), extends(report_usage_admin), holder, cli("budget report")
+                        needs(Work, Limit), holder, cli("budget report")
                     ];
-                /// Record usage that does not belong to an execution.
-                ///
-                /// Usage that would exceed a hard limit is not counted, and closes the budget to new claims.
-                call report_usage_admin(ReportUsageAdmin) -> UsageOutcome:
-                    POST "/v1/budgets/{budget_id}/usage" [needs(Work, Limit), holder];
                 /// Count the usage of an execution so that it can be released later.
-                call record_spend_with_warnings(RecordSpendWithWarnings) -> UsageAnswer:
+                call record_spend(RecordSpend) -> UsageAnswer:
                     POST "/v1/budgets/{budget_id}/spend" [
-                        needs(Work, Limit), extends(record_spend), by_epoch, holder, cli("budget spend")
+                        needs(Work, Limit), by_epoch, holder, cli("budget spend")
                     ];
-                /// Count the usage of an execution so that it can be released later.
-                call record_spend(RecordSpend) -> UsageOutcome:
-                    POST "/v1/budgets/{budget_id}/spend" [needs(Work, Limit), by_epoch, holder];
                 /// Subtract the recorded spending of an execution from a budget.
                 ///
                 /// Spending from before the last reset is not subtracted. The execution's reservations are released.
@@ -101,30 +80,19 @@ macro_rules! rows_of_budgets {
                 /// Reserve part of a budget before the exact cost is known.
                 ///
                 /// A reservation under a lease ends with that lease.
-                call reserve_budget_with_warnings(ReserveBudgetWithWarnings) -> UsageAnswer:
+                call reserve_budget(ReserveBudget) -> UsageAnswer:
                     POST "/v1/budgets/{budget_id}/reserve" [
-                        needs(Work, Limit), extends(reserve_budget), by_epoch, holder, repeatable,
+                        needs(Work, Limit), by_epoch, holder, repeatable,
                         cli("budget reserve")
                     ];
-                /// Reserve part of a budget before the exact cost is known.
-                ///
-                /// A reservation under a lease ends with that lease.
-                call reserve_budget(ReserveBudget) -> UsageOutcome:
-                    POST "/v1/budgets/{budget_id}/reserve" [needs(Work, Limit), by_epoch, holder, repeatable];
                 /// Replace a reservation with the amounts that were spent.
                 ///
                 /// Amounts that exceed a hard limit are counted up to that limit. They count even if the reservation
                 /// has ended.
-                call settle_budget_with_warnings(SettleBudgetWithWarnings) -> UsageAnswer:
+                call settle_budget(SettleBudget) -> UsageAnswer:
                     POST "/v1/budgets/{budget_id}/settle" [
-                        needs(Work, Limit), extends(settle_budget), by_epoch, holder, repeatable, cli("budget settle")
+                        needs(Work, Limit), by_epoch, holder, repeatable, cli("budget settle")
                     ];
-                /// Replace a reservation with the amounts that were spent.
-                ///
-                /// Amounts that exceed a hard limit are counted up to that limit. They count even if the reservation
-                /// has ended.
-                call settle_budget(SettleBudget) -> UsageOutcome:
-                    POST "/v1/budgets/{budget_id}/settle" [needs(Work, Limit), by_epoch, holder, repeatable];
                 /// Recount the reservations and waiters of a page of budgets.
                 call reconcile_budget_counters(ReconcileBudgetCounters) -> CountersReconciled:
                     POST "/v1/admin/reconcile-budgets" [needs(Admin, Server), repeatable, cli("budget reconcile")];

@@ -32,7 +32,7 @@ macro_rules! rows_of_bulk {
                 /// it is null. From then on no cancelled member runs.
                 call cancel_group(CancelGroup) -> GroupCancelled:
                     POST "/v1/groups/cancel" [
-                        needs(Submit, Filter), audited, topic(groups), added, in_namespace, repeatable,
+                        needs(Submit, Filter), audited, topic(groups), in_namespace, repeatable,
                         cli("cancel-all")
                     ];
             }

@@ -27,16 +27,12 @@ macro_rules! rows_of_controls {
             /// Unless `started` is set, the claim does not count. If the execution was cancelled or has expired,
             /// this call reports that the handler has stopped, so that undos can start.
             command give_back(GiveBack) -> GivenBack:
-                POST "/v1/executions/{execution_id}/give-back" [needs(Work, Lease), added, by_fence, holder];
+                POST "/v1/executions/{execution_id}/give-back" [needs(Work, Lease), by_fence, holder];
             /// Show a lane's state, its backlog, and the capabilities that the backlog needs.
             ///
             /// Counts up to 10,000 ready executions. With `wait_ms` it first waits until no work is open.
-            call watch_lane(WatchLane) -> LaneDescription:
-                GET "/v1/lanes/{lane_id}" [needs(Read, Lane), extends(describe_lane), cli("describe-lane")];
-            /// Show a lane without waiting for its work to end.
-            ///
-            /// Counts up to 10,000 executions. An unknown lane is empty.
-            call describe_lane(DescribeLane) -> LaneDescription: GET "/v1/lanes/{lane_id}" [needs(Read, Lane)];
+            call describe_lane(DescribeLane) -> LaneDescription:
+                GET "/v1/lanes/{lane_id}" [needs(Read, Lane), cli("describe-lane")];
             /// Pause, drain, disable or resume a lane.
             ///
             /// Returns once every partition has stored the state. Running attempts continue.
@@ -49,7 +45,7 @@ macro_rules! rows_of_controls {
             /// An execution's key is its policy's `fair_key`, or else its namespace.
             call set_lane_shares(SetLaneShares) -> LaneSharesSet:
                 PUT "/v1/lanes/{lane_id}/shares" [
-                    needs(Operate, Lane), added, holder, body_kib(512), repeatable, cli("lane fair")
+                    needs(Operate, Lane), holder, body_kib(512), repeatable, cli("lane fair")
                 ];
         }
     };

@@ -17,38 +17,28 @@ macro_rules! rows_of_quotas {
                 /// Create a quota policy.
                 ///
                 /// An existing one stays as it is. Attach it through `quota_policy_id` in the policy of an execution.
-                call create_quota_policy_with_warnings(CreateQuotaPolicyWithWarnings) -> LimitAnswer:
+                call create_quota_policy(CreateQuotaPolicy) -> LimitAnswer:
                     POST "/v1/quotas" [
-                        needs(Operate, Server), extends(create_quota_policy), grows, repeatable, cli("quota create")
-                    ];
-                /// Create a quota policy.
-                ///
-                /// An existing one stays as it is. Attach it through `quota_policy_id` in the policy of an execution.
-                call create_quota_policy(CreateQuotaPolicy) -> LimitOutcome:
-                    POST "/v1/quotas" [needs(Operate, Server), grows, repeatable];
-                /// Change the limits of a quota policy.
-                ///
-                /// Running executions continue.
-                call update_quota_policy_with_total(UpdateQuotaPolicyWithTotal) -> QuotaStatus:
-                    POST "/v1/quotas/{quota_policy_id}/update" [
-                        needs(Operate, Server), extends(update_quota_policy), repeatable, cli("quota update")
+                        needs(Operate, Server), grows, repeatable, cli("quota create")
                     ];
                 /// Change the limits of a quota policy.
                 ///
                 /// Running executions continue.
                 call update_quota_policy(UpdateQuotaPolicy) -> QuotaStatus:
-                    POST "/v1/quotas/{quota_policy_id}/update" [needs(Operate, Server), repeatable];
+                    POST "/v1/quotas/{quota_policy_id}/update" [
+                        needs(Operate, Server), repeatable, cli("quota update")
+                    ];
                 /// Stop a quota policy, so that its executions cannot start.
                 ///
                 /// Running executions continue.
                 call stop_quota_policy(StopQuotaPolicy) -> QuotaStatus:
                     POST "/v1/quotas/{quota_policy_id}/stop" [
-                        needs(Operate, Server), added, repeatable, cli("quota stop")
+                        needs(Operate, Server), repeatable, cli("quota stop")
                     ];
                 /// Resume a stopped quota policy.
                 call resume_quota_policy(ResumeQuotaPolicy) -> QuotaStatus:
                     POST "/v1/quotas/{quota_policy_id}/resume" [
-                        needs(Operate, Server), added, repeatable, cli("quota resume")
+                        needs(Operate, Server), repeatable, cli("quota resume")
                     ];
                 /// Delete a quota policy.
                 ///
@@ -67,22 +57,22 @@ macro_rules! rows_of_quotas {
                 ///
                 /// A key that was never used has the policy's limits and no load.
                 call read_quota_key(ReadQuotaKey) -> QuotaKeyStatus:
-                    GET "/v1/quotas/{quota_policy_id}/keys/{key}" [needs(Read, Server), added, cli("quota key show")];
+                    GET "/v1/quotas/{quota_policy_id}/keys/{key}" [needs(Read, Server), cli("quota key show")];
                 /// Give one key limits of its own.
                 ///
                 /// The key's other limits are unchanged. Running executions continue.
                 call set_quota_key(SetQuotaKey) -> QuotaKeyStatus:
                     PUT "/v1/quotas/{quota_policy_id}/keys/{key}" [
-                        needs(Operate, Server), added, repeatable, cli("quota key set")
+                        needs(Operate, Server), repeatable, cli("quota key set")
                     ];
                 /// Return one key to the limits of its quota policy.
                 call unset_quota_key(UnsetQuotaKey) -> QuotaKeyStatus:
                     DELETE "/v1/quotas/{quota_policy_id}/keys/{key}" [
-                        needs(Operate, Server), added, repeatable, cli("quota key unset")
+                        needs(Operate, Server), repeatable, cli("quota key unset")
                     ];
                 /// List the keys of a quota policy that are in use or have limits of their own.
                 call list_quota_keys(ListQuotaKeys) -> QuotaKeyPage:
-                    GET "/v1/quotas/{quota_policy_id}/keys" [needs(Read, Server), added, cli("quota key list")];
+                    GET "/v1/quotas/{quota_policy_id}/keys" [needs(Read, Server), cli("quota key list")];
                 /// Take a slot for an execution on behalf of an outside scheduler.
                 ///
                 /// The slot lasts for one window, and beyond it while the execution runs.

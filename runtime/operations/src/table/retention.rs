@@ -21,13 +21,10 @@ macro_rules! rows_of_retention {
                 ///
                 /// A limit that is left out no longer applies. Removal begins at once and cannot be undone.
                 /// A dry run counts what would go.
-                call set_retention_rule(SetRetentionRule) -> RetentionSettings:
-                    PUT "/v1/retention" [
-                        needs(Admin, Server), extends(set_retention), repeatable, cli("retention set")
-                    ];
-                /// Replace a rule by one with only an age and a count.
                 call set_retention(SetRetention) -> RetentionSettings:
-                    PUT "/v1/retention" [needs(Admin, Server), repeatable];
+                    PUT "/v1/retention" [
+                        needs(Admin, Server), repeatable, cli("retention set")
+                    ];
                 /// Set a flow's retention period, overriding the rules of its members' lanes.
                 call set_flow_retention(SetFlowRetention) -> FlowRetentionSet:
                     PUT "/v1/flows/{flow_id}/retention" [needs(Admin, Flow), repeatable, cli("retention flow")];
@@ -40,7 +37,7 @@ macro_rules! rows_of_retention {
                 /// that may have copies of the data.
                 call erase_executions(EraseExecutions) -> ExecutionsErased:
                     POST "/v1/erasures" [
-                        needs(Operate, Filter), topic(erase), added, in_namespace, repeatable, cli("erase")
+                        needs(Operate, Filter), topic(erase), in_namespace, repeatable, cli("erase")
                     ];
                 /// Show up to what time retention has removed work from an id's partition.
                 call read_removal_horizon(ReadRemovalHorizon) -> RemovalHorizon:

@@ -22,24 +22,24 @@ macro_rules! rows_of_schedules {
                 /// timing.
                 call put_schedule(PutSchedule) -> ScheduleAnswer:
                     PUT "/v1/schedules/{name}" [
-                        needs(Submit, New), declares, redacts, topic(schedules), added, in_namespace, verbatim,
+                        needs(Submit, New), declares, redacts, topic(schedules), in_namespace, verbatim,
                         body_kib(256),
                         grows, repeatable, cli("schedule set")
                     ];
                 /// Show a schedule with its next times and its last runs.
                 call get_schedule(GetSchedule) -> ScheduleAnswer:
                     GET "/v1/schedules/{name}" [
-                        needs(Read, Filter), redacts, topic(schedules), added, cli("schedule show")
+                        needs(Read, Filter), redacts, topic(schedules), cli("schedule show")
                     ];
                 /// List the schedules.
                 call list_schedules(ListSchedules) -> SchedulePage:
-                    GET "/v1/schedules" [needs(Read, Filter), topic(schedules), added, cli("schedule list")];
+                    GET "/v1/schedules" [needs(Read, Filter), topic(schedules), cli("schedule list")];
                 /// Delete a schedule.
                 ///
                 /// Existing runs continue. A declared schedule must first be removed from its owner's declaration.
                 call delete_schedule(DeleteSchedule) -> ScheduleAnswer:
                     DELETE "/v1/schedules/{name}" [
-                        needs(Submit, Filter), audited, redacts, topic(schedules), added, repeatable,
+                        needs(Submit, Filter), audited, redacts, topic(schedules), repeatable,
                         cli("schedule delete")
                     ];
                 /// Pause a schedule, and skip its runs until it is resumed.
@@ -47,13 +47,13 @@ macro_rules! rows_of_schedules {
                 /// Existing runs continue.
                 call pause_schedule(PauseSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/pause" [
-                        needs(Submit, Filter), audited, redacts, topic(schedules), added, in_namespace, repeatable,
+                        needs(Submit, Filter), audited, redacts, topic(schedules), in_namespace, repeatable,
                         cli("schedule pause")
                     ];
                 /// Resume a schedule after a pause, or after the clock has moved backwards.
                 call resume_schedule(ResumeSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/resume" [
-                        needs(Submit, Filter), audited, redacts, topic(schedules), added, in_namespace, repeatable,
+                        needs(Submit, Filter), audited, redacts, topic(schedules), in_namespace, repeatable,
                         cli("schedule resume")
                     ];
                 /// Create one run of a schedule now.
@@ -61,7 +61,7 @@ macro_rules! rows_of_schedules {
                 /// The run is created even if the schedule is paused or the previous run has not finished.
                 call trigger_schedule(TriggerSchedule) -> ScheduleTriggered:
                     POST "/v1/schedules/{name}/trigger" [
-                        needs(Submit, Filter), audited, topic(schedules), added, in_namespace, grows, touches_flow,
+                        needs(Submit, Filter), audited, topic(schedules), in_namespace, grows, touches_flow,
                         cli("schedule trigger")
                     ];
                 /// Create the missing runs of a schedule for a past period.
@@ -70,7 +70,7 @@ macro_rules! rows_of_schedules {
                 /// covers 1,000 scheduled times; call again from `next` for more.
                 call backfill_schedule(BackfillSchedule) -> ScheduleBackfilled:
                     POST "/v1/schedules/{name}/backfill" [
-                        needs(Submit, Filter), audited, topic(schedules), added, in_namespace, grows, touches_flow,
+                        needs(Submit, Filter), audited, topic(schedules), in_namespace, grows, touches_flow,
                         repeatable,
                         cli("schedule backfill")
                     ];
@@ -80,7 +80,7 @@ macro_rules! rows_of_schedules {
                 /// for three minutes.
                 call declare_schedules(DeclareSchedules) -> SchedulesDeclared:
                     PUT "/v1/schedule-sets/{owner}" [
-                        needs(Submit, New), declares, topic(schedules), added, in_namespace, verbatim, body_kib(2048),
+                        needs(Submit, New), declares, topic(schedules), in_namespace, verbatim, body_kib(2048),
                         grows,
                         repeatable, cli("schedule apply")
                     ];

@@ -18,10 +18,8 @@ macro_rules! rows_of_search {
                 ///
                 /// Ended executions are ordered by their end, all others by their creation.
                 /// A page reads at most 10,000 executions. It may be short although more follow.
-                call find_executions(FindExecutions) -> SearchPage:
-                    GET "/v1/search" [needs(Read, Filter), extends(search_executions), everyday, cli("search")];
-                /// Find executions by the conditions that a bulk job also takes.
-                call search_executions(SearchExecutions) -> SearchPage: GET "/v1/search" [needs(Read, Filter)];
+                call search_executions(SearchExecutions) -> SearchPage:
+                    GET "/v1/search" [needs(Read, Filter), everyday, cli("search")];
                 /// Explain why an execution is not running, and suggest commands that help.
                 call explain_execution(ExplainExecution) -> Explanation:
                     GET "/v1/executions/{execution_id}/explain" [
@@ -34,15 +32,15 @@ macro_rules! rows_of_search {
                 ///
                 /// It does not find one whose creator also chose the id.
                 call find_execution(FindExecution) -> FoundExecution:
-                    GET "/v1/search/by-key" [needs(Read, Filter), added, cli("find")];
+                    GET "/v1/search/by-key" [needs(Read, Filter), cli("find")];
                 /// Show the policy of an execution, its budgets and its quota, and the retries that it has used.
                 call read_execution_policy(ReadExecutionPolicy) -> ExecutionTerms:
-                    GET "/v1/executions/{execution_id}/policy" [needs(Read, Execution), added, cli("policy")];
+                    GET "/v1/executions/{execution_id}/policy" [needs(Read, Execution), cli("policy")];
                 /// List the events of one execution, oldest first.
                 ///
                 /// A page reads at most 10,000 entries of the log. It may be short although more follow.
                 call list_execution_events(ListExecutionEvents) -> ExecutionEvents:
-                    GET "/v1/executions/{execution_id}/events" [needs(Read, Execution), added, cli("history")];
+                    GET "/v1/executions/{execution_id}/events" [needs(Read, Execution), cli("history")];
             }
         }
     };

@@ -23,29 +23,29 @@ macro_rules! rows_of_stats {
                 ///
                 /// A restart empties the counts.
                 call read_throughput(ReadThroughput) -> ThroughputSeries:
-                    GET "/v1/stats/throughput" [needs(Read, Filter), added, cli("throughput")];
+                    GET "/v1/stats/throughput" [needs(Read, Filter), cli("throughput")];
                 /// List recent failures, grouped by error.
                 ///
                 /// A node keeps 200 groups for a day. A restart empties them.
                 call list_errors(ListErrors) -> ErrorPage:
-                    GET "/v1/errors" [needs(Read, Filter), added, everyday, cli("errors")];
+                    GET "/v1/errors" [needs(Read, Filter), everyday, cli("errors")];
                 /// Show the rates, failures and run times of each kind in the last hour.
                 ///
                 /// A restart empties the counts.
                 call list_kinds(ListKinds) -> KindPage: GET "/v1/stats/kinds" [
-                    needs(Read, Filter), added, cli("kinds")
+                    needs(Read, Filter), cli("kinds")
                 ];
                 /// List the problems that need attention, each with its fix.
                 ///
                 /// The overview, `doctor` and the alerts show the same list. It reads every partition.
                 call list_findings(ListFindings) -> FindingPage:
-                    GET "/v1/findings" [needs(Read, Filter), added, everyday, cli("findings")];
+                    GET "/v1/findings" [needs(Read, Filter), everyday, cli("findings")];
                 /// Show the nodes with their states and their partitions, as the answering node knows them.
                 call describe_cluster(DescribeCluster) -> ClusterDescription:
-                    GET "/v1/cluster" [needs(Read, Server), added, cli("nodes")];
+                    GET "/v1/cluster" [needs(Read, Server), cli("nodes")];
                 /// Show the supervision tree of all nodes, grouped by kind, with restarts and the last failure.
                 call describe_supervision(DescribeSupervision) -> SupervisionTree:
-                    GET "/v1/supervision" [needs(Read, Server), added, cli("supervision")];
+                    GET "/v1/supervision" [needs(Read, Server), cli("supervision")];
             }
         }
     };

@@ -19,7 +19,7 @@ macro_rules! rows_of_steps {
             /// A retry with the same `sequence` does not append again.
             call write_steps(WriteSteps) -> StepsWritten:
                 POST "/v1/executions/{execution_id}/steps" [
-                    needs(Work, Lease), and(Payloads), topic(steps), added, by_fence, verbatim, body_kib(32_768),
+                    needs(Work, Lease), and(Payloads), topic(steps), by_fence, verbatim, body_kib(32_768),
                     holder, repeatable, touches_flow
                 ];
             /// List the entries of an execution's journal, oldest first.
@@ -27,27 +27,22 @@ macro_rules! rows_of_steps {
             /// A page ends after 10,000 entries or about 4 MiB.
             call list_steps(ListSteps) -> StepPage:
                 GET "/v1/executions/{execution_id}/steps" [
-                    needs(Read, Execution), redacts, topic(steps), added, cli("steps")
+                    needs(Read, Execution), redacts, topic(steps), cli("steps")
                 ];
             /// Add a message to the journal of an execution that has not ended.
             ///
             /// A message with an `idempotency_key` may be repeated after an unknown outcome.
             call send_message(SendMessage) -> MessageSent:
                 POST "/v1/executions/{execution_id}/messages" [
-                    needs(Signal, Execution), topic(steps), added, verbatim, body_kib(256), grows, touches_flow,
+                    needs(Signal, Execution), topic(steps), verbatim, body_kib(256), grows, touches_flow,
                     cli("send")
                 ];
             /// Run a finished execution again from one of its steps.
             ///
             /// Earlier steps keep their results.
-            call replay_steps_with_warnings(ReplayStepsWithWarnings) -> ReplayAnswer:
+            call replay_steps(ReplaySteps) -> ReplayAnswer:
                 POST "/v1/executions/{execution_id}/steps/replay" [
-                    needs(Operate, Execution), released_name, topic(steps), extends(replay_steps), touches_flow
-                ];
-            /// Run an ended execution again from one of its steps, and return no warnings.
-            call replay_steps(ReplaySteps) -> Replayed:
-                POST "/v1/executions/{execution_id}/steps/replay" [
-                    needs(Operate, Execution), topic(steps), added, touches_flow
+                    needs(Operate, Execution), topic(steps), touches_flow
                 ];
         }
     };

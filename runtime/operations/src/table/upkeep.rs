@@ -23,12 +23,12 @@ macro_rules! rows_of_upkeep {
                 POST "/v1/admin/reconcile-flows" [needs(Admin, Server), repeatable];
             /// Check that each active schedule of a page has its timer, and set the missing ones.
             call reconcile_schedules(ReconcileSchedules) -> CountersReconciled:
-                POST "/v1/admin/reconcile-schedules" [needs(Admin, Server), added, repeatable];
+                POST "/v1/admin/reconcile-schedules" [needs(Admin, Server), repeatable];
             /// Compare the journals of a page of executions with their heads and their parents.
             ///
             /// It changes nothing. Repeat with `next` until it is absent.
             call check_journals(CheckJournals) -> IndexReconciled:
-                POST "/v1/admin/check-journals" [needs(Admin, Server), added, reads];
+                POST "/v1/admin/check-journals" [needs(Admin, Server), reads];
         }
     };
 }

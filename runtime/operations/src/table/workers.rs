@@ -37,18 +37,18 @@ macro_rules! rows_of_workers {
                 /// A worker repeats this every hour. A declaration is kept for 30 days after its last worker.
                 call declare_tasks(DeclareTasks) -> TasksDeclared:
                     POST "/v1/tasks" [
-                        needs(Work, Worker), topic(tasks), added, verbatim, body_kib(4096), grows, repeatable
+                        needs(Work, Worker), topic(tasks), verbatim, body_kib(4096), grows, repeatable
                     ];
                 /// List the declared tasks, with the number of live workers for each.
                 call list_tasks(ListTasks) -> TaskPage:
-                    GET "/v1/tasks" [needs(Read, Filter), topic(tasks), added, cli("tasks")];
+                    GET "/v1/tasks" [needs(Read, Filter), topic(tasks), cli("tasks")];
                 /// Return a task for which the worker has no handler.
                 ///
                 /// An undo, an execution with a journal, and a kind that its lane knows all wait for a handler.
                 /// Any other fails ten minutes after its first decline.
                 call decline_task(DeclineTask) -> TaskDeclined:
                     POST "/v1/executions/{execution_id}/decline" [
-                        needs(Work, Lease), topic(tasks), added, by_fence, holder, touches_flow
+                        needs(Work, Lease), topic(tasks), by_fence, holder, touches_flow
                     ];
             }
         }

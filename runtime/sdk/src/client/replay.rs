@@ -77,9 +77,9 @@ impl IntoFuture for Replay {
                 steps.requested_by = args.requested_by;
                 steps.force = args.force;
                 steps.if_replays = args.if_replays;
-                engine.replay_steps_with_warnings(steps).await?
+                engine.replay_steps(steps).await?
             } else {
-                engine.replay_execution_with_warnings(args).await?
+                engine.replay_execution(args).await?
             };
             Ok(super::warnings::replayed(answer))
         }

@@ -86,7 +86,7 @@ async fn vote(target: &dyn Target, id: ExecutionId, key: &str, by: &str, name: &
     let signal_id = target.entropy().uuid().into();
     let mut args = DeliverApproval::new(id, lane, waitpoint, signal_id, name, by);
     by.clone_into(&mut args.source_identity);
-    target.engine().deliver_approval(args).await
+    target.engine().deliver_approval_signal(args).await
 }
 
 impl Signal {

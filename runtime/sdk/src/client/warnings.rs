@@ -1,8 +1,8 @@
 //! Logs what an accepted call may have got wrong, such as a duplicate whose payload differs.
 //!
 //! The server also answers some mistakes with a warning instead of an error: an existing quota or budget that is
-//! created again with different values, and an unknown dimension. The clients log these. On `client.engine()`, the
-//! methods that end in `_with_warnings` return them.
+//! created again with different values, and an unknown dimension. The clients log these. The methods of
+//! `client.engine()` return them.
 
 use super::codec::recheck_payload;
 use super::draft::Draft;
@@ -23,7 +23,7 @@ pub(super) fn replayed(answer: ReplayAnswer) -> Replayed {
     for warning in &answer.warnings {
         tracing::warn!(execution = %answer.execution_id, warning, "a replay returned a warning");
     }
-    answer.into()
+    Replayed { execution_id: answer.execution_id, public_state: answer.public_state }
 }
 
 /// The parts of a submission that are kept while it is sent, to check the response for mistakes.

@@ -107,7 +107,7 @@ impl Shelf {
 
 impl Drop for Handover<'_> {
     fn drop(&mut self) {
-        let mut shelf = self.cache.shelf.shelf.lock();
+        let mut shelf = self.cache.shelf.lock();
         // A later run may have announced the same execution meanwhile. Its token must stay.
         if shelf.parking.get(&self.key) == Some(&self.done) {
             shelf.parking.remove(&self.key);

@@ -54,7 +54,7 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
     |draw, id| draw.looking(id),
     |draw, id| draw.bulk(id),
     |_, execution_id| leasehold_contract::ReleaseHold { execution_id }.into(),
-    |draw, id| leasehold_contract::DescribeLane { lane_id: draw.lane_of(id), limit: None }.into(),
+    |draw, id| leasehold_contract::DescribeLane { lane_id: draw.lane_of(id), limit: None, wait_ms: None }.into(),
     |draw, _| leasehold_contract::ReconcileIndex { dry_run: draw.dice.one_in(2), ..Default::default() }.into(),
     |draw, _| leasehold_contract::ReconcileFlowCounters { dry_run: draw.dice.one_in(2), ..Default::default() }.into(),
 ];

@@ -112,34 +112,25 @@ impl Chooser<'_> {
     }
 }
 
-/// Returns the form of a call that has warnings, a calendar or a total, if it has one.
+/// Adds a calendar or a total to a call that takes one.
 fn extended(call: Call, reset_cron: Option<&str>) -> Call {
     match call {
-        Call::CreateBudget(args) => {
-            let mut args = c::CreateBudgetWithWarnings::from(args);
+        Call::CreateBudget(mut args) => {
             args.reset_cron = reset_cron.map(str::to_owned);
             args.into()
         }
-        Call::UpdateBudget(args) => {
-            let mut args = c::UpdateBudgetWithCalendar::from(args);
+        Call::UpdateBudget(mut args) => {
             args.reset_cron = reset_cron.map(str::to_owned);
             args.into()
         }
-        Call::CreateQuotaPolicy(args) => {
-            let mut args = c::CreateQuotaPolicyWithWarnings::from(args);
+        Call::CreateQuotaPolicy(mut args) => {
             args.total_max_requests_per_window = reset_cron.map(|_| 2);
             args.into()
         }
-        Call::UpdateQuotaPolicy(args) => {
-            let mut args = c::UpdateQuotaPolicyWithTotal::from(args);
+        Call::UpdateQuotaPolicy(mut args) => {
             args.total_max_concurrent = args.max_concurrent.take();
             args.into()
         }
-        Call::ReportUsage(args) => Call::ReportUsageWithWarnings(args.into()),
-        Call::ReportUsageAdmin(args) => Call::ReportUsageAdminWithWarnings(args.into()),
-        Call::RecordSpend(args) => Call::RecordSpendWithWarnings(args.into()),
-        Call::ReserveBudget(args) => Call::ReserveBudgetWithWarnings(args.into()),
-        Call::SettleBudget(args) => Call::SettleBudgetWithWarnings(args.into()),
         other => other,
     }
 }

@@ -46,7 +46,7 @@ impl Chooser<'_> {
     pub(super) fn bulk(&self, id: ExecutionId) -> Call {
         let (bulk_id, action) =
             (uuid::Uuid::from_u128(self.dice.below(4).into()).into(), self.dice.pick(BulkAction::ALL));
-        let mut filter = self.filter(id, &["open,ended", "waiting,cancelled"]);
+        let mut filter = self.filter(id, &["open,ended", "waiting,cancelled"]).bulk_filter();
         if self.profile.batches != Batches::Any {
             // The targets of a turn race, and stores may differ in the winner.
             filter.limit = Some(1);

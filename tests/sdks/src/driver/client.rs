@@ -193,7 +193,7 @@ async fn vote(client: &RemoteClient, call: &Value, vote: &str) -> Result<(), Eng
     let (id, by) = (uuid::Uuid::new_v4(), member::<String>(call, "by"));
     let mut vote = DeliverApproval::new(member(call, "execution"), lane, waitpoint, id.into(), vote, id.to_string());
     vote.source_identity = by;
-    client.engine().deliver_approval(vote).await.map(drop)
+    client.engine().deliver_approval_signal(vote).await.map(drop)
 }
 
 /// Returns the frames of each attempt that has some, once the execution has ended.

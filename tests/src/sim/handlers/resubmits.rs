@@ -4,7 +4,7 @@
 
 use super::ledger::Ledger;
 use super::{Call, call};
-use leasehold_contract::{CreateQuotaPolicy, Quotas, UpdateQuotaPolicyWithTotal};
+use leasehold_contract::{CreateQuotaPolicy, Quotas, UpdateQuotaPolicy};
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_sdk::{Cancel, Client, Data, HandlerError, WorkerBuilder};
 use std::sync::Arc;
@@ -38,9 +38,9 @@ async fn sync(Data(ledger): Data<Arc<Ledger>>, cancel: Cancel) -> Result<(), Han
 pub fn calls() -> Vec<Call> {
     let create_quota = call(|engine| async move {
         engine.create_quota_policy(CreateQuotaPolicy { max_concurrent: 1, ..CreateQuotaPolicy::new(QUOTA) }).await?;
-        let mut total = UpdateQuotaPolicyWithTotal::new(QUOTA);
+        let mut total = UpdateQuotaPolicy::new(QUOTA);
         total.total_max_concurrent = Some(1);
-        engine.update_quota_policy_with_total(total).await.map(drop)
+        engine.update_quota_policy(total).await.map(drop)
     });
     let submit = |key: &'static str| {
         call(move |engine| async move {

@@ -7,9 +7,9 @@ use crate::sim::world::World;
 use leasehold_actors::EngineHandle;
 use leasehold_backend::Clock;
 use leasehold_contract::{
-    Budgets, Bulk, BulkAction, Controls, CreateBudget, CreateExecution, CreateQuotaPolicy, DeleteBudget, EngineResult,
-    Executions, FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, HoldExecution, Leases, Operator as _, Quotas, ReleaseHold,
-    ReplayFlow, ResetBudget, SearchExecutions, StartBulk, StopWork,
+    Budgets, Bulk, BulkAction, BulkFilter, Controls, CreateBudget, CreateExecution, CreateQuotaPolicy, DeleteBudget,
+    EngineResult, Executions, FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, HoldExecution, Leases, Operator as _,
+    Quotas, ReleaseHold, ReplayFlow, ResetBudget, StartBulk, StopWork,
 };
 use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, LaneId, Namespace, QuotaPolicyId};
 use leasehold_core::partition::PartitionConfig;
@@ -194,7 +194,7 @@ impl Order {
                     account.book().of(id).is_revoked |= action == BulkAction::Cancel;
                 }
                 let state = if action == BulkAction::Replay { "failed,skipped,cancelled" } else { "open" };
-                let filter = SearchExecutions { flow_id: Some(flow), state: Some(state.into()), ..Default::default() };
+                let filter = BulkFilter { flow_id: Some(flow), state: Some(state.into()), ..Default::default() };
                 let priority = (action == BulkAction::Priority).then_some(7);
                 engine.start_bulk(StartBulk { priority, ..StartBulk::new(action, filter) }).await?;
                 account.book().meet("bulk_job");

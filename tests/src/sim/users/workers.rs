@@ -101,7 +101,7 @@ impl Round {
             let sent = account.book().now();
             let spent = engine.report_usage(ReportUsage::new(BRAKE, id, held.lease_epoch, units(3))).await;
             account.trace(format_args!("{id} spends: {spent:?}"));
-            match spent {
+            match spent.map(|answer| answer.outcome) {
                 Ok(UsageOutcome::HardBreach { .. }) => account.book().breach(sent),
                 Ok(_) => {}
                 Err(_) => return,

@@ -161,7 +161,7 @@ enums! {
         SignalLimitExceeded, InvalidWaitpointKey, InvalidToken, WaitpointNotTokenBound, RetentionLimitExceeded,
         InvalidLeaseForSuspend, InvalidDependency, InvalidWaitpointForExecution, InvalidBlockingReason, InvalidOffset,
         Unauthorized, InvalidBudgetScope, BudgetOverrideNotAllowed, InvalidQuotaSpec, InvalidKid, InvalidSecretHex,
-        InvalidGraceMs, InvalidTagKey, InvalidFrameType, FenceRequired, PartialFenceTriple, Corruption,
+        InvalidGraceMs, InvalidTagKey, InvalidFrameType, FenceRequired, PartialFenceTriple, ServerTooOld, Corruption,
         HandleFromOtherBackend, MissingToken, TokenExpired, UnsafeReplay, HmacSecretNotInitialized,
     }
     ContentionKind {

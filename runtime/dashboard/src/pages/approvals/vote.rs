@@ -253,7 +253,7 @@ async fn deliver(cx: &Cx, execution_id: ExecutionId, key: &str, signal: &str) ->
     let lane = item.lane_id.clone();
     let mut vote = DeliverApproval::new(execution_id, lane, name, SignalId::new(), signal, cx.caller.name());
     cx.caller.name().clone_into(&mut vote.source_identity);
-    let outcome = cx.engine.deliver_approval(vote).await?;
+    let outcome = cx.engine.deliver_approval_signal(vote).await?;
 
     // The vote has been stored, so a failure of this read must not be reported as an error.
     let rest = match open(cx).await {

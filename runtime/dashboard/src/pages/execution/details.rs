@@ -4,7 +4,7 @@ use super::Subject;
 use super::rows::History;
 use crate::prelude::*;
 use bytes::Bytes;
-use leasehold_contract::{AttachedLimit, ExecutionTerms, FindExecutions, GetBudgetStatus};
+use leasehold_contract::{AttachedLimit, ExecutionTerms, GetBudgetStatus, SearchExecutions};
 use leasehold_core::hook::HOOK_TAG;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
@@ -52,8 +52,8 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
         None => None,
     };
 
-    let search = |set: &dyn Fn(&mut FindExecutions)| {
-        let mut filter = FindExecutions::default();
+    let search = |set: &dyn Fn(&mut SearchExecutions)| {
+        let mut filter = SearchExecutions::default();
         set(&mut filter);
         cx.links.search(&filter)
     };
@@ -146,7 +146,7 @@ fn retries(terms: &ExecutionTerms, history: &History) -> String {
 fn hook(cx: &Cx, subject: &Subject) -> Markup {
     let kind = subject.terms.as_ref().ok().and_then(|terms| terms.policy["after_failure"]["execution_kind"].as_str());
     let failed = subject.snapshot.tags.get(HOOK_TAG).and_then(|id| ExecutionId::parse(id).ok());
-    let mut hooks = FindExecutions::default();
+    let mut hooks = SearchExecutions::default();
     hooks.tag = Some(format!("{HOOK_TAG}={}", subject.id.plain()));
     html! {
         @if let Some(kind) = kind { dt { "After failure" } dd.wrap { a.link href=(cx.links.search(&hooks)) { (kind) } } }

@@ -7,7 +7,7 @@ use super::filter::{BULK_PARAMETERS, Filter, shown_error};
 use super::search::has_time;
 use crate::fields::refused;
 use crate::prelude::*;
-use leasehold_contract::{BulkAction, ListErrors, SearchExecutions, StartBulk};
+use leasehold_contract::{BulkAction, BulkFilter, ListErrors, StartBulk};
 use leasehold_core::search::IN_GROUP;
 use leasehold_core::time::Rfc3339;
 use tokio::time::Instant;
@@ -60,7 +60,7 @@ fn request(cx: &Cx) -> EngineResult<StartBulk> {
     {
         return Err(refused(&leasehold_input::shown(word), &"bulk jobs do not support this filter; remove it"));
     }
-    let mut filter = Filter::read(cx)?.search.search();
+    let mut filter = Filter::read(cx)?.search.bulk_filter();
     filter.state.get_or_insert_with(|| if action == BulkAction::Replay { "failed,expired" } else { "open" }.to_owned());
     Ok(StartBulk::new(action, filter))
 }
@@ -132,7 +132,7 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
 }
 
 /// Renders the pattern of the error group in the filter, if the nodes still know that group.
-async fn group(cx: &Cx, filter: &SearchExecutions) -> Markup {
+async fn group(cx: &Cx, filter: &BulkFilter) -> Markup {
     if !filter.error.as_ref().is_some_and(|error| error.starts_with(IN_GROUP)) {
         return html! {};
     }
@@ -152,7 +152,7 @@ async fn group(cx: &Cx, filter: &SearchExecutions) -> Markup {
 }
 
 /// Returns the filter as the names and values of CLI options.
-fn flags(filter: &SearchExecutions) -> Vec<(&'static str, String)> {
+fn flags(filter: &BulkFilter) -> Vec<(&'static str, String)> {
     let states = |list: &str| leasehold_core::search::Filter::parse_states(list).ok();
     let short = |list: &String| {
         ["open", "ended"].into_iter().find(|word| states(word) == states(list)).unwrap_or(list).to_owned()
@@ -172,7 +172,7 @@ fn flags(filter: &SearchExecutions) -> Vec<(&'static str, String)> {
 }
 
 /// Lists the conditions of a job.
-pub(in crate::pages) fn conditions(cx: &Cx, filter: &SearchExecutions) -> Markup {
+pub(in crate::pages) fn conditions(cx: &Cx, filter: &BulkFilter) -> Markup {
     html! {
         dl.facts {
             @for (name, value) in flags(filter) {
@@ -190,7 +190,7 @@ pub(in crate::pages) fn conditions(cx: &Cx, filter: &SearchExecutions) -> Markup
     }
 }
 
-fn command_line(action: BulkAction, filter: &SearchExecutions) -> String {
+fn command_line(action: BulkAction, filter: &BulkFilter) -> String {
     let words = |(name, value): (&str, String)| {
         // A value with a leading dash would be read as a flag.
         if value.starts_with('-') { vec![format!("--{name}={value}")] } else { vec![format!("--{name}"), value] }

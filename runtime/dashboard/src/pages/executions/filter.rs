@@ -3,7 +3,7 @@
 use crate::fields::refused;
 use crate::prelude::*;
 use jiff::civil::{DateTime, Time};
-use leasehold_contract::{FindExecutions, SearchExecutions};
+use leasehold_contract::{BulkFilter, SearchExecutions};
 use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
 use leasehold_core::search::{IGNORE_CASE, IN_GROUP};
 use leasehold_core::time::{Rfc3339, TimestampMs};
@@ -35,7 +35,7 @@ pub(super) const BULK_PARAMETERS: [&str; 10] =
 /// The conditions of a list.
 pub(super) struct Filter {
     /// The conditions that the engine checks.
-    pub search: FindExecutions,
+    pub search: SearchExecutions,
     /// Parts of the payload and of the id, in lower case. The page checks these itself.
     pub payload: Option<String>,
     pub id: Option<String>,
@@ -60,7 +60,7 @@ impl Filter {
         let exact = |name| query.raw(name).filter(|part| !part.trim().is_empty()).map(str::to_owned);
         let text = |name| query.get(name).map(str::to_owned);
         let time = |name| query.get(name).map(|text| instant(cx, name, text).map(Rfc3339)).transpose();
-        let search = SearchExecutions {
+        let search = BulkFilter {
             state: text("state"),
             lane: query.parse("lane")?,
             kind: exact("kind"),
@@ -75,7 +75,7 @@ impl Filter {
         };
         search.filter()?;
 
-        let mut search = FindExecutions::from(search);
+        let mut search = SearchExecutions::from(search);
         search.budget = query.read("budget", BudgetId::resolve)?;
         search.quota = query.read("quota", QuotaPolicyId::resolve)?;
         search.slot_of = query.read("slot_of", QuotaPolicyId::resolve)?;

@@ -2,7 +2,7 @@
 
 use super::filter::{repeated, split};
 use crate::prelude::*;
-use leasehold_contract::{FindExecution, FindExecutions, ListErrors, ListKinds, ReadStats};
+use leasehold_contract::{FindExecution, ListErrors, ListKinds, ReadStats, SearchExecutions};
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::search::{ANY_KEY, IGNORE_CASE};
 use std::collections::BTreeSet;
@@ -85,11 +85,11 @@ fn narrowed(list: Link, word: &str, value: &str) -> EngineResult<Link> {
 
 /// Returns true if the first page of a search finds the tag. If not, the empty list offers a longer search of the tags.
 async fn has_tag(cx: &Cx, tag: &str) -> EngineResult<bool> {
-    let mut args = FindExecutions::default();
+    let mut args = SearchExecutions::default();
     args.namespace = cx.namespace.clone();
     args.tag = Some(tag.to_owned());
     args.limit = Some(1);
-    match cx.engine.find_executions(args).await {
+    match cx.engine.search_executions(args).await {
         // The text cannot be a tag's value, or an older server needs the key.
         Err(error) if matches!(error.root(), EngineError::Validation { .. }) => Ok(false),
         found => Ok(!found?.items.is_empty()),

@@ -211,7 +211,7 @@ fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
     if filter.has_list() {
         return html! { small { "Bulk jobs support only one lane and one kind" } };
     }
-    let states = match filter.search.search().filter() {
+    let states = match filter.search.bulk_filter().filter() {
         _ if found.next.is_none() && filter.search.cursor.is_none() => found.rows.iter().map(|row| row.state).collect(),
         Ok(filter) if !filter.states.is_empty() => filter.states,
         _ => PublicState::ALL.to_vec(),

@@ -47,7 +47,7 @@ pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
         let mut args = filter.search.clone();
         args.cursor = found.next.take();
         args.limit = Some(limit as u32);
-        let mut page = cx.engine.find_executions(args).await?;
+        let mut page = cx.engine.search_executions(args).await?;
         found.next = page.next;
         found.examined += u64::from(page.examined);
 

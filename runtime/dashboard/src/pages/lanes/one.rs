@@ -21,7 +21,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let mut minutes = ReadThroughput::default();
     minutes.lane_id = Some(lane.clone());
     minutes.limit = Some(0);
-    let args = DescribeLane { lane_id: lane.clone(), limit: Some(READY_MAX) };
+    let args = DescribeLane { lane_id: lane.clone(), limit: Some(READY_MAX), wait_ms: None };
     let (series, about, listed) = futures::join!(
         cx.engine.read_throughput(minutes),
         Box::pin(cx.cached(lane.as_str(), SHARED_MS, async { cx.engine.describe_lane(args).await })),

@@ -5,8 +5,7 @@ use super::{Load, action, amount, ask_switch, is_changed, limited, number};
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{
-    QuotaStatus, ReadQuotaKey, ResumeQuotaPolicy, SetQuotaKey, StopQuotaPolicy, UnsetQuotaKey,
-    UpdateQuotaPolicyWithTotal,
+    QuotaStatus, ReadQuotaKey, ResumeQuotaPolicy, SetQuotaKey, StopQuotaPolicy, UnsetQuotaKey, UpdateQuotaPolicy,
 };
 use leasehold_core::ids::QuotaPolicyId;
 
@@ -101,7 +100,7 @@ fn changed(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
 }
 
 async fn update(cx: &Cx, id: QuotaPolicyId) -> EngineResult<&'static str> {
-    let mut args = UpdateQuotaPolicyWithTotal::new(id);
+    let mut args = UpdateQuotaPolicy::new(id);
     args.max_concurrent = changed(cx, "max_concurrent")?;
     args.max_requests_per_window = changed(cx, "max_requests_per_window")?;
     args.window_seconds = changed(cx, "window_seconds")?;
@@ -120,7 +119,7 @@ async fn update(cx: &Cx, id: QuotaPolicyId) -> EngineResult<&'static str> {
     if [own, total] == [[None; 3]; 2] {
         return Ok(UNCHANGED);
     }
-    cx.engine.update_quota_policy_with_total(args).await?;
+    cx.engine.update_quota_policy(args).await?;
     Ok("Changed the limits of the quota.")
 }
 

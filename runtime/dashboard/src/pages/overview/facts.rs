@@ -210,7 +210,7 @@ pub(crate) fn lane(stats: LaneStats, workers: Option<&WorkerPage>, found: &[Find
 
 /// Leaves the state unknown if it cannot be read.
 pub(crate) async fn read_state(cx: &Cx, lane: &mut Lane) {
-    let args = DescribeLane { lane_id: lane.id.clone(), limit: Some(1) };
+    let args = DescribeLane { lane_id: lane.id.clone(), limit: Some(1), wait_ms: None };
     let read = async { cx.engine.describe_lane(args).await.map(|about| (about.state, about.fair)) };
     let about = cx.cached(lane.id.as_str(), SHARED_MS, read).await.ok().map(|about| *about);
     lane.state = about.map(|(state, _)| state);

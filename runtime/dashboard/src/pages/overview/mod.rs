@@ -8,7 +8,7 @@ pub(super) mod throughput;
 
 use crate::prelude::*;
 use facts::Facts;
-use leasehold_contract::{DescribeLane, FindExecutions};
+use leasehold_contract::{DescribeLane, SearchExecutions};
 use leasehold_core::ids::LaneId;
 use leasehold_core::time::Rfc3339;
 
@@ -38,13 +38,13 @@ async fn show(cx: &Cx) -> Answer {
 /// Redirects to the execution that has waited longest in a lane. Its page explains why it is waiting.
 async fn oldest(cx: &Cx) -> Answer {
     let lane_id: LaneId = cx.query.need("lane")?;
-    let mut waiting = FindExecutions::default();
+    let mut waiting = SearchExecutions::default();
     waiting.state = Some("waiting,resumable".to_owned());
     waiting.lane = Some(lane_id.clone());
     let list = cx.links.search(&waiting);
-    let lane = cx.engine.describe_lane(DescribeLane { lane_id, limit: None }).await?;
+    let lane = cx.engine.describe_lane(DescribeLane { lane_id, limit: None, wait_ms: None }).await?;
     waiting.until = lane.oldest_ready_at.map(|at| Rfc3339(at.0.plus(1)));
     waiting.limit = Some(1);
-    let found = cx.engine.find_executions(waiting).await?;
+    let found = cx.engine.search_executions(waiting).await?;
     Reply::go(found.items.first().map_or(list, |found| cx.links.execution(found.execution_id)))
 }

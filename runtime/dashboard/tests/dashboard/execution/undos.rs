@@ -206,7 +206,7 @@ async fn a_parent_and_its_replay_name_the_failed_undo_of_a_child() {
     unwound(&site, id).await.says(&format!("An undo of its descendant {} has failed", child.plain()));
     assert_eq!(site.engine.replay_execution(ReplayExecution::new(id)).await.unwrap_err().code(), "unsafe_replay");
     let replay = ReplayExecution { force: true, ..ReplayExecution::new(id) };
-    let warnings = site.engine.replay_execution_with_warnings(replay).await.unwrap().warnings;
+    let warnings = site.engine.replay_execution(replay).await.unwrap().warnings;
     assert!(warnings.concat().contains("the step \"room\" is not reversed"), "{warnings:?}");
 }
 

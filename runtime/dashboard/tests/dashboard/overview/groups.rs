@@ -2,7 +2,9 @@
 
 use crate::site::Site;
 use leasehold_backend::{Entropy, SeededEntropy};
-use leasehold_contract::{Bulk, BulkAction, DescribeBulk, ListErrors, Looking, SearchExecutions, StartBulk, Stats};
+use leasehold_contract::{
+    Bulk, BulkAction, BulkFilter, DescribeBulk, ListErrors, Looking, SearchExecutions, StartBulk, Stats,
+};
 use leasehold_core::ids::ExecutionId;
 use std::collections::BTreeSet;
 
@@ -38,10 +40,10 @@ async fn a_replay_of_drawn_errors_takes_what_was_counted_and_listed() {
             let class = failed.iter().find(|one| one.0 == group.execution_ids[0]).unwrap().1;
             let members = failed.iter().filter(|one| one.1 == class);
             assert_eq!(group.failed, members.clone().count() as u64, "{class:?}");
-            let filter = SearchExecutions { tag: (draw(2) == 0).then(|| "*=eu".to_owned()), ..group.search };
+            let filter = BulkFilter { tag: (draw(2) == 0).then(|| "*=eu".to_owned()), ..group.search };
             let wanted: BTreeSet<_> =
                 members.filter(|one| filter.tag.is_none() || one.2 == "eu").map(|one| one.0).collect();
-            assert_eq!(found(&site, filter.clone()).await, wanted, "{class:?}");
+            assert_eq!(found(&site, filter.clone().into()).await, wanted, "{class:?}");
             let order = StartBulk::new(BulkAction::Replay, filter);
             let preview = site.engine.start_bulk(StartBulk { dry_run: true, ..order.clone() }).await.unwrap();
             assert_eq!(preview.matched, wanted.len() as u64);

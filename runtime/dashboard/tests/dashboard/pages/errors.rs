@@ -4,7 +4,7 @@ use super::{MARKUP, click};
 use crate::site::{Seen, Site, Visitor, eventually};
 use axum::http::StatusCode;
 use futures::future::join_all;
-use leasehold_contract::{Bulk, BulkAction, DescribeBulk, SearchExecutions, StartBulk};
+use leasehold_contract::{Bulk, BulkAction, BulkFilter, DescribeBulk, StartBulk};
 use leasehold_core::state::PublicState;
 use leasehold_sdk::{Child, HandlerError, Steps};
 use std::time::Duration;
@@ -92,7 +92,7 @@ async fn a_replay_of_children_is_refused_with_the_way_to_their_parents() {
     let question = root.get("/matches/replay?kind=pack").await;
     question.says("Nothing to replay").says("To replay a child, replay its parent");
 
-    let filter = SearchExecutions { kind: Some("pack".into()), state: Some("failed".into()), ..Default::default() };
+    let filter = BulkFilter { kind: Some("pack".into()), state: Some("failed".into()), ..Default::default() };
     let id = site.engine.start_bulk(StartBulk::new(BulkAction::Replay, filter)).await.unwrap().bulk_id;
     let job = ended(&root, &root.get(&format!("/bulk/{id}")).await).await;
     job.says("Done, with rejections").says("Replay the parents").says("invalid_input 1");
@@ -106,7 +106,7 @@ async fn a_stopped_job_leaves_the_other_matches_alone() {
     let site = Site::new().await;
     let root = site.root().await;
     join_all((0..1000).map(|_| site.submit(site.client.submit("drop", "")))).await;
-    let filter = SearchExecutions { kind: Some("drop".to_owned()), ..SearchExecutions::default() };
+    let filter = BulkFilter { kind: Some("drop".to_owned()), ..BulkFilter::default() };
     let id = site.engine.start_bulk(StartBulk::new(BulkAction::Cancel, filter)).await.unwrap().bulk_id;
     let question = click(&root, &root.get(&format!("/bulk/{id}")).await, "Stop").await;
     let job = root.confirm(question.says("Stop the cancel job that started at 22:13?"), &[]).await;

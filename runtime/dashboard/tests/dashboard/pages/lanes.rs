@@ -8,7 +8,11 @@ use leasehold_core::state::{LaneState, PublicState};
 use std::time::Duration;
 
 async fn state(site: &Site, lane: &str) -> LaneState {
-    site.engine.describe_lane(DescribeLane { lane_id: lane.parse().unwrap(), limit: None }).await.unwrap().state
+    site.engine
+        .describe_lane(DescribeLane { lane_id: lane.parse().unwrap(), limit: None, wait_ms: None })
+        .await
+        .unwrap()
+        .state
 }
 
 #[tokio::test]

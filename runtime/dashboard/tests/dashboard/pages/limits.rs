@@ -179,10 +179,10 @@ async fn lanes_show_the_work_that_a_spent_budget_or_an_operator_stops() {
 
 #[tokio::test]
 async fn limits_are_shown_by_their_names() {
-    use leasehold_contract::{CreateBudgetWithWarnings, CreateQuotaPolicyWithWarnings};
+    use leasehold_contract::{CreateBudget, CreateQuotaPolicy};
     let site = Site::new().await;
-    site.engine.create_budget_with_warnings(CreateBudgetWithWarnings::named("<b>tokens")).await.unwrap();
-    site.engine.create_quota_policy_with_warnings(CreateQuotaPolicyWithWarnings::named("<b>mail")).await.unwrap();
+    site.engine.create_budget(CreateBudget::named("<b>tokens")).await.unwrap();
+    site.engine.create_quota_policy(CreateQuotaPolicy::named("<b>mail")).await.unwrap();
     let root = site.root().await;
     let list = root.get("/limits").await;
     click(&root, &list, "<b>tokens").await.says("Budget <b>tokens");

@@ -148,7 +148,7 @@ impl<'a> Shop<'a> {
                 let filter =
                     SearchExecutions { tag: Some("shop.issue=draft".to_owned()), ..SearchExecutions::default() };
                 let reason = Some("the draft was sent by mistake".to_owned());
-                client.bulk(StartBulk { reason, ..StartBulk::new(BulkAction::Cancel, filter) }).await?;
+                client.bulk(StartBulk { reason, ..StartBulk::new(BulkAction::Cancel, filter.bulk_filter()) }).await?;
             }
             33 => drop(work::catalog(&client, 12, 0, false).await?),
             25 => {
@@ -185,7 +185,7 @@ impl<'a> Shop<'a> {
         let (engine, waitpoint) = (self.node.engine(), WaitpointName::Key(approver.to_owned()));
         let signal_id = engine.env().entropy.uuid().into();
         engine
-            .deliver_approval(DeliverApproval::new(
+            .deliver_approval_signal(DeliverApproval::new(
                 id,
                 LaneId::new("payments"),
                 waitpoint,

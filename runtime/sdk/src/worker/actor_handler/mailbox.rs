@@ -5,9 +5,10 @@
 
 use super::receipt::Receipt;
 use leasehold_actors::fleet::HandlerOutcome;
+use parking_lot::Mutex;
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, ActorStatus, SupervisionEvent};
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock, Mutex, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
@@ -49,7 +50,7 @@ struct Mailbox {
 impl Mailbox {
     /// Returns the actor's tracking state, and starts monitoring the actor if no other task does.
     fn of(actor: &ActorCell) -> Arc<Self> {
-        let mut all = lock(&MAILBOXES);
+        let mut all = MAILBOXES.lock();
         all.get(&actor.get_id()).and_then(Weak::upgrade).unwrap_or_else(|| {
             let (crashed, has_crashed) = watch::channel(false);
             let (monitor, _) =
@@ -75,7 +76,7 @@ impl Drop for Mailbox {
         self.monitor.unmonitor(self.actor.clone());
         self.monitor.stop(None);
 
-        let mut all = lock(&MAILBOXES);
+        let mut all = MAILBOXES.lock();
         if all.get(&self.actor.get_id()).is_some_and(|mailbox| mailbox.strong_count() == 0) {
             all.remove(&self.actor.get_id());
         }

@@ -4,10 +4,11 @@
 //! the actor handles the message. So the message is sent under a private subscriber, whose span records that it was
 //! entered, and enters the sender's real span.
 
+use parking_lot::Mutex;
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 use tracing::{Dispatch, Event, Level, Metadata, Span, Subscriber};
 use tracing_core::callsite::DefaultCallsite;
 use tracing_core::span::{Attributes, Current, Id, Record};

@@ -66,7 +66,7 @@ async fn a_handler_that_lacks_only_reserved_room_runs_again_without_a_failure() 
 async fn a_put_lifts_the_limits_of_a_total_that_it_leaves_out() {
     let rig = Rig::start().await;
     for (cap, rate, stored) in [(Some(20), None, Some((20, 0))), (None, Some(9), Some((0, 9))), (None, None, None)] {
-        let mut quota = leasehold_contract::CreateQuotaPolicyWithWarnings::named("api");
+        let mut quota = leasehold_contract::CreateQuotaPolicy::named("api");
         quota.max_concurrent = 2;
         quota.total_max_concurrent = cap;
         quota.total_max_requests_per_window = rate;

@@ -74,8 +74,11 @@ async fn children_spread_and_they_and_schedules_take_a_fair_key() {
     rig.client.put_schedule(Schedule::every("s", second).submit("child", &()).lane("b").fair_key("k")).await.unwrap();
     rig.pass(second * 3).await;
     for (lane, is_fair) in [("a", true), ("b", true), ("default", false)] {
-        let described =
-            rig.engine.describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit: None }).await.unwrap();
+        let described = rig
+            .engine
+            .describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit: None, wait_ms: None })
+            .await
+            .unwrap();
         assert_eq!(described.fair, is_fair, "{lane}");
     }
 }

@@ -3,7 +3,7 @@
 use crate::engine::log::Log;
 use crate::engine::races::World;
 use crate::engine::rig::{Rig, limited, plain};
-use leasehold_contract::CreateQuotaPolicyWithWarnings;
+use leasehold_contract::CreateQuotaPolicy;
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
@@ -165,7 +165,7 @@ async fn a_task_that_arrives_after_its_start_deadline_never_starts() {
 #[tokio::test]
 async fn a_cancelled_handler_keeps_its_quota_slot_until_it_returns() {
     let (rig, world, worker) = World::start().await;
-    let mut quota = CreateQuotaPolicyWithWarnings::named("one");
+    let mut quota = CreateQuotaPolicy::named("one");
     quota.max_concurrent = 1;
     rig.client.put_quota(quota).await.unwrap();
     let sync = |world: Data<World>| async move {

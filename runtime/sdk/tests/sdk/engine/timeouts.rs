@@ -1,7 +1,7 @@
 //! Work that runs one at a time does so also around a timeout, for as long as its worker's grace.
 
 use crate::engine::races::World;
-use leasehold_contract::CreateQuotaPolicyWithWarnings;
+use leasehold_contract::CreateQuotaPolicy;
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_sdk::{Cancel, Data, HandlerError, Payload, Steps, Submission, TaskInfo, WorkerBuilder};
 use std::time::Duration;
@@ -22,7 +22,7 @@ async fn run(
     one_at_a_time: fn(Submission) -> Submission,
 ) -> (String, u64) {
     let (rig, world, worker) = World::start().await;
-    let mut quota = CreateQuotaPolicyWithWarnings::named("one");
+    let mut quota = CreateQuotaPolicy::named("one");
     quota.max_concurrent = 1;
     rig.client.put_quota(quota).await.unwrap();
     prepare(worker).start().await.unwrap();

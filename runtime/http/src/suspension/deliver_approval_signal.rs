@@ -13,16 +13,16 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use leasehold_contract::{DeliverApproval, WaitpointName};
 use leasehold_core::error::EngineError;
-use leasehold_wire::{DeliverApprovalRequest, DeliverSignalAnswer};
+use leasehold_wire::{DeliverApprovalSignalRequest, DeliverSignalAnswer};
 
 const ONE_NAME: &str = "waitpoint_id and waitpoint_key: give exactly one of them";
 
-impl Requested for DeliverApprovalRequest {}
+impl Requested for DeliverApprovalSignalRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<DeliverApprovalRequest>,
+    Body(request): Body<DeliverApprovalSignalRequest>,
 ) -> Result<Json<DeliverSignalAnswer>, Refusal> {
     let waitpoint = match (request.waitpoint_id, request.waitpoint_key) {
         (Some(id), None) => WaitpointName::Id(ids::parse("waitpoint_id", &id)?),
@@ -47,7 +47,7 @@ pub(crate) async fn handle(
     args.source_identity = request.source_identity;
     args.signal_dedup_ttl_ms = request.signal_dedup_ttl_ms.unwrap_or(args.signal_dedup_ttl_ms);
     args.max_signals_per_execution = request.max_signals_per_execution.unwrap_or(args.max_signals_per_execution);
-    Ok(Json(api.engine.deliver_approval(args).await?))
+    Ok(Json(api.engine.deliver_approval_signal(args).await?))
 }
 
 #[cfg(test)]
