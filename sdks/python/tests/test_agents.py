@@ -23,7 +23,7 @@ from test_docs import snippets
 
 from leasehold import ExecutionFailed, Permanent, StepFailed, Transcript, Wait, Worker
 from leasehold._worker.lease import Lease
-from leasehold.agents._calls import REJECTION
+from leasehold.agents._approvals import REJECTION
 from leasehold.agents._names import Names
 from leasehold.agents.openai_agents import DurableRunner
 from leasehold.agents.pydantic_ai import Durable

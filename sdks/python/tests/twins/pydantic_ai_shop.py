@@ -10,8 +10,7 @@ from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.providers.openai import OpenAIProvider
 
 from leasehold import Delay, Transient
-from leasehold.agents._calls import REJECTION
-from leasehold.agents.pydantic_ai import Durable
+from leasehold.agents.pydantic_ai import REJECTION, Durable
 
 
 class Amount(BaseModel):
