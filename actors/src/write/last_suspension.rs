@@ -36,7 +36,7 @@ pub(crate) fn cached(cache: &impl Source, execution: &Execution) -> Option<Suspe
     // The keys of the signals that the suspension has received.
     let keys = suspension.observed();
     // `pointer` is the worker's continuation metadata, which counts toward the size.
-    let mut room = BYTES_MAX.checked_sub(suspension.note().pointer.map_or(0, str::len))?;
+    let mut room = BYTES_MAX.checked_sub(suspension.note.pointer.as_deref().map_or(0, str::len))?;
     let signals = keys.iter().map(|key| {
         let WaitRecord::Signal(signal) = find(WaitKey::Signal(id, *key))? else { return None };
         let stored = match find(WaitKey::SignalBytes(id, *key)) {
@@ -74,7 +74,7 @@ pub(crate) fn view(suspension: &Suspension, keys: &[SignalKey], signals: Vec<Res
         requested_by: suspension.requested_by,
         created_at: suspension.created_at,
         timeout: suspension.timeout,
-        continuation_metadata_pointer: suspension.note().pointer.map(str::to_owned),
+        continuation_metadata_pointer: suspension.note.pointer.clone(),
         satisfied_at: suspension.satisfied_at,
         closed: suspension.closed.as_ref().map(|closed| ClosedView {
             at: closed.at,

@@ -55,7 +55,7 @@ impl From<EngineError> for CliError {
     fn from(error: EngineError) -> Self {
         // A refusal of access has its code as the context. The typed client has kept nothing else of the envelope.
         if let EngineError::Contextual { source, context } = &error
-            && let EngineError::Validation { kind, detail } = &**source
+            && let EngineError::Validation { kind, detail, .. } = &**source
             && !context.contains(' ')
         {
             let is_unknown = matches!(kind, ValidationKind::Unauthorized | ValidationKind::TokenExpired);
@@ -107,7 +107,7 @@ impl CliError {
                 let message = error.to_string();
                 // As the server puts it, so that it is the same wherever it was refused.
                 let name = match &**error {
-                    EngineError::Validation { kind, detail } => format!("{}: {detail}", kind.code()),
+                    EngineError::Validation { kind, detail, .. } => format!("{}: {detail}", kind.code()),
                     _ => message.clone(),
                 };
                 let mut envelope = json!({"error": name, "code": error.code(), "message": message});

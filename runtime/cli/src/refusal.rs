@@ -35,7 +35,7 @@ impl Refusal {
 
     /// Returns the refused field, if the refusal has this cause.
     pub(crate) fn field_with(&self, cause: RefusalCause) -> Option<String> {
-        self.fields().fault().filter(|fault| fault.cause == cause.as_str()).map(|fault| fault.field)
+        self.fields().fault.filter(|fault| fault.cause == cause.as_str()).map(|fault| fault.field)
     }
 
     /// The refusal for people.
@@ -151,9 +151,7 @@ impl ClientError {
     pub(crate) fn of_cause(url: &str, cause: Cause<'_>) -> Self {
         match cause {
             Cause::Unanswered(error) => Self::of_transport(url, error.clone()),
-            Cause::Refused(status, envelope) => {
-                Self::Refused(Box::new(Refusal { status, envelope: json!(envelope.map(Envelope::with_fault)) }))
-            }
+            Cause::Refused(status, envelope) => Self::Refused(Box::new(Refusal { status, envelope: json!(envelope) })),
         }
     }
 }

@@ -110,8 +110,9 @@ pub use leasehold_core::command::{
     RescheduleExecution, Rescheduled, ResumeExecution, Resumed, RevokeLease, RevokeOutcome, SetExecutionTag,
     SignalOutcome, TagSet, UnblockExecution, Unblocked,
 };
-pub use leasehold_core::error::{EngineError, RefusalCause};
+pub use leasehold_core::error::{EngineError, RefusalCause, RefusedField};
 pub use leasehold_core::handle::Handle;
+pub use leasehold_core::suspension::note::{Note, Notification};
 pub use leasehold_core::token::SecretHex;
 
 /// Result of an engine call.

@@ -71,7 +71,7 @@ impl Extension for ToldBy {
 
 /// Returns the error for a reader of an erased result, who must not mistake it for an empty one.
 pub fn result_erased(id: ExecutionId) -> EngineError {
-    RefusalCause::ResultErased.error(&[&id])
+    RefusalCause::ResultErased.of("execution_id").error(format!("the result of {id} was erased"))
 }
 
 /// Returns the uuid of the execution that a message starts with its tell number `index`.
@@ -221,7 +221,7 @@ impl Record {
             Self::Wait(WaitRecord::Waits(waits)) => {
                 let mut waits = Arc::clone(waits);
                 if let Some(suspension) = &mut Arc::make_mut(&mut waits).current {
-                    suspension.continuation_metadata_pointer = None;
+                    suspension.note = Arc::default();
                 }
                 Some(Self::Wait(WaitRecord::Waits(waits)))
             }

@@ -2,7 +2,7 @@
 //! once the execution has failed or expired and has settled, so an application can clean up or alert even if the
 //! handler has crashed. `Failure` is the hook's payload.
 
-use crate::error::{EngineError, ValidationKind};
+use crate::error::{EngineError, RefusedField, ValidationKind};
 use crate::ids::{ExecutionId, LaneId};
 use crate::record::{Execution, Extension, Extras, Tag};
 use crate::search::last_error;
@@ -59,7 +59,8 @@ pub(crate) fn refusal(cause: &dyn Display) -> EngineError {
 impl Hook {
     /// Parses a hook, and checks that it could be started.
     pub(crate) fn parse(given: &Value) -> Result<Self, EngineError> {
-        let hook = Self::deserialize(given).map_err(|error| refusal(&error))?;
+        let hook = Self::deserialize(given)
+            .map_err(|error| refusal(&error).refusing(RefusedField::unknown_to_serde(&error)))?;
         crate::text::document("policy.after_failure", &hook.stored().0)?;
         hook.check()?;
         Ok(hook)

@@ -16,7 +16,7 @@ use crate::pausing::DroppedWait;
 use crate::pool::Pool;
 use crate::retry::{Until, retry};
 use leasehold_contract::SuspendArgs;
-use leasehold_core::suspension::note::{Note, Notification};
+use leasehold_core::suspension::note::Notification;
 use std::convert::Infallible;
 
 impl HandlerContext {
@@ -66,8 +66,8 @@ pub(crate) fn frees_quota_slot(call: &SuspendArgs) -> bool {
 }
 
 /// Reads how far the notification has come, from the note that the SDK attaches to a `suspend` call.
-fn stage(call: &SuspendArgs) -> Option<Notification> {
-    Note::read(call.continuation_metadata_pointer.as_deref()).notification
+const fn stage(call: &SuspendArgs) -> Option<Notification> {
+    call.note.notification
 }
 
 /// Returns true if a closing call reports the notification as sent. The execution then really waits, so the run

@@ -20,6 +20,7 @@ use axum::{Extension, Json};
 use futures::TryStream;
 use futures::future::{BoxFuture, Either, select};
 use leasehold_contract as contract;
+use leasehold_core::error::RefusedField;
 use leasehold_operations::{Operation, named};
 use leasehold_wire::openapi::{Endpoint, NamespaceQuery};
 use leasehold_wire::{AddressQuery, SendToActorAnswer};
@@ -132,16 +133,17 @@ impl Given {
         match leasehold_input::known_fields(fields, "field", IGNORED) {
             Ok(Ok(args)) => Ok(args),
             Ok(Err(error)) => Err(invalid_field(&track.path(), &error)),
-            Err((_, unknown)) => Err(Refusal::invalid_input(unknown.to_string())),
+            Err(unknown) => Err(Refusal::invalid_input(unknown.message).refusing(unknown.refused.as_ref())),
         }
     }
 }
 
 fn invalid_field(path: &serde_path_to_error::Path, error: &serde_json::Error) -> Refusal {
-    match path.to_string().as_str() {
-        "." => Refusal::invalid_input(error.to_string()),
-        path => Refusal::invalid_input(format!("{path}: {error}")),
-    }
+    let detail = match path.to_string().as_str() {
+        "." => error.to_string(),
+        path => format!("{path}: {error}"),
+    };
+    Refusal::invalid_input(detail).refusing(RefusedField::unknown_to_serde(error).as_ref())
 }
 
 /// Returns the query of a `GET` or `DELETE`, or else the body, joined with the parameters of the path.

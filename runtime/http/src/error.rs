@@ -1,7 +1,7 @@
 //! Defines [`Refusal`], the error response of every route, and maps the engine's errors to it.
 //!
-//! A refusal has a `code`, which is the engine's own if it has one, and a `message` with the cause. `error` is an older
-//! field, in which several codes share a name. `kind` and `retryable` are present if a retry could make sense: on
+//! A refusal has a `code`, which is the engine's own if it has one, and a `message` with the cause. In `error`,
+//! several codes share a name. `kind` and `retryable` are present if a retry could make sense: on
 //! contention, 429 and 5xx.
 //!
 //! | Error | Status | `error` |
@@ -22,7 +22,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use leasehold_access::Denial;
 use leasehold_contract::EdgeSnapshot;
-use leasehold_core::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
+use leasehold_core::error::{ConflictKind, ContentionKind, EngineError, RefusedField, StateKind, ValidationKind};
 use leasehold_wire::{Details, Envelope, Facts, ItemError, Named};
 
 /// Why a request was not carried out, or why its outcome is unknown.
@@ -59,6 +59,12 @@ impl Refusal {
     /// Replaces the message. `error` stays.
     pub fn with_message(mut self, message: String) -> Self {
         self.0.envelope.message = Some(message);
+        self
+    }
+
+    /// Sets the refused field and the cause.
+    pub fn refusing(mut self, refused: Option<&RefusedField>) -> Self {
+        self.0.envelope.fault = refused.map(Into::into);
         self
     }
 
@@ -252,6 +258,7 @@ impl From<EngineError> for Refusal {
             retry_after_ms: error.retry_after_ms(),
             details,
             facts: Facts::of(&error),
+            fault: error.refused().map(Into::into),
             ..Envelope::default()
         };
 
@@ -298,7 +305,7 @@ const fn status(error: &EngineError) -> StatusCode {
 /// Returns the field `error`.
 fn name(error: &EngineError, status: StatusCode) -> String {
     match error {
-        EngineError::Validation { kind, detail } => {
+        EngineError::Validation { kind, detail, .. } => {
             let code = match kind {
                 ValidationKind::Corruption | ValidationKind::HandleFromOtherBackend => "validation_error",
                 other => other.code(),
@@ -375,7 +382,7 @@ impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let Inner { status, ref envelope, from_store } = *self.0;
         // A cached 404 would hide a token or a result that exists a moment later.
-        let mut response = (status, [(CACHE_CONTROL, "no-store")], Json(envelope.with_fault())).into_response();
+        let mut response = (status, [(CACHE_CONTROL, "no-store")], Json(envelope)).into_response();
         if let Some(ms) = envelope.retry_after_ms {
             // The header counts in whole seconds, and 0 would mean at once.
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(ms.div_ceil(1000).max(1)));

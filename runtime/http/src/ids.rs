@@ -117,7 +117,10 @@ impl Api {
         if partition < count {
             return Ok(());
         }
-        Err(RefusalCause::UnknownPartition.error(&[&field, &partition, &count]).into())
+        Err(RefusalCause::UnknownPartition
+            .of(field)
+            .error(format!("{field}: partition {partition}, below {count}"))
+            .into())
     }
 
     /// The lease id a claim names, or a new one.

@@ -16,7 +16,7 @@ pub(crate) struct Query<T>(pub T);
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Query<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let read = leasehold_input::known_fields(deserializer, "parameter", IGNORED);
-        read.map_err(|(_, unknown)| D::Error::custom(unknown))?.map(Self)
+        read.map_err(|unknown| D::Error::custom(unknown.message))?.map(Self)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::erased::{self, Reader};
 use crate::{fields, unknown};
+use leasehold_core::error::RefusedField;
 use serde::Deserialize;
 use std::fmt;
 
@@ -25,6 +26,8 @@ pub struct JsonError {
     pub column: usize,
     /// True if the text is not JSON at all.
     pub is_syntax: bool,
+    /// The field, if it was refused as unknown.
+    pub refused: Option<RefusedField>,
 }
 
 impl fmt::Display for JsonError {
@@ -54,6 +57,7 @@ impl JsonError {
             line,
             column,
             is_syntax: !error.is_data(),
+            refused: RefusedField::unknown_to_serde(error),
         }
     }
 }
@@ -101,7 +105,7 @@ fn read<'de>(json: &'de [u8], ignored: &[&str], reader: &mut Reader<'_, 'de>) ->
     match fields::check(&mut parser, "field", ignored, reader) {
         Ok(Ok(())) => parser.end().map_err(|error| JsonError::new("", &error)),
         Ok(Err(error)) => Err(locate(json, &error, reader)),
-        Err((path, error)) => Err(JsonError { path, message: error.0, line: 0, column: 0, is_syntax: false }),
+        Err(unknown) => Err(*unknown),
     }
 }
 

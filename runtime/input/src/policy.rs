@@ -46,7 +46,7 @@ pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
     match (ExecutionPolicy::from_json(&json), from_json_ignoring::<ExecutionPolicy>(&json, Extras::POLICY_MEMBERS)) {
         (Err(error @ EngineError::Validation { kind: ValidationKind::InvalidCapabilities, .. }), _)
         | (Err(error), Ok(_)) => Err(error),
-        (_, Err(error)) => Err(invalid(error)),
+        (_, Err(error)) => Err(invalid(&error).refusing(error.refused)),
         (Ok(_), Ok(_)) => Ok(json),
     }
 }
@@ -129,7 +129,9 @@ fn normalize_hook(value: &mut Value) -> Result<(), EngineError> {
     let own = object("after_failure", value)?.get_mut("policy");
     if let Some(own) = own.filter(|own| !own.is_null() && own["after_failure"].is_null()) {
         let checked = policy(own.to_string().as_bytes()).map_err(|error| match error {
-            EngineError::Validation { detail, .. } => invalid(format!("after_failure.policy: {detail}")),
+            EngineError::Validation { detail, refused, .. } => {
+                invalid(detail).refusing(refused.map(|refused| *refused)).at("after_failure.policy")
+            }
             other => other,
         })?;
         *own = serde_json::from_slice(&checked).map_err(invalid)?;

@@ -5,15 +5,16 @@ use crate::flow_reads::EdgeView;
 use crate::values::Named;
 use leasehold_contract::EngineError;
 use leasehold_core::error::{
-    BackendErrorKind, BugKind, ConflictKind, ContentionKind, Entity, NotActive, RefusalCause, StateKind, ValidationKind,
+    BackendErrorKind, BugKind, ConflictKind, ContentionKind, Entity, NotActive, RefusalCause, RefusedField, StateKind,
+    ValidationKind,
 };
 use leasehold_core::record::flow::Edge;
 use leasehold_core::wire::intern;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// An error response. Check `code` in your program, and show `message` to people.
-// `code` and `message` are optional here, because older servers and proxies leave them out.
+// `code` and `message` are optional here, because a proxy may answer without them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Envelope {
     /// The name of the error, sometimes with its detail. Several codes may share a name.
@@ -50,11 +51,14 @@ pub struct Envelope {
     /// The values that the message names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub facts: Option<Facts>,
+    /// The refused field and the exact cause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub fault: Option<Fault>,
 }
 
 /// The exact cause of an `invalid_input` or `invalid_policy_json` error, also for one item of a bulk request. Match on
 /// it instead of the message.
-// `Envelope` is released and gains no field, so the server writes this beside its members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct Fault {
@@ -62,6 +66,12 @@ pub struct Fault {
     pub cause: String,
     /// The name of the refused field.
     pub field: String,
+}
+
+impl From<&RefusedField> for Fault {
+    fn from(refused: &RefusedField) -> Self {
+        Self { cause: refused.cause.as_str().to_owned(), field: refused.field.clone() }
+    }
 }
 
 /// Details that let a caller tell a retry of its own call from another caller's call.
@@ -85,7 +95,7 @@ pub enum Details {
 /// The values in an error's message, as structured fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Facts {
-    /// The operation, pool, store, key or flow that the error names.
+    /// The operation, pool, store, key, flow, execution or time that the error names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
     /// The limit, elapsed milliseconds, partition or slot that the error names.
@@ -124,13 +134,13 @@ impl Facts {
                 Self { cursor: Some(cursor.clone().into()), ..Self::default() }
             }
             EngineError::PartitionUnavailable { partition, .. } => numbered((*partition).into()),
+            EngineError::Validation { refused, .. } => named(refused.as_ref()?.value.as_ref()?, None),
             EngineError::Contextual { source, context } => {
                 let mut facts = Self::of(source).unwrap_or_default();
                 facts.contexts.push(context.clone());
                 facts
             }
             EngineError::NotFound { .. }
-            | EngineError::Validation { .. }
             | EngineError::Contention { .. }
             | EngineError::Conflict { .. }
             | EngineError::State { .. }
@@ -150,51 +160,33 @@ impl Envelope {
     pub fn into_error(mut self, status: u16, op: &'static str) -> EngineError {
         let facts = self.facts.take().unwrap_or_default();
         let root = self.of_engine(status, op, &facts).unwrap_or_else(|| self.of_status(status, op));
+        let root = root.refusing(self.refused(&facts));
         facts
             .contexts
             .into_iter()
             .fold(root, |source, context| EngineError::Contextual { source: Box::new(source), context })
     }
 
-    /// Returns the member `fault`. It also finds that of an older server, which sends none and may send no code.
-    pub fn fault(&self) -> Option<Fault> {
-        let is_input = matches!(self.code.as_deref(), None | Some("invalid_input" | "invalid_policy_json"));
-        let reading = is_input.then(|| RefusalCause::read(self.text()))??;
-        Some(Fault { cause: reading.cause.as_str().to_owned(), field: reading.field.to_owned() })
-    }
-
-    /// Returns it as the server sends it, with its [`Self::fault`].
-    #[doc(hidden)]
-    pub fn with_fault(&self) -> impl Serialize {
-        #[derive(Serialize)]
-        struct Sent<'a> {
-            #[serde(flatten)]
-            envelope: &'a Envelope,
-            #[serde(skip_serializing_if = "Option::is_none")]
-            fault: Option<Fault>,
-        }
-        Sent { envelope: self, fault: self.fault() }
-    }
-
-    fn serialize_with_fault<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.with_fault().serialize(serializer)
+    /// Returns the refused field, unless its cause is newer than this client.
+    fn refused(&self, facts: &Facts) -> Option<RefusedField> {
+        let Fault { cause, field } = self.fault.as_ref()?;
+        let mut refused = serde_json::from_value::<RefusalCause>(cause.as_str().into()).ok()?.of(field);
+        refused.value.clone_from(&facts.subject);
+        Some(refused)
     }
 
     fn text(&self) -> &str {
         self.message.as_deref().unwrap_or(&self.error)
     }
 
-    /// Returns the detail of a message of the form `meaning: detail`. An older server puts the code first.
-    fn detail<'a>(&'a self, code: &str, meaning: &str) -> &'a str {
-        let without = |text: &'a str, label| {
-            text.strip_prefix(label).map_or(text, |rest| rest.strip_prefix(": ").unwrap_or(rest))
-        };
-        without(without(self.text(), code), meaning)
+    /// Returns the detail of a message of the form `meaning: detail`.
+    fn detail(&self, meaning: &str) -> &str {
+        let text = self.text();
+        text.strip_prefix(meaning).map_or(text, |rest| rest.strip_prefix(": ").unwrap_or(rest))
     }
 
     /// Rebuilds the engine's error from the code and the facts. Returns `None` for any other error.
     fn of_engine(&self, status: u16, op: &'static str, facts: &Facts) -> Option<EngineError> {
-        // An older server sends no facts. Its errors keep their code and class.
         let subject = |otherwise| facts.subject.as_deref().map_or(otherwise, intern);
         let number = facts.number.unwrap_or(0);
         let retry_after_ms = self.retry_after_ms;
@@ -250,22 +242,16 @@ impl Envelope {
             // `waitpoint_not_found` is also a kind of contention; the status tells them apart.
             (code, _) if status == 404 => EngineError::not_found(Entity::from_code(code)?),
             (code, _) => ValidationKind::from_code(code)
-                .map(|kind| EngineError::validation(kind, self.detail(code, kind.meaning())))
+                .map(|kind| EngineError::validation(kind, self.detail(kind.meaning())))
                 .or_else(|| StateKind::from_code(code).map(Into::into))
                 .or_else(|| ContentionKind::from_code(code).map(Into::into))
                 .or_else(|| ConflictKind::from_code(code).map(Into::into))
-                .or_else(|| {
-                    BugKind::from_code(code).map(|kind| EngineError::bug(kind, self.detail(code, kind.meaning())))
-                })?,
+                .or_else(|| BugKind::from_code(code).map(|kind| EngineError::bug(kind, self.detail(kind.meaning()))))?,
         })
     }
 
     fn lacks_route(&self) -> bool {
-        match self.code.as_deref() {
-            Some(code) => matches!(code, "route_not_found" | "method_not_allowed"),
-            // A server of 0.1.0 sends no code here.
-            None => self.error.starts_with("no route") || self.error.starts_with("method not allowed"),
-        }
+        matches!(self.code.as_deref(), Some("route_not_found" | "method_not_allowed"))
     }
 
     /// Returns the closest engine error for a response of the HTTP layer or of a proxy.
@@ -290,7 +276,7 @@ pub struct ItemError {
     /// The status that it would have had by itself.
     pub status: u16,
     /// The refusal.
-    #[serde(flatten, serialize_with = "Envelope::serialize_with_fault")]
+    #[serde(flatten)]
     pub envelope: Envelope,
 }
 

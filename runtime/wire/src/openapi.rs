@@ -8,7 +8,7 @@ mod requests;
 mod values;
 
 use crate::actors::AddressQuery;
-use crate::error::{Envelope, Fault};
+use crate::error::Envelope;
 use leasehold_operations::Operation;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
@@ -129,8 +129,6 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
     }
 
     let refusal = json!({"description": "The request failed.", "content": content(Shape::of::<Envelope>(), &mut used)});
-    let fault = Shape::of::<Fault>().0(&mut used);
-    used.push(fault);
 
     for (name, schema) in used {
         if schemas.insert(name.clone(), json!(schema)).is_some_and(|other| other != schemas[&name]) {
@@ -139,7 +137,6 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
     }
 
     // Add what the Rust types do not show. `name_all` must see all schemas, and an alias copies its refined member.
-    schemas["Envelope"]["properties"]["fault"] = reference("Fault");
     for (endpoint, body) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.body?))) {
         requests::complete_body(&mut schemas, &body.0(&mut Vec::new()).0, endpoint);
     }

@@ -16,7 +16,7 @@ use leasehold_core::record::{
     Requester, ResumePolicy, SuspendDetails, SuspensionReason, SuspensionTimeout, TimeoutBehavior,
 };
 use leasehold_core::suspension::WaitpointBinding;
-use leasehold_core::suspension::note::{Note, Notification};
+use leasehold_core::suspension::note::Notification;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::WaitpointToken;
 use leasehold_core::wait_lists::{PendingWaitpointInfo, SuspendedCursor, SuspendedInfo};
@@ -145,7 +145,7 @@ pub struct SuspendRequest {
 
 impl From<SuspendArgs> for SuspendRequest {
     fn from(args: SuspendArgs) -> Self {
-        let note = Note::read(args.continuation_metadata_pointer.as_deref());
+        let note = args.note;
         Self {
             suspension_id: Some(args.suspension_id.to_string()),
             waitpoints: args.waitpoints.into_iter().map(Into::into).collect(),
@@ -155,8 +155,8 @@ impl From<SuspendArgs> for SuspendRequest {
             requested_by: Some(args.requested_by.to_string()),
             timeout_at: args.timeout_at.map(Instant),
             timeout_behavior: Some(args.timeout_behavior.to_string()),
-            continuation_metadata_pointer: note.pointer.map(str::to_owned),
-            subject: note.subject.map(str::to_owned),
+            continuation_metadata_pointer: note.pointer,
+            subject: note.subject,
             until_rejected: note.until_rejected,
             is_step: note.is_step,
             notification: note.notification,

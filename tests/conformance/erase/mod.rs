@@ -81,7 +81,7 @@ async fn workflow(case: &Case) -> ExecutionId {
 
 /// Returns an execution that was signalled, revoked, cancelled, replayed, held and cancelled again.
 async fn troubled(case: &Case) -> ExecutionId {
-    let waiting = case.suspended(|args| args.continuation_metadata_pointer = Some(long(1))).await;
+    let waiting = case.suspended(|args| args.note.pointer = Some(long(1))).await;
     let execution_id = waiting.id;
     let signal = case.signal_to(execution_id, waiting.primary());
     case.deliver(DeliverSignal { payload: Some(long(300).into()), correlation_id: Some(long(1)), ..signal }).await;

@@ -119,7 +119,7 @@ pub async fn what_is_asked_for_is_kept(case: &mut Case) {
     assert_eq!(suspension.reason.as_str(), "for the moon");
     assert_eq!(suspension.requested_by, Requester::Policy);
     assert_eq!(suspension.timeout, Some(SuspensionTimeout { at, behavior: TimeoutBehavior::Escalate }));
-    assert_eq!(suspension.continuation_metadata_pointer.as_deref(), Some("step-2"));
+    assert_eq!(suspension.note.pointer.as_deref(), Some("step-2"));
     assert_eq!((suspension.closed, suspension.satisfied_at, suspension.last_signal_at), (None, None, None));
     let waitpoint = case.waitpoint(waiting.id, waiting.primary().waitpoint_id).await;
     assert_eq!(waitpoint.expires_at, Some(at));

@@ -20,7 +20,6 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
 use leasehold_core::schedule::{
     Address, Definition, RunPolicy, Schedule, ScheduleTarget, Target, Times, Timing, check_full_name, check_name,
-    within,
 };
 use leasehold_core::time::Rfc3339;
 use std::collections::BTreeMap;
@@ -173,7 +172,7 @@ pub(crate) async fn declare_schedules(
             }
             _ => definition(member),
         });
-        members.insert(name, checked.map_err(|error| within(&format!("schedules[{index}]"), error))?);
+        members.insert(name, checked.map_err(|error| error.at(&format!("schedules[{index}]")))?);
     }
 
     let warnings = members.iter().flat_map(|(name, one)| one.warnings(&format!("{}:{name}", args.owner))).collect();

@@ -155,7 +155,9 @@ impl FlowSpec {
         let mut edges = Vec::with_capacity(self.edges.len());
         for (index, edge) in self.edges.iter().enumerate() {
             let number = |name: &str| {
-                let missing = || RefusalCause::UnknownMember.error(&[&index, &name]);
+                let missing = || {
+                    RefusalCause::UnknownMember.of("edges").error(format!("edges[{index}]: there is no node {name}"))
+                };
                 numbers.get(name).copied().ok_or_else(missing)
             };
             edges.push(ShapeEdge { upstream: number(&edge.upstream)?, downstream: number(&edge.downstream)? });

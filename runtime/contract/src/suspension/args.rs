@@ -31,8 +31,8 @@ pub struct SuspendArgs {
     pub timeout_at: Option<TimestampMs>,
     /// The action taken when the suspension times out.
     pub timeout_behavior: TimeoutBehavior,
-    /// The worker's note on where to go on. [`Self::with_subject`] keeps the subject after it.
-    pub continuation_metadata_pointer: Option<String>,
+    /// The worker's pointer, subject and options.
+    pub note: Note,
     /// The caller's clock. Only judges whether the deadline is long past and
     /// how long the key is remembered.
     pub now: TimestampMs,
@@ -59,7 +59,7 @@ impl SuspendArgs {
             requested_by: Requester::Worker,
             timeout_at: None,
             timeout_behavior: TimeoutBehavior::Fail,
-            continuation_metadata_pointer: None,
+            note: Note::default(),
             now,
             idempotency_key: None,
         }
@@ -80,22 +80,17 @@ impl SuspendArgs {
         self
     }
 
-    /// Leaves a note on where to go on.
+    /// Sets the text by which the worker recognises the wait.
     #[must_use]
     pub fn with_continuation_metadata_pointer(mut self, pointer: impl Into<String>) -> Self {
-        let pointer = pointer.into();
-        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
-        note.pointer = Some(&pointer);
-        self.continuation_metadata_pointer = note.field();
+        self.note.pointer = Some(pointer.into());
         self
     }
 
     /// Tells approvers what they decide, in at most 4,096 bytes.
     #[must_use]
     pub fn with_subject(mut self, subject: &str) -> Self {
-        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
-        note.subject = Some(subject);
-        self.continuation_metadata_pointer = note.field();
+        self.note.subject = Some(subject.to_owned());
         self
     }
 
@@ -103,36 +98,23 @@ impl SuspendArgs {
     ///
     /// The suspension then closes as resumed, with neither `satisfied_at` nor a trigger.
     #[must_use]
-    pub fn until_rejected(mut self) -> Self {
-        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
-        note.until_rejected = true;
-        self.continuation_metadata_pointer = note.field();
+    pub const fn until_rejected(mut self) -> Self {
+        self.note.until_rejected = true;
         self
     }
 
     /// Makes this one of the two calls between which the worker notifies the senders of signals.
-    #[doc(hidden)]
     #[must_use]
-    pub fn with_notification(mut self, notification: Notification) -> Self {
-        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
-        note.notification = Some(notification);
-        self.continuation_metadata_pointer = note.field();
+    pub const fn with_notification(mut self, notification: Notification) -> Self {
+        self.note.notification = Some(notification);
         self
     }
 
-    /// Marks the wait as a step of a workflow, so that a retry keeps it. It needs format 7.
-    #[doc(hidden)]
+    /// Marks the wait as a step of a workflow, so that a retry keeps it.
     #[must_use]
-    pub fn for_step(mut self) -> Self {
-        let mut note = Note::read(self.continuation_metadata_pointer.as_deref());
-        note.is_step = true;
-        self.continuation_metadata_pointer = note.field();
+    pub const fn for_step(mut self) -> Self {
+        self.note.is_step = true;
         self
-    }
-
-    /// Returns the subject.
-    pub fn subject(&self) -> Option<&str> {
-        Note::read(self.continuation_metadata_pointer.as_deref()).subject
     }
 
     /// Makes a repeat answer what the first call answered.
@@ -177,7 +159,7 @@ impl SuspendArgs {
             requested_by: self.requested_by,
             timeout_at: self.timeout_at,
             timeout_behavior: self.timeout_behavior,
-            continuation_metadata_pointer: self.continuation_metadata_pointer,
+            note: self.note,
             now: self.now,
             idempotency_key: self.idempotency_key,
         }

@@ -1,171 +1,138 @@
-//! Lets programs tell apart the errors that share the code `invalid_input`.
+//! Lets programs tell apart the errors that share the code `invalid_input` or `invalid_policy_json`.
 //!
-//! [`EngineError`] is released, so it cannot gain a field, and callers match on `Validation` without expecting a
-//! wrapper. A cause therefore travels as a fixed sentence in the message, which every node and client passes on, even
-//! an older one. The table below both writes and parses these sentences. They must never change, because released SDKs
-//! search for them.
+//! The cause is a field of the error, and the message is for people. But the Rust client of 0.6.0 finds a cause by its
+//! message, so those messages must keep their wording for as long as that client is supported.
 
-use super::EngineError;
-use super::ValidationKind::{InvalidInput, InvalidPolicyJson};
-use std::fmt::Display;
+use super::{EngineError, ValidationKind};
+use serde::{Deserialize, Serialize};
 
-/// Generates `RefusalCause` and `ROWS` from one table, so that a variant's index is also the index of its row.
-macro_rules! causes {
-    ($($(#[$doc:meta])* $cause:ident $word:literal $field:literal $sentence:literal;)+) => {
-        /// The exact cause of a refused argument.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[non_exhaustive]
-        pub enum RefusalCause {
-            $($(#[$doc])* $cause,)+
-        }
-
-        const ROWS: &[Row] =
-            &[$(Row { cause: RefusalCause::$cause, word: $word, field: $field, sentence: $sentence },)+];
-    };
-}
-
-// Each row has the variant, `fault.cause`, `fault.field` and the message.
-// `{}` stands for a value. As the field, it stands for the first value.
-causes! {
-    /// A field of the body or the policy is misspelt, or newer than the server. The parsers write this sentence.
-    UnknownField "unknown_field" "{}" "unknown field `{}`";
-    /// The store has no such partition. The field is `partition_id` or `execution_id`.
-    UnknownPartition "unknown_partition" "{}" "{}: partition {}, below {}";
-    /// A dependency refers to a member that is not in the flow.
-    UnknownMember "unknown_member" "edges" "edges[{}]: there is no node {}";
-    /// The id of a flow's member belongs to another execution.
-    IdTaken "id_taken" "execution_id" "execution_id: {} is taken";
-    /// A different write of steps is stored under this number.
-    SequenceUsed "sequence_used" "sequence" "sequence: {} was used for another write; give each a higher number";
-    /// The timeout of a suspension passed more than ten minutes ago.
-    TimeoutInPast "timeout_in_past" "timeout_at" "timeout_at_in_past";
-    /// An attached child is replayed only through its parent.
-    AttachedChild "attached_child" "execution_id" "{} is a child; replay its parent {} instead";
-    /// Retention has deleted events that come after the cursor.
-    CursorTooOld "cursor_too_old" "cursor"
-        "cursor_too_old: events were removed up to {}; subscribe from `start` or `now`";
-    /// The store was restored to a state before a cursor.
-    CursorRolledBack "cursor_rolled_back" "cursor"
-        "cursor_rolled_back: it is ahead of the log of this store, which was restored or has lost writes; \
-         subscribe from an older cursor, `start` or `now`";
-    /// The execution has completed, but its result was erased.
-    ResultErased "result_erased" "execution_id" "the result of {} was erased";
-}
-
-/// The placeholder for a value in a sentence.
-const VALUE: &str = "{}";
-
-/// Ends each prefix (a *place*) that a caller puts before a sentence, as in `invalid JSON: members[2]: `.
-const PLACE_END: &str = ": ";
-
-/// The most prefixes that are skipped. It bounds the work on a message that quotes a caller's input.
-const PLACES_MAX: usize = 8;
-
-/// One line of the table.
-struct Row {
-    cause: RefusalCause,
-    /// The name of the cause in JSON.
-    word: &'static str,
-    /// The argument that was rejected, or `VALUE` if the sentence's first value names it.
-    field: &'static str,
-    /// The message, with `VALUE` for each value.
-    sentence: &'static str,
-}
-
-impl Row {
-    /// Extracts the values from a text that begins with the row's sentence. Returns `None` for any other text.
-    fn read<'a>(&self, text: &'a str) -> Option<Reading<'a>> {
-        let mut parts = self.sentence.split(VALUE);
-        let mut rest = text.strip_prefix(parts.next()?)?;
-        let mut values = Vec::new();
-        for part in parts {
-            let (value, after) = if part.is_empty() { (rest, "") } else { rest.split_once(part)? };
-            values.push(value);
-            rest = after;
-        }
-
-        // A value at the start of a sentence must be one word, or it would swallow the prefixes before it.
-        if self.sentence.starts_with(VALUE) && values[0].contains(' ') {
-            return None;
-        }
-        let field = if self.field == VALUE { values[0] } else { self.field };
-        Some(Reading { cause: self.cause, field, values })
-    }
-}
-
-/// The parts of a refusal's sentence.
-#[doc(hidden)]
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The exact cause of a refused argument.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
-pub struct Reading<'a> {
-    /// The cause.
-    pub cause: RefusalCause,
-    /// The refused field.
-    pub field: &'a str,
-    /// The values that the sentence names, in its order.
-    pub values: Vec<&'a str>,
+pub enum RefusalCause {
+    /// A field of the body or the policy is misspelt.
+    UnknownField,
+    /// The store has no such partition. The field is `partition_id` or `execution_id`.
+    UnknownPartition,
+    /// A dependency refers to a member that is not in the flow.
+    UnknownMember,
+    /// The id of a flow's member belongs to another execution. The value is that id.
+    IdTaken,
+    /// A different write of steps is stored under this number.
+    SequenceUsed,
+    /// The timeout of a suspension passed more than ten minutes ago.
+    TimeoutInPast,
+    /// An attached child is replayed only through its parent. The value is the parent's id.
+    AttachedChild,
+    /// Retention has deleted events that come after the cursor. The value is the time of the newest of them.
+    CursorTooOld,
+    /// The store was restored to a state before a cursor.
+    CursorRolledBack,
+    /// The execution has completed, but its result was erased.
+    ResultErased,
 }
 
 impl RefusalCause {
     /// Returns the word that JSON has for it.
     pub const fn as_str(self) -> &'static str {
-        ROWS[self as usize].word
+        match self {
+            Self::UnknownField => "unknown_field",
+            Self::UnknownPartition => "unknown_partition",
+            Self::UnknownMember => "unknown_member",
+            Self::IdTaken => "id_taken",
+            Self::SequenceUsed => "sequence_used",
+            Self::TimeoutInPast => "timeout_in_past",
+            Self::AttachedChild => "attached_child",
+            Self::CursorTooOld => "cursor_too_old",
+            Self::CursorRolledBack => "cursor_rolled_back",
+            Self::ResultErased => "result_erased",
+        }
     }
 
-    /// Returns the `invalid_input` with this cause. It takes one value for each that the sentence names.
-    #[doc(hidden)]
-    pub fn error(self, values: &[&dyn Display]) -> EngineError {
-        let sentence = ROWS[self as usize].sentence;
-        if cfg!(any(debug_assertions, feature = "test-checks")) {
-            assert_eq!(sentence.matches(VALUE).count(), values.len(), "{sentence}");
-        }
-        let mut values = values.iter();
-        let mut detail = String::new();
-        for part in sentence.split(VALUE) {
-            detail.push_str(part);
-            detail.extend(values.next().map(ToString::to_string));
-        }
-        EngineError::invalid_input(detail)
+    /// Returns the refusal of a field for this cause.
+    pub fn of(self, field: impl Into<String>) -> RefusedField {
+        RefusedField { cause: self, field: field.into(), value: None }
+    }
+}
+
+/// The argument that an error concerns, and why it was refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RefusedField {
+    /// The cause.
+    pub cause: RefusalCause,
+    /// The name of the field.
+    pub field: String,
+    /// The value that a program needs to recover, if the cause has one.
+    pub value: Option<String>,
+}
+
+impl RefusedField {
+    /// Sets the value.
+    #[must_use]
+    pub fn value(self, value: &impl ToString) -> Self {
+        Self { value: Some(value.to_string()), ..self }
     }
 
-    /// Finds a known sentence in an error message. It stops at the first quote, after which a caller's own text may
-    /// follow.
-    #[doc(hidden)]
-    pub fn read(text: &str) -> Option<Reading<'_>> {
-        let unquoted = text.split(['"', '`']).next()?;
-        let behind_places = unquoted.match_indices(PLACE_END).take(PLACES_MAX).map(|(at, end)| at + end.len());
-        std::iter::once(0).chain(behind_places).find_map(|at| ROWS.iter().find_map(|row| row.read(&text[at..])))
+    /// Returns an `invalid_input` with this cause and a message for people.
+    pub fn error(self, detail: impl Into<String>) -> EngineError {
+        EngineError::validation(ValidationKind::InvalidInput, detail).refusing(Some(self))
+    }
+
+    /// Returns the field that serde has refused as unknown. Serde reports that only in its message.
+    pub fn unknown_to_serde(error: &serde_json::Error) -> Option<Self> {
+        let message = error.to_string();
+        let (name, _) = message.strip_prefix("unknown field `")?.split_once('`')?;
+        Some(RefusalCause::UnknownField.of(name))
     }
 }
 
 impl EngineError {
+    /// Returns the argument that was refused and the exact cause, if the cause has a name.
+    pub fn refused(&self) -> Option<&RefusedField> {
+        match self.root() {
+            Self::Validation { refused, .. } => refused.as_deref(),
+            _ => None,
+        }
+    }
+
     /// Returns the exact cause of a refused argument, if it has a name.
     pub fn refusal_cause(&self) -> Option<RefusalCause> {
-        self.reading().map(|reading| reading.cause)
+        self.refused().map(|refused| refused.cause)
     }
 
     /// Returns the field that [`Self::refusal_cause`] concerns.
     pub fn refused_field(&self) -> Option<&str> {
-        self.reading().map(|reading| reading.field)
+        self.refused().map(|refused| refused.field.as_str())
     }
 
-    /// Returns true if the server has refused this field as unknown, as an older one does.
-    pub fn is_unknown_field(&self, field: &str) -> bool {
-        self.reading().is_some_and(|reading| reading.cause == RefusalCause::UnknownField && reading.field == field)
-    }
-
-    /// Returns the first value that a refusal with this cause names.
-    #[doc(hidden)]
+    /// Returns the value of a refusal with this cause.
     pub fn refused_value(&self, cause: RefusalCause) -> Option<&str> {
-        self.reading().filter(|reading| reading.cause == cause)?.values.first().copied()
+        self.refused().filter(|refused| refused.cause == cause)?.value.as_deref()
     }
 
-    /// Parses the message of an `invalid_input` or an `invalid_policy_json`, the only errors that carry a cause.
-    fn reading(&self) -> Option<Reading<'_>> {
-        match self.root() {
-            Self::Validation { kind: InvalidInput | InvalidPolicyJson, detail } => RefusalCause::read(detail),
-            _ => None,
+    /// Returns true if this field was refused as unknown.
+    pub fn is_unknown_field(&self, field: &str) -> bool {
+        self.refusal_cause() == Some(RefusalCause::UnknownField) && self.refused_field() == Some(field)
+    }
+
+    /// Sets the cause of a validation error.
+    #[must_use]
+    pub fn refusing(mut self, field: Option<RefusedField>) -> Self {
+        if let Self::Validation { refused, .. } = &mut self {
+            *refused = field.map(Box::new);
         }
+        self
+    }
+
+    /// Puts the place of a refused argument, such as `entries[2]`, before the message of a validation error.
+    #[must_use]
+    pub fn at(mut self, place: &str) -> Self {
+        if let Self::Validation { detail, .. } = &mut self {
+            *detail = format!("{place}: {detail}");
+        }
+        self
     }
 }
 
@@ -175,37 +142,16 @@ mod tests {
     use crate::wire;
 
     #[test]
-    fn each_cause_reads_back_on_another_node_and_behind_places() {
-        for row in ROWS {
-            let count = row.sentence.matches(VALUE).count();
-            let values: [&dyn Display; 3] = [&"{fp:1}:a", &2, &3];
-            let sent = wire::encode(&row.cause.error(&values[..count])).unwrap();
-            let error: EngineError = wire::decode_answer(&sent).unwrap();
-            assert_eq!(error.refusal_cause(), Some(row.cause));
-            assert_eq!(error.refused_field().unwrap(), row.field.replace(VALUE, "{fp:1}:a"));
-            let placed = format!("members[1]: {error}");
-            assert_eq!(RefusalCause::read(&placed).unwrap().values, ["{fp:1}:a", "2", "3"][..count]);
-        }
+    fn a_cause_reaches_another_node_whatever_its_message_says() {
+        let error = RefusalCause::IdTaken.of("execution_id").value(&7).error("reworded").at("members[1]");
+        let error: EngineError = wire::decode_answer(&wire::encode(&error).unwrap()).unwrap();
+        assert_eq!(error.refused_field(), Some("execution_id"));
+        assert_eq!(error.refused_value(RefusalCause::IdTaken), Some("7"));
+        assert_eq!(error.to_string(), "invalid_input: members[1]: reworded");
     }
 
     #[test]
-    fn the_phrases_that_released_sdks_search_stay() {
-        for (error, phrase) in [
-            (RefusalCause::UnknownPartition.error(&[&"partition_id", &4, &4]), "partition_id: partition"),
-            (RefusalCause::SequenceUsed.error(&[&1]), "was used for another write"),
-            (RefusalCause::TimeoutInPast.error(&[]), "timeout_at_in_past"),
-        ] {
-            assert!(error.to_string().contains(phrase), "{error}");
-        }
-    }
-
-    #[test]
-    fn a_quoted_or_similar_sentence_is_no_cause() {
-        for detail in ["", "name: a is taken", "sequence: 1 is behind 2", r#"kind: "a: timeout_at_in_past""#] {
-            assert_eq!(EngineError::invalid_input(detail).refusal_cause(), None, "{detail}");
-        }
-        assert_eq!(EngineError::corruption("schedule", "target", "unknown field `a`").refusal_cause(), None);
-        let error = EngineError::invalid_input("unknown field `nmae`; did you mean `name`? Known: name");
-        assert!(error.is_unknown_field("nmae") && !error.is_unknown_field("name"));
+    fn a_message_alone_is_no_cause() {
+        assert_eq!(EngineError::invalid_input("timeout_at_in_past").refused(), None);
     }
 }

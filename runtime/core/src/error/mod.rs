@@ -7,9 +7,7 @@ mod cause;
 mod class;
 mod kinds;
 
-#[doc(hidden)]
-pub use cause::Reading;
-pub use cause::RefusalCause;
+pub use cause::{RefusalCause, RefusedField};
 pub use class::{BackendErrorKind, ErrorClass};
 pub use kinds::{
     ALL_CODES, BugKind, ConflictKind, ContentionKind, Difference, Entity, NotActive, StateKind, ValidationKind,
@@ -35,6 +33,9 @@ pub enum EngineError {
         kind: ValidationKind,
         /// The place of the fault, in words or in the terms of the code.
         detail: String,
+        /// The argument and the exact cause, if the cause has a name.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        refused: Option<Box<RefusedField>>,
     },
     /// Something was in the way.
     #[error("{}", contention(.kind))]
@@ -233,7 +234,7 @@ impl EngineError {
 
     /// A refused argument or value.
     pub fn validation(kind: ValidationKind, detail: impl Into<String>) -> Self {
-        Self::Validation { kind, detail: detail.into() }
+        Self::Validation { kind, detail: detail.into(), refused: None }
     }
 
     /// A refused argument.

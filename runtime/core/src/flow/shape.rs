@@ -71,7 +71,9 @@ impl Shape {
         check_edges(self.edges.len())?;
         for (index, edge) in self.edges.iter().enumerate() {
             if let Some(end) = [edge.upstream, edge.downstream].into_iter().find(|end| !self.has(*end)) {
-                return Err(RefusalCause::UnknownMember.error(&[&index, &end]));
+                return Err(RefusalCause::UnknownMember
+                    .of("edges")
+                    .error(format!("edges[{index}]: there is no node {end}")));
             }
         }
         if self.edges.iter().any(|edge| edge.upstream == edge.downstream) {

@@ -229,9 +229,7 @@ fn waits_step(old: &Waits, new: &Waits) -> Result<(), Violation> {
     // The worker's second call confirms the notification, even if the wait has already ended.
     let mut expected = before.clone();
     if before.is_notifying() && !after.is_notifying() {
-        let mut note = before.note();
-        note.notification = None;
-        expected.continuation_metadata_pointer = note.field().map(Into::into);
+        std::sync::Arc::make_mut(&mut expected.note).notification = None;
         expected.attempt_index = after.attempt_index;
     }
     rule(before.is_open() || expected == *after, "a closed suspension never changes")?;

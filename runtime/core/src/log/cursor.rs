@@ -238,7 +238,9 @@ impl CursorTooOld {
 
 impl From<CursorTooOld> for EngineError {
     fn from(old: CursorTooOld) -> Self {
-        RefusalCause::CursorTooOld.error(&[&Rfc3339(old.removed_until)])
+        let at = Rfc3339(old.removed_until);
+        let detail = format!("cursor_too_old: events were removed up to {at}; subscribe from `start` or `now`");
+        RefusalCause::CursorTooOld.of("cursor").value(&at).error(detail)
     }
 }
 
@@ -257,7 +259,10 @@ impl CursorRolledBack {
 
 impl From<CursorRolledBack> for EngineError {
     fn from(_: CursorRolledBack) -> Self {
-        RefusalCause::CursorRolledBack.error(&[])
+        RefusalCause::CursorRolledBack.of("cursor").error(
+            "cursor_rolled_back: it is ahead of the log of this store, which was restored or has lost writes; \
+             subscribe from an older cursor, `start` or `now`",
+        )
     }
 }
 

@@ -5,7 +5,7 @@
 //! validates the other options.
 
 use super::invalid;
-use crate::error::EngineError;
+use crate::error::{EngineError, RefusedField};
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -62,6 +62,7 @@ fn refusal(name: &str, error: &serde_path_to_error::Error<serde_json::Error>) ->
     let message = error.inner().to_string();
     let position = format!(" at line {} column {}", error.inner().line(), error.inner().column());
     invalid(&format!("{}: {}", path.trim_end_matches('.'), message.trim_end_matches(&position)))
+        .refusing(RefusedField::unknown_to_serde(error.inner()))
 }
 
 impl<'a> Visitor<'a> for Members<'a> {

@@ -274,8 +274,8 @@ pub struct Suspension {
     pub progress: Progress,
     /// The options for resuming the execution.
     pub policy: Arc<ResumePolicy>,
-    /// The worker's note on where to continue, joined with the subject and options. [`Self::note`] splits them.
-    pub continuation_metadata_pointer: Option<Arc<str>>,
+    /// The worker's pointer, subject and options.
+    pub note: Arc<Note>,
     /// Counts of the signals that a pending waitpoint buffered before the suspension.
     pub buffered: BufferedSummary,
     /// The last signal that did not resume it.
@@ -292,16 +292,10 @@ impl Suspension {
         self.closed.is_none()
     }
 
-    /// Returns the worker's pointer and the subject.
-    #[doc(hidden)]
-    pub fn note(&self) -> Note<'_> {
-        Note::read(self.continuation_metadata_pointer.as_deref())
-    }
-
     /// Returns true while the worker is still telling the senders of signals about this wait. It keeps its lease for
     /// that, so the execution is not suspended yet.
     pub(crate) fn is_notifying(&self) -> bool {
-        self.note().notification.is_some()
+        self.note.notification.is_some()
     }
 
     /// Returns the timeout if it may act. During a notification only `escalate` may, since it leaves the wait open.

@@ -21,9 +21,9 @@ pub use crate::record::schedule::{
 pub use crate::record::schedule::{CatchUp, Overlap, RunCause, ScheduleCounts};
 #[doc(hidden)]
 pub use definition::{Definition, check_full_name, check_name, check_set};
-pub use target::{MemberRun, ScheduledEdge, ScheduledExecution, ScheduledFlow, ScheduledMember};
 #[doc(hidden)]
-pub use target::{Target, within};
+pub use target::Target;
+pub use target::{MemberRun, ScheduledEdge, ScheduledExecution, ScheduledFlow, ScheduledMember};
 pub(crate) use target::{marks, member_id};
 #[doc(hidden)]
 pub use times::Times;

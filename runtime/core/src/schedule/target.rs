@@ -156,14 +156,6 @@ pub(crate) fn member_id(flow: Uuid, salt: &[u8], index: usize) -> Uuid {
     beside(flow, salt, &format!("member {index}"))
 }
 
-/// Prefixes a validation error with the path of the field that caused it.
-pub fn within(place: &str, error: EngineError) -> EngineError {
-    match error {
-        EngineError::Validation { kind, detail } => EngineError::validation(kind, format!("{place}: {detail}")),
-        other => other,
-    }
-}
-
 impl ScheduledExecution {
     /// Describes an execution without a payload.
     pub fn new(execution_kind: impl Into<String>) -> Self {
@@ -310,7 +302,7 @@ impl ScheduledFlow {
         let mut nodes = Vec::new();
         for (index, member) in self.members.iter().enumerate() {
             let node = member.node(address, member_id(id, salt, index), time);
-            nodes.push(node.map_err(|error| within(&format!("members[{index}]"), error))?);
+            nodes.push(node.map_err(|error| error.at(&format!("members[{index}]")))?);
         }
 
         let edge = |(index, (ends, data_passing_ref)): (usize, (ShapeEdge, _))| NewEdge {
@@ -356,7 +348,7 @@ impl ScheduledFlow {
         for (index, (node, inbound)) in nodes.iter().zip(shape.inbound_counts()).enumerate() {
             let place = format!("members[{index}]");
             let name = &node.name;
-            text::name("name", name).and_then(|()| check(&node.create)).map_err(|error| within(&place, error))?;
+            text::name("name", name).and_then(|()| check(&node.create)).map_err(|error| error.at(&place))?;
             if nodes[..index].iter().any(|earlier| earlier.name == *name) {
                 return refuse(format!("{place}: name: {name} is taken"));
             }
@@ -403,9 +395,9 @@ impl Target {
         match self {
             Self::Execution(execution) => {
                 let create = execution.create(&sample, Uuid::nil(), TimestampMs(0));
-                create.and_then(|create| check(&create)).map_err(|error| within("execution", error))
+                create.and_then(|create| check(&create)).map_err(|error| error.at("execution"))
             }
-            Self::Flow(flow) => flow.check(&sample).map_err(|error| within("flow", error)),
+            Self::Flow(flow) => flow.check(&sample).map_err(|error| error.at("flow")),
         }
     }
 

@@ -250,7 +250,8 @@ impl Execution {
     /// which is still unwinding.
     pub fn check_replay(&self) -> Result<(), EngineError> {
         if let Some(parent) = self.parent()?.filter(|parent| parent.role == ChildRole::Attached) {
-            return Err(RefusalCause::AttachedChild.error(&[&self.id, &parent.id]));
+            let detail = format!("{} is a child; replay its parent {} instead", self.id, parent.id);
+            return Err(RefusalCause::AttachedChild.of("execution_id").value(&parent.id).error(detail));
         }
         self.check_unwound()
     }

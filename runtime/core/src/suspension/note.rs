@@ -1,24 +1,12 @@
-//! Packs a wait's subject and options into one string with the worker's *pointer*, its own note on where to continue.
-//! The *subject* tells people what they are asked to approve.
-//!
-//! The arguments and the record of a suspension are released and cannot gain fields, so `continuation_metadata_pointer`
-//! carries them all. A pointer never contains a NUL, so each other part starts with one. Responses show the parts as
-//! separate fields.
+//! Defines what a worker leaves with a suspension, and how that is stored.
+
+use serde::{Deserialize, Serialize};
 
 /// The longest subject.
 pub const SUBJECT_BYTES_MAX: usize = crate::text::REASON_BYTES_MAX;
 
-/// Precedes the subject, which comes last.
-const SEPARATOR: &str = "\0subject:";
-
-/// The flag for `Note::until_rejected`, from format 6 on. It comes directly before the pointer.
-const UNTIL_REJECTED: &str = "\0until_rejected:";
-
-/// The flag for `Note::is_step`, from format 7 on. It comes before [`UNTIL_REJECTED`].
-const IS_STEP: &str = "\0is_step:";
-
 /// A worker's progress in notifying the senders of signals.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Notification {
@@ -30,32 +18,15 @@ pub enum Notification {
     Failed,
 }
 
-impl Notification {
-    /// Returns the prefix that precedes all other parts, from format 7 on.
-    const fn prefix(self) -> &'static str {
-        match self {
-            Self::Started => "\0notification_started:",
-            Self::Sent => "\0notification_sent:",
-            Self::Failed => "\0notification_failed:",
-        }
-    }
-
-    /// Splits the prefix from the rest of the field.
-    fn strip(field: &str) -> Option<(Self, &str)> {
-        let all = [Self::Started, Self::Sent, Self::Failed];
-        all.into_iter().find_map(|stage| Some((stage, field.strip_prefix(stage.prefix())?)))
-    }
-}
-
 /// All that a worker leaves with a suspension.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Note<'a> {
-    /// The place at which its handler goes on.
-    pub pointer: Option<&'a str>,
-    /// The matter that people decide.
-    pub subject: Option<&'a str>,
-    /// True if a quorum ends once rejections have made it unreachable.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    /// The worker's own text, by which it recognises the wait. JSON calls it `continuation_metadata_pointer`.
+    pub pointer: Option<String>,
+    /// The text that tells people what they are asked to approve.
+    pub subject: Option<String>,
+    /// True if a quorum ends once so many have voted `rejected` that it cannot be reached. The suspension then closes
+    /// as resumed, with neither `satisfied_at` nor a trigger.
     pub until_rejected: bool,
     /// Set if the worker suspends in two calls, and notifies the senders in between.
     pub notification: Option<Notification>,
@@ -63,45 +34,86 @@ pub struct Note<'a> {
     pub is_step: bool,
 }
 
-/// Returns whether the field begins with this flag, and the rest of the field.
-fn strip_flag<'a>(field: Option<&'a str>, flag: &str) -> (bool, Option<&'a str>) {
-    let rest = field.and_then(|text| text.strip_prefix(flag));
-    rest.map_or((false, field), |rest| (true, Some(rest).filter(|it| !it.is_empty())))
+// A record stores a note as one optional string: these prefixes in this order, the pointer, and then the subject. A
+// pointer never contains a NUL.
+const NOTIFICATIONS: [(Notification, &str); 3] = [
+    (Notification::Started, "\0notification_started:"),
+    (Notification::Sent, "\0notification_sent:"),
+    (Notification::Failed, "\0notification_failed:"),
+];
+const IS_STEP: &str = "\0is_step:";
+const UNTIL_REJECTED: &str = "\0until_rejected:";
+const SUBJECT: &str = "\0subject:";
+
+impl Note {
+    /// Returns the note as a record reads it back. Beside any other part, an empty pointer is stored as none.
+    #[must_use]
+    pub fn as_stored(&self) -> Self {
+        self.pack().as_deref().map(Self::unpack).unwrap_or_default()
+    }
+
+    fn pack(&self) -> Option<String> {
+        let notification = NOTIFICATIONS.iter().find(|(stage, _)| Some(*stage) == self.notification);
+        let parts = [
+            notification.map(|(_, prefix)| *prefix),
+            self.is_step.then_some(IS_STEP),
+            self.until_rejected.then_some(UNTIL_REJECTED),
+            self.pointer.as_deref(),
+            self.subject.is_some().then_some(SUBJECT),
+            self.subject.as_deref(),
+        ];
+        parts.iter().any(Option::is_some).then(|| parts.into_iter().flatten().collect())
+    }
+
+    fn unpack(packed: &str) -> Self {
+        let mut rest = packed;
+        let mut take = |prefix| rest.strip_prefix(prefix).inspect(|after| rest = after).is_some();
+        let notification = NOTIFICATIONS.into_iter().find(|(_, prefix)| take(*prefix)).map(|(stage, _)| stage);
+        let is_step = take(IS_STEP);
+        let until_rejected = take(UNTIL_REJECTED);
+
+        let (pointer, subject) = rest.split_once(SUBJECT).map_or((rest, None), |(pointer, it)| (pointer, Some(it)));
+        let pointer = (!pointer.is_empty() || packed.is_empty()).then(|| pointer.to_owned());
+        Self { pointer, subject: subject.map(str::to_owned), until_rejected, notification, is_step }
+    }
 }
 
-impl<'a> Note<'a> {
-    /// Splits the field `continuation_metadata_pointer` of arguments or of a record.
-    pub fn read(field: Option<&'a str>) -> Self {
-        let (notification, field) = match field.and_then(Notification::strip) {
-            Some((stage, rest)) => (Some(stage), Some(rest).filter(|it| !it.is_empty())),
-            None => (None, field),
-        };
-        let (is_step, field) = strip_flag(field, IS_STEP);
-        let (until_rejected, rest) = strip_flag(field, UNTIL_REJECTED);
-        let (pointer, subject) = match rest.and_then(|text| text.split_once(SEPARATOR)) {
-            Some((pointer, subject)) => (Some(pointer).filter(|it| !it.is_empty()), Some(subject)),
-            None => (rest, None),
-        };
-        Self { pointer, subject, until_rejected, notification, is_step }
+impl bincode::Encode for Note {
+    fn encode<E: bincode::enc::Encoder>(&self, encoder: &mut E) -> Result<(), bincode::error::EncodeError> {
+        self.pack().encode(encoder)
     }
+}
 
-    /// Returns the value of `continuation_metadata_pointer` for a pointer and a subject without options.
-    pub fn join(pointer: Option<&str>, subject: Option<&str>) -> Option<String> {
-        match subject {
-            Some(subject) => Some(format!("{}{SEPARATOR}{subject}", pointer.unwrap_or_default())),
-            None => pointer.map(str::to_owned),
+impl<C> bincode::Decode<C> for Note {
+    fn decode<D: bincode::de::Decoder<Context = C>>(decoder: &mut D) -> Result<Self, bincode::error::DecodeError> {
+        Ok(Option::<String>::decode(decoder)?.as_deref().map(Self::unpack).unwrap_or_default())
+    }
+}
+
+bincode::impl_borrow_decode!(Note);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_notes_read_back_part_by_part() {
+        let pointer = Note { pointer: Some("p".into()), ..Note::default() };
+        let subject = Some("Refund".to_owned());
+        let notification = Some(Notification::Started);
+        for (packed, note) in [
+            ("p", pointer.clone()),
+            ("", Note { pointer: Some(String::new()), ..Note::default() }),
+            ("\0subject:Refund", Note { subject: subject.clone(), ..Note::default() }),
+            ("\0until_rejected:", Note { until_rejected: true, ..Note::default() }),
+            (
+                "\0notification_started:\0is_step:\0until_rejected:p\0subject:Refund",
+                Note { subject, until_rejected: true, notification, is_step: true, ..pointer },
+            ),
+        ] {
+            assert_eq!(Note::unpack(packed), note);
+            assert_eq!(note.pack().as_deref(), Some(packed));
         }
-    }
-
-    /// Returns the value of `continuation_metadata_pointer` that holds this note.
-    pub fn field(self) -> Option<String> {
-        let rest = Self::join(self.pointer, self.subject);
-        let prefixes = [
-            self.until_rejected.then_some(UNTIL_REJECTED),
-            self.is_step.then_some(IS_STEP),
-            self.notification.map(Notification::prefix),
-        ];
-        // Each prefix goes before the previous ones, so `read` strips them in the reverse order.
-        prefixes.into_iter().flatten().fold(rest, |rest, prefix| Some(format!("{prefix}{}", rest.unwrap_or_default())))
+        assert_eq!(Note::default().pack(), None);
     }
 }

@@ -107,7 +107,7 @@ pub fn validate(
         return refuse("resume_condition: empty signal name (use Wildcard instead)".to_owned());
     }
     if timeout_at.is_some_and(|at| at.plus(PAST_TOLERANCE_MS) < now) {
-        return Err(RefusalCause::TimeoutInPast.error(&[]));
+        return Err(RefusalCause::TimeoutInPast.of("timeout_at").error("timeout_at_in_past"));
     }
     each_composite(condition, depth)?;
     each_composite(condition, shape)?;

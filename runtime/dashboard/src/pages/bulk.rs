@@ -6,7 +6,6 @@ use crate::parts::paging::by_number;
 use crate::parts::refusal::absent;
 use crate::prelude::*;
 use leasehold_contract::{BulkAction, BulkRefusal, BulkReport, BulkState, CancelBulk, DescribeBulk, ListBulks};
-use leasehold_core::error::RefusalCause;
 use leasehold_core::ids::ExecutionId;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -203,10 +202,10 @@ async fn one(cx: &Cx) -> Answer {
     if job.state.is_open() { page.every(1000) } else { page }.reply()
 }
 
-/// Returns the parent that the refusal of a child names.
+/// Returns the parent that the refusal of a child names. A bulk job stores only the message of each refusal.
 fn parent(refusal: &BulkRefusal) -> Option<ExecutionId> {
-    let reading = RefusalCause::read(&refusal.error).filter(|reading| reading.cause == RefusalCause::AttachedChild)?;
-    reading.values.last()?.parse().ok()
+    let (_, parent) = refusal.error.split_once(" is a child; replay its parent ")?;
+    parent.strip_suffix(" instead")?.parse().ok()
 }
 
 fn refusals(cx: &Cx, job: &BulkReport) -> Markup {

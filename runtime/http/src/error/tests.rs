@@ -273,7 +273,7 @@ async fn a_refused_argument_names_its_cause_and_field_in_json_and_to_a_rust_clie
 #[test]
 fn an_item_of_a_list_has_a_fault_only_for_a_named_cause() {
     let item = |error: EngineError| json!(ItemError::from(Refusal::from(error).at("writes[1]")));
-    let used = item(RefusalCause::SequenceUsed.error(&[&3]));
+    let used = item(RefusalCause::SequenceUsed.of("sequence").error("it was used"));
     assert_eq!(used["fault"], json!({"cause": "sequence_used", "field": "sequence"}));
     assert_eq!(used["code"], "invalid_input");
     assert_eq!(item(EngineError::invalid_input("lane id is empty")).get("fault"), None);

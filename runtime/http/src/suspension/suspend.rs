@@ -61,12 +61,13 @@ fn word<T: Copy + Display>(
 async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal> {
     let suspension_id = ids::parse_optional("suspension_id", request.suspension_id.as_deref())?;
     let waitpoints = request.waitpoints.into_iter().map(|given| binding(api, given));
-    let mut note = Note::default();
-    note.pointer = request.continuation_metadata_pointer.as_deref();
-    note.subject = request.subject.as_deref();
-    note.until_rejected = request.until_rejected;
-    note.is_step = request.is_step;
-    note.notification = request.notification;
+    let note = Note {
+        pointer: request.continuation_metadata_pointer,
+        subject: request.subject,
+        until_rejected: request.until_rejected,
+        notification: request.notification,
+        is_step: request.is_step,
+    };
 
     let now = api.engine.server_time_ms().await?;
     let mut timeout_at: Option<TimestampMs> = request.timeout_at.map(Into::into);
@@ -96,7 +97,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
             TimeoutBehavior::ALL,
             TimeoutBehavior::Fail,
         )?,
-        continuation_metadata_pointer: note.field(),
+        note,
         now,
         idempotency_key: request.idempotency_key,
     })

@@ -98,7 +98,7 @@ fn arguments<T>(
         requested_by: Requester::Worker,
         timeout_at: shape.timeout.map(|(timeout, _)| timeout.at(now)),
         timeout_behavior: shape.timeout.map_or(TimeoutBehavior::Fail, |(_, behavior)| behavior),
-        continuation_metadata_pointer: Some(pointer),
+        note: leasehold_contract::Note { pointer: Some(pointer), ..Default::default() },
         now,
         idempotency_key: None,
     };

@@ -117,8 +117,7 @@ pub async fn a_late_failure_leaves_the_next_wait_open(case: &mut Case) {
 }
 
 pub async fn an_older_worker_continues_an_interrupted_wait_of_the_same_step(case: &mut Case) {
-    let of_step =
-        |case: &Case, step: &str| SuspendArgs { continuation_metadata_pointer: Some(step.into()), ..both(case) };
+    let of_step = |case: &Case, step: &str| both(case).with_continuation_metadata_pointer(step);
     for (step, effect) in [("vote", "resume_condition_satisfied"), ("another", "appended_to_waitpoint")] {
         let held = case.leased().await;
         let id = held.execution.execution_id;
@@ -161,7 +160,7 @@ pub async fn an_older_worker_gets_the_single_waitpoint_of_an_interrupted_wait(ca
 }
 
 pub async fn an_interrupted_wait_keeps_its_signals_while_another_wait_runs(case: &mut Case) {
-    let vote = |case: &Case| SuspendArgs { continuation_metadata_pointer: Some("vote".into()), ..both(case) };
+    let vote = |case: &Case| both(case).with_continuation_metadata_pointer("vote");
     let held = case.leased().await;
     let id = held.execution.execution_id;
     let opened = call(case, &held, &vote(case), Started, PublicState::Active).await;

@@ -83,7 +83,7 @@ impl Chooser<'_> {
                 let made = made.filter(|_| !self.dice.one_in(4)).map(|made| (made.waitpoint_id, made.key.as_str()));
                 let mut args = suspending::suspend(self.dice, self.now, made);
                 if self.dice.one_in(10) {
-                    args.continuation_metadata_pointer = Some(self.text());
+                    args.note.pointer = Some(self.text());
                 }
                 // At times the key of an earlier suspension is used again.
                 let id = held.lease.execution_id;

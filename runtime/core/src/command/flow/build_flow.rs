@@ -173,7 +173,8 @@ impl BuildFlow {
             node.create.refuse_mailbox("a flow")?;
             let created = node.create.decide(&mut view.view, on.context)?;
             if !matches!(created, CreateOutcome::Created { .. }) {
-                return Err(RefusalCause::IdTaken.error(&[&execution_id]).into());
+                let taken = RefusalCause::IdTaken.of("execution_id").value(&execution_id);
+                return Err(taken.error(format!("execution_id: {execution_id} is taken")).into());
             }
 
             let ordinal = flow.node_count;

@@ -127,7 +127,7 @@ impl SetResetCalendar {
 /// Rewrites a calendar's validation error to use the budget's field names, such as `reset_cron`.
 fn with_field_names(error: EngineError) -> EngineError {
     match error {
-        EngineError::Validation { kind, detail } => {
+        EngineError::Validation { kind, detail, .. } => {
             // The detail starts with the name of the invalid field, such as `cron`.
             EngineError::validation(kind, format!("reset_{}", detail.replace("every_ms", "reset_interval_ms")))
         }

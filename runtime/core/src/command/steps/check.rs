@@ -37,12 +37,7 @@ pub(super) fn not_both(names: &str, first: bool, second: bool) -> Result<(), Eng
 
 /// Names the entry that an error is about.
 pub(super) fn at_entry(index: usize, error: EngineError) -> EngineError {
-    match error {
-        EngineError::Validation { kind, detail } => {
-            EngineError::validation(kind, format!("entries[{index}]: {detail}"))
-        }
-        other => other,
-    }
+    error.at(&format!("entries[{index}]"))
 }
 
 /// Validates a whole write.

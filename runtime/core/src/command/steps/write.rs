@@ -98,7 +98,10 @@ impl AppendSteps {
         let WriteSteps { fence, sequence, seen, .. } = self.write;
         let detail = match journal.last_write.filter(|last| last.lease_epoch == fence.lease_epoch) {
             Some(last) if sequence == last.sequence && self.digest() == last.digest => return Ok(true),
-            Some(last) if sequence == last.sequence => return Err(RefusalCause::SequenceUsed.error(&[&sequence])),
+            Some(last) if sequence == last.sequence => {
+                let detail = format!("sequence: {sequence} was used for another write; give each a higher number");
+                return Err(RefusalCause::SequenceUsed.of("sequence").error(detail));
+            }
             Some(last) if sequence < last.sequence => format!(
                 "sequence: {sequence} is lower than the previous number, {}; give each write a higher number",
                 last.sequence

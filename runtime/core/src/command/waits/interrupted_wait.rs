@@ -56,7 +56,7 @@ struct WaitsPointer {
 impl Suspension {
     /// Returns true if a pointer names the step that opened this suspension.
     pub(crate) fn is_of_step(&self, pointer: Option<&str>) -> bool {
-        let (Some(own), Some(other)) = (self.note().pointer, pointer) else { return false };
+        let (Some(own), Some(other)) = (self.note.pointer.as_deref(), pointer) else { return false };
         let step = |pointer| serde_json::from_str::<WaitsPointer>(pointer).ok().map(|pointer| pointer.step);
         own == other || step(own).is_some_and(|name| Some(name) == step(other))
     }

@@ -40,7 +40,7 @@ impl Suspension {
     /// Counts a signal and returns its effect. Refuses an approval that would take back a counted rejection.
     pub(crate) fn hear(&mut self, signal: &SignalFields<'_>) -> Result<SignalEffect, EngineError> {
         // The suspension's note holds its options.
-        if !self.note().until_rejected {
+        if !self.note.until_rejected {
             return Ok(self.progress.hear(&self.condition, signal));
         }
 
@@ -61,7 +61,7 @@ impl Suspension {
 
     /// Returns true if too few approvers are left to satisfy a quorum that ends by rejections.
     pub(crate) fn is_rejected(&self) -> bool {
-        self.note().until_rejected && {
+        self.note.until_rejected && {
             let (missing, undecided) = self.progress.lacking(&self.condition);
             undecided.len() < missing as usize
         }

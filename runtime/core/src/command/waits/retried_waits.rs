@@ -32,7 +32,7 @@ impl Execution {
     #[doc(hidden)]
     pub fn is_valid_step(&self, wait: &Suspension) -> bool {
         let outdated = self.extension::<OutdatedWaits>();
-        wait.note().is_step && outdated.is_ok_and(|ids| !ids.unwrap_or_default().0.contains(&wait.suspension_id))
+        wait.note.is_step && outdated.is_ok_and(|ids| !ids.unwrap_or_default().0.contains(&wait.suspension_id))
     }
 
     /// Returns true if the retry of the attempt that has just failed continues this wait.

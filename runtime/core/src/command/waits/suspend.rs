@@ -8,8 +8,7 @@
 //! worker may also suspend in two calls, and send out the waitpoints' tokens in between, which is the
 //! *notification*.
 //!
-//! The field `continuation_metadata_pointer` holds a `Note`: options such as the stage of the notification,
-//! together with the *pointer*, by which the SDK recognises the wait. A *handle* is the opaque form of a lease.
+//! A *handle* is the opaque form of a lease.
 
 mod notification;
 mod postpone;
@@ -81,8 +80,8 @@ pub struct Suspend {
     pub timeout_at: Option<TimestampMs>,
     /// The action taken when the suspension times out.
     pub timeout_behavior: TimeoutBehavior,
-    /// Data that tells the worker where to continue; at most [`text::DOCUMENT_BYTES_MAX`] bytes.
-    pub continuation_metadata_pointer: Option<String>,
+    /// The worker's pointer, subject and options.
+    pub note: Note,
     /// The caller's current time. It is only used to validate the deadline and to compute the key's lifetime.
     pub now: TimestampMs,
     /// A retry with the same key returns the outcome of the first call.
@@ -97,7 +96,7 @@ impl Suspend {
     /// `unavailable`. For `notification` it is `invalid_input`, as from an older server, so workers need one fallback.
     #[doc(hidden)]
     pub fn check_format(&self, format: Format) -> Result<(), EngineError> {
-        let note = Note::read(self.continuation_metadata_pointer.as_deref());
+        let note = &self.note;
         if note.notification.is_some() && format < Format::SEVEN {
             return Err(EngineError::invalid_input(
                 "notification: this field needs store format 7; upgrade all nodes, then run `leasehold migrate`",
@@ -110,12 +109,11 @@ impl Suspend {
     }
 
     fn notification(&self) -> Option<Notification> {
-        Note::read(self.continuation_metadata_pointer.as_deref()).notification
+        self.note.notification
     }
 
-    /// Returns the SDK's own pointer, without the options that share its field.
     fn pointer(&self) -> Option<&str> {
-        Note::read(self.continuation_metadata_pointer.as_deref()).pointer
+        self.note.pointer.as_deref()
     }
 
     fn timeout(&self) -> Option<SuspensionTimeout> {
@@ -149,9 +147,9 @@ impl Suspend {
     fn check(&self) -> Result<(), EngineError> {
         validate(&self.waitpoints, &self.resume_condition, self.timeout_at, self.now)?;
         text::name("reason_code", self.reason_code.as_str())?;
-        let note = Note::read(self.continuation_metadata_pointer.as_deref());
-        text::optional(text::document, "continuation_metadata_pointer", note.pointer)?;
-        text::optional(text::reason, "subject", note.subject)?;
+        let note = &self.note;
+        text::optional(text::document, "continuation_metadata_pointer", self.pointer())?;
+        text::optional(text::reason, "subject", note.subject.as_deref())?;
         if note.until_rejected {
             super::quorum::check(&self.waitpoints, &self.resume_condition)?;
         }
@@ -247,7 +245,7 @@ impl Suspend {
             condition: Arc::new(self.resume_condition.clone()),
             progress: Progress::new(&self.resume_condition),
             policy: Arc::new(self.resume_policy.clone()),
-            continuation_metadata_pointer: self.continuation_metadata_pointer.as_deref().map(Arc::from),
+            note: Arc::new(self.note.as_stored()),
             buffered: BufferedSummary::default(),
             last_signal_at: None,
             satisfied_at: None,
@@ -317,7 +315,7 @@ impl Suspend {
         if is_interrupted && let Some(interrupted) = &waits.current {
             let second_call = Self { suspension_id: interrupted.suspension_id, ..self.clone() };
             // `create_waitpoint` knows only the key. If another step has got the waitpoint, its wait must start again.
-            if interrupted.note().pointer != self.pointer() && !interrupted.is_of_step(self.pointer()) {
+            if interrupted.note.pointer.as_deref() != self.pointer() && !interrupted.is_of_step(self.pointer()) {
                 abandon_suspension(view, waits, now);
             }
             return second_call.stage_notification(Notification::Sent, view, held, waits, now);

@@ -52,7 +52,7 @@ fn nested(levels: usize, inner: ResumeCondition) -> ResumeCondition {
 fn verdict(bindings: &[WaitpointBinding], condition: &ResumeCondition, timeout_at: Option<TimestampMs>) -> String {
     match validate(bindings, condition, timeout_at, NOW) {
         Ok(()) => "ok".to_owned(),
-        Err(EngineError::Validation { kind: crate::error::ValidationKind::InvalidInput, detail }) => detail,
+        Err(EngineError::Validation { kind: crate::error::ValidationKind::InvalidInput, detail, .. }) => detail,
         Err(other) => panic!("{other}"),
     }
 }

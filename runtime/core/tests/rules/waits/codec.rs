@@ -33,7 +33,7 @@ pub fn rich() -> World {
         args.requested_by = Requester::Policy;
         args.timeout_at = at(90_000);
         args.timeout_behavior = TimeoutBehavior::Escalate;
-        args.continuation_metadata_pointer = Some("step-3".into());
+        args.note.pointer = Some("step-3".into());
         args.idempotency_key = Some("once".into());
     });
     let to = details.primary.waitpoint_id;

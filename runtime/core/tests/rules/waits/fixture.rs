@@ -197,7 +197,7 @@ impl World {
             requested_by: Requester::Worker,
             timeout_at: None,
             timeout_behavior: TimeoutBehavior::Fail,
-            continuation_metadata_pointer: None,
+            note: leasehold_core::suspension::note::Note::default(),
             now: self.now,
             idempotency_key: None,
         }

@@ -24,9 +24,8 @@ fn wait_for(world: &mut World, id: ExecutionId, keys: &[&str]) -> Suspend {
 }
 
 fn call(world: &mut World, wait: &Suspend, stage: Notification) {
-    let mut note = Note::default();
-    note.notification = Some(stage);
-    world.run(Suspend { continuation_metadata_pointer: note.field(), ..wait.clone() }).unwrap();
+    let note = Note { notification: Some(stage), ..Note::default() };
+    world.run(Suspend { note, ..wait.clone() }).unwrap();
 }
 
 #[test]

@@ -13,26 +13,26 @@ use leasehold_core::suspension::{CountKind, WaitpointBinding};
 
 /// Returns the arguments of a step that waits for a signal at each of these waitpoints.
 fn wait(world: &mut World, id: ExecutionId, step: &str, keys: &[&str]) -> Suspend {
+    let pointer = step.trim_start_matches(OF_WORKFLOW);
     Suspend {
         waitpoints: keys.iter().map(|key| world.fresh(key)).collect(),
         resume_condition: count(keys.len() as u32, CountKind::DistinctWaitpoints, keys),
-        continuation_metadata_pointer: Some(step.into()),
+        note: Note { pointer: Some(pointer.into()), is_step: pointer != step, ..Note::default() },
         ..world.suspend_args(id)
     }
 }
 
-/// Returns a pointer that is marked as the step of a workflow.
+/// Makes [`wait`] return the step of a workflow.
+const OF_WORKFLOW: &str = "workflow:";
+
 fn workflow_step(pointer: &str) -> String {
-    let mut note = Note::read(Some(pointer));
-    note.is_step = true;
-    note.field().unwrap()
+    format!("{OF_WORKFLOW}{pointer}")
 }
 
 /// Calls `suspend`, and returns the waitpoints in the response.
 fn call(world: &mut World, wait: &Suspend, stage: Option<Notification>) -> Vec<WaitpointId> {
-    let mut note = Note::read(wait.continuation_metadata_pointer.as_deref());
-    note.notification = stage;
-    let outcome = world.run(Suspend { continuation_metadata_pointer: note.field(), ..wait.clone() }).unwrap();
+    let note = Note { notification: stage, ..wait.note.clone() };
+    let outcome = world.run(Suspend { note, ..wait.clone() }).unwrap();
     let details = outcome.details();
     [&details.primary].into_iter().chain(&details.additional_waitpoints).map(|issued| issued.waitpoint_id).collect()
 }
@@ -195,7 +195,7 @@ fn an_older_rust_worker_continues_the_wait_unless_its_pointer_is_encrypted() {
         let again = wait(&mut world, id, &after, &["ann", "ben"]);
         assert_eq!(call(&mut world, &again, None) == waitpoints, is_recognised);
         assert_eq!(world.waitpoint(waitpoints[0]).is_open(), is_recognised);
-        assert_eq!(world.suspension(id).note().pointer, Some(&*after));
+        assert_eq!(world.suspension(id).note.pointer.as_deref(), Some(&*after));
     }
 }
 

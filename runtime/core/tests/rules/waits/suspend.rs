@@ -22,7 +22,7 @@ fn the_lease_is_given_back_and_everything_says_so() {
     args.timeout_at = at(50_000);
     args.timeout_behavior = TimeoutBehavior::Expire;
     args.reason_code = SuspensionReason::WaitingForApproval;
-    args.continuation_metadata_pointer = Some("step-3".into());
+    args.note.pointer = Some("step-3".into());
     let SuspendOutcome::Suspended { details, held } = *w.run(args.clone()).unwrap() else { panic!() };
 
     assert_eq!(FenceTriple::from(held.fence()), fence);
@@ -48,7 +48,7 @@ fn the_lease_is_given_back_and_everything_says_so() {
     assert_eq!((waits.due_at(), waits.open().map(|open| open.created_at)), (at(50_000), Some(w.now)));
     let suspension = w.suspension(id);
     assert_eq!(suspension.timeout, at(50_000).map(|at| SuspensionTimeout { at, behavior: TimeoutBehavior::Expire }));
-    assert_eq!(suspension.continuation_metadata_pointer.as_deref(), Some("step-3"));
+    assert_eq!(suspension.note.pointer.as_deref(), Some("step-3"));
     let waitpoint = w.waitpoint(waitpoint_id);
     assert_eq!((waitpoint.state, waitpoint.expires_at), (WaitpointState::Active, at(50_000)));
     assert_eq!((waitpoint.created_at, waitpoint.activated_at), (w.now, Some(w.now)));
@@ -111,9 +111,9 @@ fn what_is_asked_for_is_checked_before_anything_is_read() {
     args.reason_code = SuspensionReason::Other(String::new());
     refused(w.run(args.clone()), "invalid_input");
     args.reason_code = SuspensionReason::ManualPause;
-    args.continuation_metadata_pointer = Some("p".repeat(16 * 1024 + 1));
+    args.note.pointer = Some("p".repeat(16 * 1024 + 1));
     refused(w.run(args.clone()), "invalid_input");
-    args.continuation_metadata_pointer = None;
+    args.note.pointer = None;
     args.idempotency_key = Some("k".repeat(257));
     refused(w.run(args.clone()), "invalid_input");
     args.idempotency_key = None;
@@ -307,11 +307,11 @@ fn open_waitpoints_are_bounded() {
 
 #[test]
 fn a_subject_is_stored_beside_the_pointer() {
-    use leasehold_core::suspension::note::Note;
     let (mut w, id, _) = World::leased();
     let mut args = w.suspend_args(id);
-    args.continuation_metadata_pointer = Note::join(Some("step-3"), Some("Refund"));
+    args.note.pointer = Some("step-3".into());
+    args.note.subject = Some("Refund".into());
     w.run(args).unwrap();
     let stored = w.suspension(id);
-    assert_eq!((stored.note().pointer, stored.note().subject), (Some("step-3"), Some("Refund")));
+    assert_eq!((stored.note.pointer.as_deref(), stored.note.subject.as_deref()), (Some("step-3"), Some("Refund")));
 }

@@ -110,7 +110,8 @@ enums! {
     AdmissionBlock { WaitingForBudget, WaitingForQuota, WaitingForCapableWorker, PausedByOperator, PausedByPolicy }
     ExpirePhase { AttemptTimeout, ExecutionDeadline }
     EngineError {
-        NotFound { entity }, Validation { kind detail }, Contention { kind }, Conflict { kind }, State { kind },
+        NotFound { entity }, Validation { kind detail refused }, Contention { kind }, Conflict { kind },
+        State { kind },
         Bug { kind detail }, Transport { backend kind message }, Unavailable { op },
         ResourceExhausted { pool max retry_after_ms }, Timeout { op elapsed_ms }, StreamDisconnected { cursor },
         StreamBackpressure, Contextual { source context }, OutcomeUnknown { op },

@@ -11,7 +11,7 @@ use super::{DEADLINE, answer, forward, request};
 
 fn refusal(request: &[u8]) -> String {
     match Commands::decode(request) {
-        Err(EngineError::Validation { kind: ValidationKind::InvalidInput, detail }) => detail,
+        Err(EngineError::Validation { kind: ValidationKind::InvalidInput, detail, .. }) => detail,
         other => panic!("{other:?}"),
     }
 }

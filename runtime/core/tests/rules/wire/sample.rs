@@ -1,5 +1,7 @@
 //! Draws values of every type that travels, valid or not, without the help of their serde forms.
 
+use leasehold_core::error::{RefusalCause, RefusedField};
+use leasehold_core::suspension::note::Notification;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -126,6 +128,8 @@ samples! {
     ids::AttemptId, ids::BudgetId, ids::BulkId, ids::EdgeId, ids::FlowId, ids::LeaseId, ids::NodeId, ids::QuotaPolicyId,
         ids::RequestId, ids::SignalId, ids::SuspensionId, ids::WaitpointId => Self::from_uuid(draw.any());
     ids::LaneId, ids::Namespace, ids::WorkerId, ids::WorkerInstanceId => Self::new(draw.pick("n", &[" {a}: "]));
+    RefusedField => RefusalCause::IdTaken.of(draw.any::<&str>()).value(&draw.any::<u8>());
+    Notification => draw.dice.pick(&[Self::Started, Self::Sent, Self::Failed]);
     ids::AttemptIndex, ids::LeaseEpoch => Self(draw.any());
     ids::ExecutionId => Self::from_parts(draw.any(), draw.any());
     FrameId => Self { ms: draw.any(), seq: draw.any() };

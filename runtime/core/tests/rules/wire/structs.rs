@@ -6,7 +6,7 @@ use leasehold_core::command::{flow::*, limits::*, *};
 use leasehold_core::record::{flow::*, limits::*, *};
 use leasehold_core::{
     bulk::*, error::*, event::EventId, flow::*, handle::*, ids::*, log::LogStart, mailbox::MessageOrder, partition::*,
-    retention::*, search::Filter, time::*,
+    retention::*, search::Filter, suspension::note::Note, time::*,
 };
 
 use super::sample::structs;
@@ -101,8 +101,9 @@ structs! {
     PendingWaitpoint { waitpoint_id hmac_token }
     Suspend {
         execution_id fence handle_kind attempt_index suspension_id waitpoints resume_condition resume_policy
-        reason_code requested_by timeout_at timeout_behavior continuation_metadata_pointer now idempotency_key
+        reason_code requested_by timeout_at timeout_behavior note now idempotency_key
     }
+    Note { pointer subject until_rejected notification is_step }
     DeliverSignal {
         execution_id waitpoint_id signal_id signal_name signal_category source_type source_identity payload
         payload_encoding correlation_id idempotency_key target_scope created_at dedup_ttl_ms resume_delay_ms

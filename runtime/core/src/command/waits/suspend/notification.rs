@@ -127,9 +127,7 @@ fn keep_lease(
 
 /// Marks the senders as notified. The condition and the timeout stay as the first call has set them.
 fn confirm(suspension: &mut Suspension, execution: &Execution) {
-    let mut note = suspension.note();
-    note.notification = None;
-    suspension.continuation_metadata_pointer = note.field().map(Arc::from);
+    Arc::make_mut(&mut suspension.note).notification = None;
     suspension.attempt_index = execution.current_attempt_index();
 }
 

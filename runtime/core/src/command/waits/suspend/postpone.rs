@@ -52,7 +52,7 @@ impl Suspend {
 
     /// Returns true if the current wait is unfinished, and the handler may still come back to it.
     fn postpones(&self, current: &Suspension, held: &Held) -> bool {
-        let is_other_step = current.note().pointer.is_some() && !current.is_of_step(self.pointer());
+        let is_other_step = current.note.pointer.is_some() && !current.is_of_step(self.pointer());
         // The worker has seen, and saved, any outcome from before its claim.
         let is_unread = current.is_open() || current.outcome_at().is_some_and(|at| at >= held.claimed_at());
         current.is_notifying() && is_unread && is_other_step
@@ -82,9 +82,7 @@ impl Suspend {
     fn restore(&self, view: &mut View<'_>, execution: &Execution, waits: &mut Waits, mut suspension: Suspension) {
         // Rust's `Waits` stores the results of earlier waits in the pointer, and has just added one.
         if suspension.suspension_id == self.suspension_id || suspension.is_of_step(self.pointer()) {
-            let mut note = suspension.note();
-            note.pointer = self.pointer();
-            suspension.continuation_metadata_pointer = note.field().map(Arc::from);
+            Arc::make_mut(&mut suspension.note).pointer = self.note.as_stored().pointer;
         }
         suspension.suspension_id = self.suspension_id;
         suspension.attempt_index = execution.current_attempt_index();
