@@ -1,124 +1,132 @@
-//! `leasehold demo`: a node, fleets, and a remote worker that is killed, all
-//! at work on thousands of executions, and an account of every one of them.
+//! `leasehold demo`: a shop fulfils its orders while its worker and its server are killed.
 //!
-//! The node is embedded and keeps one SQLite file. Most executions are done by
-//! fleets of this process; those of the lane `render` by a process of its own
-//! that reaches the node over HTTP and is killed while it holds leases. One of
-//! them is that of an order with steps, and one that of a transfer between two
-//! durable actors. At the end the store is read from end to
-//! end, and what it says of each execution is compared with what should have
-//! become of it. With `--via`, submissions and fleets use HTTP too.
-//! With `--open`, the node then goes on as the store of a busy shop.
+//! [`shop`] is the code that a user would write, [`story`] runs it and kills its processes, and [`ledger`] checks that
+//! every order was charged once, and then shipped or refunded once.
 
-mod audit;
-mod check;
 mod child;
-mod endpoint;
-mod fleets;
-mod live;
+mod ledger;
 mod open;
-mod order;
-mod remote;
-mod report;
+mod process;
 mod shop;
-mod stage;
-mod wallets;
-mod workload;
+mod story;
 
-pub use remote::worker;
+pub use child::worker;
 
-use leasehold::{Node, SqliteOptions};
+use crate::serve::process::Stop;
 use leasehold_backend::{Entropy, SystemEntropy};
 use leasehold_cli::{DemoArgs, output};
-use leasehold_contract::{FoundExecution, SearchExecutions};
 use leasehold_core::explain::quoted;
-use leasehold_core::ids::ExecutionId;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
-
-/// The time limit for the node's shutdown.
-const GRACE: Duration = Duration::from_secs(5);
+use story::Report;
 
 /// The exit code that a shell expects after Ctrl-C.
 const INTERRUPTED: u8 = 130;
 
-/// Runs the demo: success when every execution is accounted for.
+/// The maximum number of problems that are printed without `--json`.
+const PROBLEMS_SHOWN: usize = 20;
+
+type Fallible<T = ()> = Result<T, Box<dyn Error>>;
+
+/// What the demo does once its check has passed.
+#[derive(Clone, Copy, PartialEq)]
+enum Afterwards {
+    Exit,
+    ServeDashboard,
+}
+
+/// Runs the demo. It fails if an effect was lost or repeated.
 pub async fn run(args: DemoArgs) -> ExitCode {
-    Box::pin(perform(&args)).await.unwrap_or_else(|error| failure(&*error))
+    exit_code(Box::pin(perform(&args, Afterwards::Exit)).await)
 }
 
 /// Runs the demo, and then serves its store with the dashboard until it is told to stop.
 pub async fn open(args: DemoArgs) -> ExitCode {
-    Box::pin(open::perform(&args)).await.unwrap_or_else(|error| failure(&*error))
+    exit_code(Box::pin(perform(&args, Afterwards::ServeDashboard)).await)
 }
 
-fn failure(error: &dyn Error) -> ExitCode {
-    output::note(&format!("error: {error}"));
-    ExitCode::FAILURE
+fn exit_code(ended: Fallible<ExitCode>) -> ExitCode {
+    ended.unwrap_or_else(|error| {
+        output::note(&format!("error: {error}"));
+        ExitCode::FAILURE
+    })
 }
 
-async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>> {
+async fn perform(args: &DemoArgs, afterwards: Afterwards) -> Fallible<ExitCode> {
+    if afterwards == Afterwards::ServeDashboard {
+        open::require_loopback(args.listen)?;
+    }
     let file = fresh_file(args)?;
-    fleets::hush_expected_panics();
-    let node = Node::builder().sqlite_with(SqliteOptions::new(&file)).open().await?;
+    let mut stop = Stop::new()?;
     output::note(&format!("The store is {}", file.display()));
+    if let Some(warning) = crate::log::UNOPTIMISED {
+        output::note(&format!("Note: {warning}"));
+    }
 
-    let mut ended = tokio::select! {
-        ended = stage::play(&node, args) => Some(ended),
-        stopped = tokio::signal::ctrl_c() => {
-            stopped?;
-            None
+    let report = tokio::select! {
+        biased;
+        _ = stop.next() => {
+            output::note(&format!("\nstopped; the unfinished work is stored in {}", file.display()));
+            return Ok(ExitCode::from(INTERRUPTED));
         }
+        report = story::play(args, &file) => report?,
     };
-    let failed = SearchExecutions { state: Some("failed".to_owned()), ..SearchExecutions::default() };
-    let failed = node.client().search(failed).await;
-    if let Err(error) = node.drain(GRACE).await {
-        output::note(&format!("the node did not shut down gracefully: {error}"));
+    output::data(&if args.json { serde_json::to_string(&report)? } else { summary(&report) });
+    if !report.problems.is_empty() {
+        return Ok(ExitCode::FAILURE);
     }
-    node.shutdown().await;
 
-    let Some(played) = ended.take().transpose()? else {
-        output::note(&format!("\nstopped; the unfinished work is stored in {}", file.display()));
-        return Ok(ExitCode::from(INTERRUPTED));
-    };
-    let acknowledged = played.acknowledged;
-    if args.json {
-        output::data(&report::json(&played.audit, &file, acknowledged, played.elapsed)?);
-    } else {
-        output::data(&format!("\n{}", report::table(&played.audit, acknowledged)));
-        let next_steps = next_steps(&file, failed?.items.first(), played.order)?;
-        output::data(&format!("It took {:.1} s. {next_steps}", played.elapsed.as_secs_f64()));
+    match afterwards {
+        Afterwards::ServeDashboard => open::serve(args, &file, stop).await?,
+        Afterwards::Exit if args.json => {}
+        Afterwards::Exit => output::data(&next_steps(&report)?),
     }
-    Ok(if played.audit.problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the given file, or one in the system's directory for temporary files. It is left there, to be looked at.
-fn fresh_file(args: &DemoArgs) -> Result<PathBuf, String> {
+/// Returns the given file, or one in the system's directory for temporary files. The demo leaves it there.
+fn fresh_file(args: &DemoArgs) -> Fallible<PathBuf> {
     let name = || format!("leasehold-demo-{:08x}.db", SystemEntropy::default().next_u64() >> 32);
     let file = args.path.clone().unwrap_or_else(|| std::env::temp_dir().join(name()));
     if file.exists() {
-        return Err(format!("{} already exists; the demo needs a new file", file.display()));
+        return Err(format!("{} already exists; the demo needs a new file", file.display()).into());
     }
-    Ok(file)
+    Ok(std::path::absolute(file)?)
+}
+
+fn summary(report: &Report) -> String {
+    let Report { orders, charged, shipped, refunded, repeated_calls, problems, .. } = report;
+    let mut lines = vec![
+        format!("\n{orders} orders: {charged} charged, {shipped} shipped, {refunded} refunded for a wrong address."),
+        format!("{repeated_calls} calls were sent again after a timeout or a kill, with the same idempotency key."),
+    ];
+
+    if problems.is_empty() {
+        lines.push("Nothing was lost, nothing took effect twice, and no stored step ran again.".to_owned());
+    } else {
+        lines.push(format!("The check FAILED with {} problems; --json prints them all.", problems.len()));
+        lines.extend(problems.iter().take(PROBLEMS_SHOWN).map(|problem| format!("  {problem}")));
+    }
+    lines.join("\n")
 }
 
 /// Returns the commands that show what the demo has left in its store. They work from any folder.
-fn next_steps(file: &Path, failed: Option<&FoundExecution>, order: ExecutionId) -> std::io::Result<String> {
-    let file = quoted(&std::path::absolute(file)?.to_string_lossy());
+fn next_steps(report: &Report) -> Fallible<String> {
+    let word = |path: &Path| quoted(&path.to_string_lossy());
     let program = PathBuf::from(std::env::args_os().next().unwrap_or_else(|| "leasehold".into()));
     // A bare name was found through `PATH`.
     let program = if program.components().count() > 1 { std::path::absolute(program)? } else { program };
-    let program = quoted(&program.to_string_lossy());
-    let explain = failed.map(|failed| format!("\n  {program} explain {}", failed.id)).unwrap_or_default();
-    let order = order.plain();
+
+    let (program, file) = (word(&program), word(&report.file));
+    let Report { refunded_order, interrupted_order, .. } = report;
     Ok(format!(
-        "To look further, serve the file:\n  \
+        "\nTo look further, serve the file:\n  \
          LEASEHOLD_STORE__KIND=sqlite LEASEHOLD_STORE__PATH={file} {program} serve\n\
          Then, in a second terminal:\n  \
          {program} stats\n  \
-         {program} search --state failed --limit 5{explain}\n  \
-         {program} steps {order}"
+         {program} search --state failed --limit 5\n  \
+         {program} explain {refunded_order}\n  \
+         {program} steps {interrupted_order}"
     ))
 }

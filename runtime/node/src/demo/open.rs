@@ -1,102 +1,81 @@
-//! `leasehold demo --open`: the demo, then an hour of a shop's work, then the dashboard on that shop as it goes on.
-//!
-//! The node's clock starts in the past and skips to the present, so that charts and waits have a history.
+//! `leasehold demo --open`: reopens the shop after the story, and shows it in the dashboard while new orders arrive.
 
-use super::shop::Shop;
-use super::{GRACE, INTERRUPTED, fleets, fresh_file, report, stage};
-use crate::config::Config;
-use crate::options::edge;
+use super::Fallible;
+use super::process::{Endpoint, Process};
+use super::shop::{ORDER, Order};
 use crate::serve::process::Stop;
-use leasehold::testing::TestNode;
-use leasehold::{Node, SqliteOptions, Synchronous};
-use leasehold_backend::{Clock, SystemClock};
+use leasehold::RemoteClient;
 use leasehold_cli::{DemoArgs, output};
-use serde_json::Value;
-use std::error::Error;
+use serde_json::json;
+use std::net::SocketAddr;
 use std::path::Path;
-use std::process::ExitCode;
-use tokio::net::TcpListener;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
 
-/// The age of the node at the start. The demo's own burst then lies before the hour that the charts show.
-const AGE_MS: u64 = 75 * 60_000;
+/// The time between two orders.
+const PAUSE: Duration = Duration::from_millis(500);
 
-pub(super) async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>> {
-    if !args.listen.ip().to_canonical().is_loopback() {
-        let listen = args.listen;
-        return Err(format!(
-            "--listen {listen}: --open serves without authentication, so use a loopback address such as 127.0.0.1:0"
-        )
-        .into());
+/// One in this many orders waits until a visitor approves it.
+const REVIEW_EVERY: usize = 60;
+
+pub(super) fn require_loopback(listen: SocketAddr) -> Fallible {
+    if listen.ip().to_canonical().is_loopback() {
+        return Ok(());
+    }
+    let advice = "--open serves without authentication, so use a loopback address such as 127.0.0.1:0";
+    Err(format!("--listen {listen}: {advice}").into())
+}
+
+/// Serves the story's store until a signal arrives.
+pub(super) async fn serve(args: &DemoArgs, file: &Path, mut stop: Stop) -> Fallible {
+    let (mut server, address) = Process::server(args.listen, None, file).await?;
+    let endpoint = Endpoint { url: format!("http://{address}"), token: None, ca_file: None };
+    let mut worker = Process::worker(&endpoint, "shop-3", None)?;
+    let client = endpoint.client()?;
+    print_addresses(args, &endpoint.url);
+
+    tokio::select! {
+        biased;
+        _ = stop.next() => {}
+        failed = place_orders(&client, args.executions + 1) => failed?,
+        failed = discard_calls(&mut worker) => failed?,
     }
 
-    let file = fresh_file(args)?;
-    let edge = edge(&Config::default())?;
-    let mut stop = Stop::new()?;
-    fleets::hush_expected_panics();
+    worker.stop().await?;
+    Ok(server.stop().await?)
+}
 
-    let mut options = SqliteOptions::new(&file);
-    options.synchronous = Synchronous::Normal;
-    let start = SystemClock::default().now().minus(AGE_MS);
-    let node = TestNode::open(Node::builder().sqlite_with(options), start, true).await?;
-    output::note(&format!("The store is {}", file.display()));
-
-    let prepared = tokio::select! {
-        prepared = Box::pin(prepare(&node, args, &file)) => prepared.map(Some),
-        _ = stop.next() => Ok(None),
-    };
-    let Ok(Some((mut shop, listener))) = prepared else {
-        node.shutdown().await;
-        return prepared.map(|_| ExitCode::from(INTERRUPTED));
-    };
-
-    print_addresses(args, &format!("http://{}", listener.local_addr()?), shop.featured.clone());
-    let work = async {
-        tokio::select! {
-            Err(error) = shop.go_on() => Err(error),
-            _ = stop.next() => Ok(ExitCode::SUCCESS),
+/// Submits orders for ever, starting with the number `first`.
+async fn place_orders(client: &RemoteClient, first: u32) -> Fallible {
+    for (index, number) in (first..).enumerate() {
+        let order = Order { number, needs_review: index.is_multiple_of(REVIEW_EVERY) };
+        let placed = client.submit_task(ORDER, &order).tag("shop.order", number.to_string()).await;
+        // A visitor may close the lane, and the shop goes on.
+        if let Some(error) = placed.err().filter(|error| !error.is_retryable() && error.code() != "invalid_input") {
+            return Err(error.into());
         }
-    };
-    crate::dev::serve_during(&node, None, (listener, edge), work).await?
+        sleep_until(Instant::now() + PAUSE).await;
+    }
+    Ok(())
 }
 
-/// Plays the demo and the shop's last hour.
-async fn prepare<'a>(
-    node: &'a TestNode,
-    args: &DemoArgs,
-    file: &Path,
-) -> Result<(Shop<'a>, TcpListener), Box<dyn Error>> {
-    let played = stage::play(node, args).await?;
-    output::data(&if args.json {
-        report::json(&played.audit, file, played.acknowledged, played.elapsed)?
-    } else {
-        format!("\n{}", report::table(&played.audit, played.acknowledged))
-    });
-    if !played.audit.problems.is_empty() {
-        return Err("the demo's audit found problems".into());
-    }
-    let listener =
-        TcpListener::bind(args.listen).await.map_err(|error| format!("--listen {}: {error}", args.listen))?;
-    for fleet in node.engine().fleets() {
-        fleet.drain(GRACE).await;
-    }
-    output::note("Simulating an hour of a shop's work. This takes a few seconds.");
-    Ok((Shop::open(node).await?, listener))
+/// Keeps the worker's output from filling up. A visitor may replay or cancel orders, so their calls are not checked.
+async fn discard_calls(worker: &mut Process) -> Fallible {
+    while worker.next_line().await?.is_some() {}
+    Err("the worker exited unexpectedly".into())
 }
 
-fn print_addresses(args: &DemoArgs, url: &str, mut told: Value) {
+fn print_addresses(args: &DemoArgs, url: &str) {
     let page = format!("{url}/ui");
     if args.json {
-        (told["url"], told["dashboard"]) = (url.into(), page.as_str().into());
-        output::data(&told.to_string());
-    } else {
-        output::data(&format!(
-            "The dashboard is at {page}\nTo run commands against the shop, set LEASEHOLD_URL={url}. Press \
-             Ctrl-C to stop."
-        ));
+        return output::json(&json!({"dashboard": page, "url": url}));
     }
+
+    output::data(&format!(
+        "\nThe dashboard is at {page}\nTo run commands against the shop, set LEASEHOLD_URL={url}. Press Ctrl-C to stop."
+    ));
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    if !args.json && (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY") || cfg!(target_os = "macos") && !is_set("SSH_TTY"))
-    {
+    if is_set("DISPLAY") || is_set("WAYLAND_DISPLAY") || cfg!(target_os = "macos") && !is_set("SSH_TTY") {
         leasehold_cli::open_browser(&page);
     }
 }

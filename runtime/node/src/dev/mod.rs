@@ -15,6 +15,8 @@ mod ignore;
 mod test;
 mod watch;
 
+pub(crate) use test::end_of_input;
+
 use crate::config::{Config, Log};
 use crate::options::{Edge, edge};
 use crate::serve::plain_message;

@@ -41,7 +41,7 @@ pub(super) async fn serve(
 }
 
 /// Reads on a thread of its own, because a runtime would wait for the read at its end.
-fn end_of_input() -> oneshot::Receiver<()> {
+pub(crate) fn end_of_input() -> oneshot::Receiver<()> {
     let (open, closed) = oneshot::channel();
     // An input that cannot be read counts as closed.
     std::thread::spawn(move || drop((std::io::copy(&mut std::io::stdin(), &mut std::io::sink()), open)));

@@ -1,17 +1,22 @@
 //! `leasehold demo`, as a program would call it.
 
 use crate::cli::front;
-use leasehold_contract::{EventFamily, EventStream, Events, ReadStats, ReadThroughput, Stats, Subscribe};
-use serde_json::Value;
+use leasehold_contract::{EventFamily, EventStream, Events, ReadStats, Stats, Subscribe};
+use serde_json::{Value, json};
 use std::process::{Command, Stdio};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
-fn sum(report: &Value, field: &str) -> u64 {
-    report["rows"].as_array().unwrap().iter().map(|row| row[field].as_u64().unwrap()).sum()
+/// Checks the report of a run whose number of orders is a multiple of 100.
+fn assert_all_fulfilled(report: &Value, orders: u64) {
+    assert_eq!(report["problems"], json!([]));
+    let counts = ["orders", "charged", "shipped", "refunded"].map(|field| report[field].as_u64().unwrap());
+    assert_eq!(counts, [orders, orders, orders - orders / 25, orders / 25]);
+    // One in 20 charges times out, and the kill of the worker interrupts at least one step.
+    assert!(report["repeated_calls"].as_u64().unwrap() > orders / 20, "{report}");
 }
 
 #[test]
-fn every_execution_is_accounted_for() {
+fn every_order_is_fulfilled_once_although_the_worker_and_the_server_are_killed() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("demo.db");
     let demo = || {
@@ -22,36 +27,13 @@ fn every_execution_is_accounted_for() {
     let output = demo();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stderr}\n{}", String::from_utf8_lossy(&output.stdout));
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
 
-    assert_eq!(report["every_execution_accounted_for"], true);
-    assert_eq!(report["problems"].as_array().unwrap().len(), 0);
-    assert_eq!(report["acknowledged"], 300);
-    assert_eq!(sum(&report, "submitted"), 300);
-    let ended = ["completed", "failed", "expired", "cancelled"];
-    assert_eq!(ended.iter().map(|field| sum(&report, field)).sum::<u64>(), 300);
-    for field in ended.iter().chain(&["attempts", "retries", "reclaims", "replays"]) {
-        assert!(sum(&report, field) > 0, "{field}");
-        assert_eq!(report["total"][field], sum(&report, field), "{field}");
-    }
-    assert_eq!(sum(&report, "open"), 0);
-    assert_eq!(sum(&report, "completions"), 300 + sum(&report, "replays"));
-    assert!(report["lost_with_killed_worker"].as_u64().unwrap() > 0);
-    for kind in ["order", "pack"] {
-        let row = report["rows"].as_array().unwrap().iter().find(|row| row["kind"] == kind).unwrap();
-        assert_eq!([&row["submitted"], &row["completed"]], [1, 1], "{kind}");
-    }
-    assert_eq!(report["wallets"], serde_json::json!([247, 247, 258, 248]));
-    let transfers = report["rows"].as_array().unwrap().iter().find(|row| row["kind"] == "wallet.send").unwrap();
-    assert!(transfers["reclaims"].as_u64().unwrap() > 0);
+    assert_all_fulfilled(&serde_json::from_slice(&output.stdout).unwrap(), 300);
     let path = file.to_str().unwrap();
-    for said in [path, "render-1 is started", "is killed", "as render-2", "approves it", "submitted 300"] {
+    for said in [path, "300 orders are placed", "the worker is killed", "shop-2 is started", "the server is killed"] {
         assert!(stderr.contains(said), "{said} in {stderr}");
     }
-
     assert_eq!(stderr.contains("this server is unoptimised"), cfg!(debug_assertions), "{stderr}");
-    let (_, after_the_work) = stderr.split_once("the audit reads").unwrap();
-    assert!(!after_the_work.contains("submitted"), "{stderr}");
 
     // The file is kept, and a second demo does not touch it.
     let again = demo();
@@ -81,7 +63,7 @@ async fn the_commands_at_the_end_work_when_they_are_pasted_in_another_folder() {
     let client = leasehold_client::HttpEngine::new(leasehold_client::Client::new(url, None).unwrap());
     while !client.read_stats(ReadStats { wait_ms: Some(20_000), ..ReadStats::default() }).await.unwrap().exact {}
     let id = explain.rsplit(' ').next().unwrap();
-    for (line, part) in [(stats, "render"), (search, id), (explain, "failed"), (journal, "cool-off")] {
+    for (line, part) in [(stats, "shop"), (search, id), (explain, "failed"), (journal, "charge")] {
         let output = shell(line).env("LEASEHOLD_URL", url).output().await.unwrap();
         assert!(
             output.status.success() && String::from_utf8_lossy(&output.stdout).contains(part),
@@ -115,9 +97,7 @@ async fn the_whole_workload_runs_over_http_with_tls_in_front() {
     }
     let output = demo.wait_with_output().await.unwrap();
     assert!(output.status.success(), "{notes:#?}\n{}", String::from_utf8_lossy(&output.stdout));
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(report["every_execution_accounted_for"], true);
-    assert_eq!((sum(&report, "submitted"), sum(&report, "open")), (600, 0));
+    assert_all_fulfilled(&serde_json::from_slice(&output.stdout).unwrap(), 600);
 }
 
 #[test]
@@ -131,18 +111,15 @@ fn an_open_demo_is_refused_beyond_loopback_before_it_makes_a_file() {
 }
 
 #[tokio::test]
-async fn an_open_demo_serves_a_shop_with_a_past_and_new_work_until_it_is_interrupted() {
+async fn an_open_demo_serves_a_shop_with_new_orders_until_it_is_interrupted() {
     let dir = tempfile::tempdir().unwrap();
     let mut demo = tokio::process::Command::new(env!("CARGO_BIN_EXE_leasehold"));
     demo.args(["demo", "--open", "--json", "--executions", "100", "--path", "demo.db"]).current_dir(&dir);
     let mut demo = demo.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
     let mut lines = BufReader::new(demo.stdout.take().unwrap()).lines();
-    let told: Value = loop {
-        let line = lines.next_line().await.unwrap().expect("it prints its address");
-        if line.starts_with(r#"{"dashboard":"#) {
-            break serde_json::from_str(&line).unwrap();
-        }
-    };
+    let report: Value = serde_json::from_str(&lines.next_line().await.unwrap().unwrap()).unwrap();
+    assert_all_fulfilled(&report, 100);
+    let told: Value = serde_json::from_str(&lines.next_line().await.unwrap().unwrap()).unwrap();
     let url = told["url"].as_str().unwrap();
     let get = async |path: &str| {
         let mut stream = tokio::net::TcpStream::connect(url.strip_prefix("http://").unwrap()).await.unwrap();
@@ -151,31 +128,25 @@ async fn an_open_demo_serves_a_shop_with_a_past_and_new_work_until_it_is_interru
         stream.read_to_string(&mut answer).await.unwrap();
         answer
     };
-    let of = |name: &str, read: &str| format!("/v1/executions/{}/{read}", told[name].as_str().unwrap());
+    let steps = format!("/v1/executions/{}/steps", report["refunded_order"].as_str().unwrap());
     for (path, parts) in [
-        ("/ui".to_owned(), &["media", "SmtpError: connection refused"][..]),
-        (of("refund", "steps"), &["GatewayTimeout", "check-fraud", "void-label/parcel-3", "cool-off"]),
-        (of("refund", "explain"), &["approval_missing", r#""missing":1"#, "for the order A-20417"]),
-        (of("failed_refund", "steps"), &["CarrierError", r#""undoes""#]),
-        (of("unserved", "explain"), &["no_worker"]),
-        (format!("/v1/search?flow_id={}&limit=99", told["flow"].as_str().unwrap()), &["DecodeError", "skipped"]),
-        ("/v1/schedules?namespace=shop".to_owned(), &["stock-sync", "nightly-report"]),
-        ("/v1/budgets".to_owned(), &["3100000"]),
-        ("/v1/quotas".to_owned(), &["quota_policy_id"]),
-        ("/v1/bulk".to_owned(), &[r#""matched":40"#]),
-        ("/v1/workers".to_owned(), &["pay-2"]),
-        ("/ui/actors".to_owned(), &["cart/ann", "abandoned", "Paused by a failure"]),
-        ("/ui/actor?name=cart&key=mia&in=shop".to_owned(), &["WINTER-25", "Queued", "cart.add"]),
+        ("/ui/executions?state=failed", &["order", "CarrierError"][..]),
+        (&steps, &["charge", "CarrierError", r#""undoes""#]),
     ] {
-        let answer = get(&path).await;
+        let answer = get(path).await;
         assert!(parts.iter().all(|part| answer.contains(part)), "{path}: {answer}");
     }
+
     let client = leasehold_client::HttpEngine::new(leasehold_client::Client::new(url, None).unwrap());
-    let series = client.read_throughput(ReadThroughput::default()).await.unwrap();
-    assert!(series.total[..58].iter().all(|minute| minute.completed > 0), "{series:?}");
     let new = Subscribe { family: Some(EventFamily::Completion), ..Subscribe::default() };
     let mut ends = EventStream::new(client.subscribe_events(new).await.unwrap()).await.unwrap();
-    ends.next().await.unwrap().unwrap();
+    // The first new order waits for a review, while later ones complete.
+    loop {
+        ends.next().await.unwrap().unwrap();
+        if get("/v1/approvals").await.contains("Order 101 looks unusual") {
+            break;
+        }
+    }
 
     let pid = rustix::process::Pid::from_raw(demo.id().unwrap() as i32).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
