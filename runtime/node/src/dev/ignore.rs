@@ -1,5 +1,6 @@
 //! Chooses the files that cause no restart: those of `--ignore`, and those that handlers keep writing.
 
+use globset::{GlobBuilder, GlobMatcher};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -9,42 +10,31 @@ const INTERRUPTIONS_MAX: u32 = 3;
 /// The extensions of source code. Somebody who edits it during a long task wants each restart.
 const SOURCES: &str = "py pyi js mjs cjs jsx ts mts cts tsx rs go rb java kt cs php sh toml";
 
-/// A value of `--ignore`. `*` stands for any part of a name, and the name `**` for any number of names.
+/// A value of `--ignore`: a glob for the last names of a path.
 #[derive(Clone)]
 pub(super) struct Pattern {
-    names: Vec<String>,
+    glob: GlobMatcher,
     is_absolute: bool,
 }
 
 impl Pattern {
     pub fn new(text: &str) -> Result<Self, String> {
         let names: Vec<_> = text.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
-        if names.is_empty() || text.starts_with('!') || text.contains(['?', '{']) {
-            return Err(format!(
-                "--ignore {text:?}: expected a name or a path; the only supported wildcards are * and **"
-            ));
+        if names.is_empty() || text.starts_with('!') {
+            return Err(format!("--ignore {text:?}: expected a name or a path, such as out or '*.csv'"));
         }
-        let names = std::iter::once("**").chain(names).map(str::to_owned).collect();
-        Ok(Self { names, is_absolute: text.starts_with('/') })
+
+        let glob = GlobBuilder::new(&format!("**/{}", names.join("/"))).literal_separator(true).build();
+        let glob = glob.map_err(|error| format!("--ignore {text:?}: {}", error.kind()))?;
+        Ok(Self { glob: glob.compile_matcher(), is_absolute: text.starts_with('/') })
     }
 
     /// Returns true if a path ends like the pattern.
     pub fn matches(&self, path: &Path) -> bool {
         // A relative pattern must not see the folders above the project: `app/**` would match all of `/app`.
         let absolute = self.is_absolute.then(|| std::path::absolute(path).ok()).flatten();
-        let path = absolute.as_deref().unwrap_or(path);
-        let names: Vec<_> = path.iter().map(std::ffi::OsStr::as_encoded_bytes).collect();
-        let fits = |wanted: &String, name: &&[u8]| glob(wanted.as_bytes(), name, &b'*', u8::eq);
-        glob(&self.names, &names, &"**".to_owned(), fits)
-    }
-}
-
-/// Matches a sequence against a pattern in which `any` stands for any number of items.
-fn glob<P: PartialEq, T>(pattern: &[P], items: &[T], any: &P, fits: fn(&P, &T) -> bool) -> bool {
-    match pattern {
-        [] => items.is_empty(),
-        [first, rest @ ..] if first == any => (0..=items.len()).any(|at| glob(rest, &items[at..], any, fits)),
-        [first, rest @ ..] => items.first().is_some_and(|item| fits(first, item)) && glob(rest, &items[1..], any, fits),
+        let without_dots: PathBuf = absolute.as_deref().unwrap_or(path).components().collect();
+        self.glob.is_match(without_dots)
     }
 }
 
@@ -91,13 +81,17 @@ mod tests {
     #[test]
     fn a_pattern_matches_whole_names_at_the_end_of_a_path() {
         let matches = |text| Pattern::new(text).unwrap().matches(Path::new("/app/./out/[a]/März.csv"));
-        for text in ["März.csv", "*.csv", "M*z*", "./out/*/*.csv", "out/**", "**/*.csv", "/app/out/[a]/März.csv/"] {
+        for text in ["März.csv", "*.csv", "M*z*", "./out/*/*.csv", "out/**", "**/*.csv", r"/app/out/\[a\]/März.csv/"]
+        {
+            assert!(matches(text), "{text}");
+        }
+        for text in ["*.{csv,pdf}", "*.cs?", "[A-Z]*.csv"] {
             assert!(matches(text), "{text}");
         }
         for text in ["csv", "*.cs", "out/*.csv", "ut/**"] {
             assert!(!matches(text), "{text}");
         }
-        for text in ["", "./", "*.{csv,pdf}", "!*.py", "a?.csv"] {
+        for text in ["", "./", "*.{csv,pdf", "!*.py", "[a.csv"] {
             assert!(Pattern::new(text).is_err(), "{text}");
         }
     }
