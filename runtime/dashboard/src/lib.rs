@@ -10,9 +10,6 @@
 //! Every view has its own URL, and every change is a `POST`, so the pages work without JavaScript. JavaScript adds live
 //! updates, dialogs and keyboard shortcuts.
 //! A page reaches the engine only through the guard of its caller, so it cannot show or change more than the API would.
-//!
-//! Two words recur in this crate. A *confined* caller is restricted to one namespace. A *question* is the page or
-//! dialog that asks for confirmation before a change.
 
 mod assets;
 mod cache;

@@ -12,7 +12,7 @@ use crate::fields::refused;
 use crate::parts::paging::by_cursor;
 use crate::parts::sieve;
 use crate::prelude::*;
-use leasehold_contract::{ActorPage, DescribeMailbox, ListActors, MailboxAddress, MailboxView};
+use leasehold_contract::{DescribeMailbox, ListActors, MailboxAddress, MailboxView};
 use leasehold_core::explain::actor_command;
 use leasehold_core::mailbox::ADDRESS_TAG;
 use std::fmt::Display;
@@ -70,16 +70,6 @@ const fn label(mailbox: &MailboxView) -> (&'static str, Tone, &'static str) {
     }
 }
 
-/// Lists with the times of the last changes. A server before 0.4.0 refuses that field, and is asked without it.
-async fn with_details(cx: &Cx, plain: ListActors) -> EngineResult<ActorPage> {
-    let mut args = plain.clone();
-    args.details = true;
-    match cx.engine.list_actors(args).await {
-        Err(EngineError::Validation { .. }) => cx.engine.list_actors(plain).await,
-        listed => listed,
-    }
-}
-
 async fn list(cx: &Cx) -> Answer {
     let typed = cx.query.get("q");
     let cursor = cx.query.raw("cursor");
@@ -92,9 +82,10 @@ async fn list(cx: &Cx) -> Answer {
     args.name = given(name);
     args.prefix = given(prefix);
     args.stuck = is_stuck;
+    args.details = true;
     args.cursor = cursor.map(str::to_owned);
     args.limit = Some(ROWS);
-    let listed = cx.cached(&format!("{args:?}"), SHARED_MS, with_details(cx, args)).await;
+    let listed = cx.cached(&format!("{args:?}"), SHARED_MS, async { cx.engine.list_actors(args).await }).await;
 
     let to = |is_stuck: bool| cx.links.actors().maybe("stuck", is_stuck.then_some(true));
     let choices = [("All", false), ("Stuck", true)].map(|(text, it)| (text, to(it).maybe("q", typed), it == is_stuck));

@@ -69,27 +69,24 @@ impl Action {
     /// Returns true if the caller may do it and the execution's state allows it.
     pub fn is_offered(self, cx: &Cx, subject: &Subject) -> bool {
         use PublicState::{Active, Delayed, RateLimited, Suspended, Waiting};
-        let state = subject.state();
+        let (state, terms) = (subject.state(), &subject.terms);
         let is_open = !subject.has_ended();
         let is_held = subject.is_blocked_by("held");
 
         // If the parent must be replayed instead, the explanation suggests a command for the parent.
-        let parent = subject.terms.as_ref().ok().and_then(|terms| terms.parent_id);
         let advice = subject.explanation.as_ref().ok().and_then(|found| found.blockers.first()?.command.as_ref());
-        let is_attached = parent.is_some_and(|id| advice == Some(&command(&["explain", &id.plain()])));
-        let is_spent = subject.terms.as_ref().is_ok_and(|terms| terms.replays >= terms.max_replays);
+        let is_attached = terms.parent_id.is_some_and(|id| advice == Some(&command(&["explain", &id.plain()])));
+        let is_spent = terms.replays >= terms.max_replays;
         let is_barred =
             is_attached || is_spent || ["unwinding", "flow_cancelled"].iter().any(|it| subject.is_blocked_by(it));
 
-        let has_steps = subject.terms.as_ref().is_ok_and(|terms| {
-            terms.required_capabilities.iter().any(|name| name == leasehold_contract::STEPS_CAPABILITY)
-        });
+        let has_steps = terms.required_capabilities.iter().any(|name| name == leasehold_contract::STEPS_CAPABILITY);
 
         cx.may(self.row().2)
             && match self {
                 Self::Restart => {
                     subject.status.info.state_vector.ownership_state() == OwnershipState::Leased
-                        && subject.terms.as_ref().is_ok_and(|terms| terms.check_restart().is_ok())
+                        && terms.check_restart().is_ok()
                 }
                 Self::Cancel => is_open,
                 Self::CancelGroup => group::of(subject).is_ok(),
@@ -173,7 +170,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         Action::Priority => (
             format!("Change the priority of {name}?"),
             "Change the priority",
-            &[&priority],
+            &[],
             html! {
                 (field("Priority", "priority", &priority, "From 0 to 9000. Higher priorities run first."))
             },
@@ -221,7 +218,9 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let body = html! { (body) @if let Some(wait) = wait { input type="hidden" name="wait" value=(wait); } };
     let mut confirm = Confirm::new(question, button, cx.links.execution(id), body);
     confirm.destroys = matches!(action, Action::Cancel | Action::Resume);
-    confirm.command(command(&[&[action.row().0, &plain], more].concat())).reply(cx, Section::Executions)
+    // The command line changes priorities only in bulk.
+    confirm.command = (action != Action::Priority).then(|| command(&[&[action.row().0, &plain], more].concat()));
+    confirm.reply(cx, Section::Executions)
 }
 
 /// Identifies the delay or suspension that the action would end. Returns `None` if the action ends neither.

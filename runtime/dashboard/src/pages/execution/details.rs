@@ -40,7 +40,7 @@ pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>
 pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Markup {
     let status = &subject.status;
     let info = &subject.status.info;
-    let terms = subject.terms.as_ref().ok();
+    let terms = &subject.terms;
     let mut limits = Vec::new();
     for attached in subject.explanation.iter().flat_map(|explanation| &explanation.limits) {
         limits.push(limit(cx, attached).await);
@@ -69,7 +69,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
         dd.wrap {
             a href=(search(&|filter| filter.namespace = Some(info.namespace.clone()))) { (info.namespace.as_str()) }
         }
-        @if let Some(id) = terms.and_then(|terms| terms.parent_id) {
+        @if let Some(id) = terms.parent_id {
             dt { "Parent" } dd { a.link href=(cx.links.execution(id)) { (short_id(id)) } }
         }
         (hook(cx, subject))
@@ -87,9 +87,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
         dt { "Created" }
         dd.wrap {
             (cx.exact(status.created_at_ms))
-            @if let Some(terms) = terms.filter(|terms| !terms.creator_identity.is_empty()) {
-                span.faint { " by " (terms.creator_identity) }
-            }
+            @if !terms.creator_identity.is_empty() { span.faint { " by " (terms.creator_identity) } }
         }
         @if let Some(at) = status.completed_at_ms { dt { "Ended" } dd { (cx.exact(at)) } }
         @if let Some(read) = canceller.as_ref().and_then(|read| read.as_deref().map(Option::as_ref).transpose()) {
@@ -98,11 +96,8 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
         }
 
         @if info.priority != 0 { dt { "Priority" } dd { (info.priority) } }
-        @if let Some(terms) = terms {
-            dt { "Retries" }
-            dd { (retries(terms, history)) }
-            @if terms.replays > 0 { dt { "Replays" } dd { (terms.replays) " of " (terms.max_replays) " used" } }
-        }
+        dt { "Retries" } dd { (retries(terms, history)) }
+        @if terms.replays > 0 { dt { "Replays" } dd { (terms.replays) " of " (terms.max_replays) " used" } }
         @if !subject.has_ended() {
             dt { "Lease" }
             dd.wrap {
@@ -144,7 +139,7 @@ fn retries(terms: &ExecutionTerms, history: &History) -> String {
 
 /// Links an execution to its `after_failure` hooks, and a hook to the execution that failed.
 fn hook(cx: &Cx, subject: &Subject) -> Markup {
-    let kind = subject.terms.as_ref().ok().and_then(|terms| terms.policy["after_failure"]["execution_kind"].as_str());
+    let kind = subject.terms.policy["after_failure"]["execution_kind"].as_str();
     let failed = subject.snapshot.tags.get(HOOK_TAG).and_then(|id| ExecutionId::parse(id).ok());
     let mut hooks = FindExecutions::default();
     hooks.tag = Some(format!("{HOOK_TAG}={}", subject.id.plain()));
@@ -197,26 +192,24 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
 }
 
 pub(super) fn policy(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
-    let body = match &subject.terms {
-        Err(error) => failed(error),
-        Ok(terms) => html! {
-            dl.facts.broad {
-                dt { "Retries" } dd { (terms.retries) " of " (terms.max_retries) " used" }
-                dt { "Replays" } dd { (terms.replays) " of " (terms.max_replays) " used" }
-                dt { "Priority" } dd { (subject.status.info.priority) }
-                dt { "Deadline" } dd { @if let Some(at) = terms.deadline_at { (cx.exact(at.0)) } @else { "None" } }
-                @if let Some(key) = &terms.idempotency_key { dt { "Idempotency key" } dd.wrap { code { (key) } } }
-                @if !terms.required_capabilities.is_empty() {
-                    dt { "Required capabilities" } dd.wrap { (terms.required_capabilities.join(", ")) }
-                }
+    let terms = &subject.terms;
+    let body = html! {
+        dl.facts.broad {
+            dt { "Retries" } dd { (terms.retries) " of " (terms.max_retries) " used" }
+            dt { "Replays" } dd { (terms.replays) " of " (terms.max_replays) " used" }
+            dt { "Priority" } dd { (subject.status.info.priority) }
+            dt { "Deadline" } dd { @if let Some(at) = terms.deadline_at { (cx.exact(at.0)) } @else { "None" } }
+            @if let Some(key) = &terms.idempotency_key { dt { "Idempotency key" } dd.wrap { code { (key) } } }
+            @if !terms.required_capabilities.is_empty() {
+                dt { "Required capabilities" } dd.wrap { (terms.required_capabilities.join(", ")) }
             }
-            @if terms.policy.is_null() {
-                (notice(Tone::Idle, html! { "This execution was submitted without a policy." }))
-            } @else {
-                (json::value(json::tidied(&terms.policy).to_string().as_bytes(), None))
-            }
-            (shell(&command(&["policy", &subject.id.plain()])))
-        },
+        }
+        @if terms.policy.is_null() {
+            (notice(Tone::Idle, html! { "This execution was submitted without a policy." }))
+        } @else {
+            (json::value(json::tidied(&terms.policy).to_string().as_bytes(), None))
+        }
+        (shell(&command(&["inspect", &subject.id.plain()])))
     };
     card("Policy", switch, body)
 }

@@ -15,7 +15,8 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
         Ok(page) => list(cx, &page),
         Err(error) => failed(&error),
     };
-    card("Events", switch, html! { (body) (shell(&command(&["history", &subject.id.plain()]))) })
+    let line = command(&["tail", "--execution", &subject.id.plain(), "--no-follow"]);
+    card("Events", switch, html! { (body) (shell(&line)) })
 }
 
 fn list(cx: &Cx, page: &ExecutionEvents) -> Markup {

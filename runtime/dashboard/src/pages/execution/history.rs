@@ -110,11 +110,7 @@ fn page_request(id: ExecutionId, after: u64, limit: u64) -> ListSteps {
 
 /// Returns up to [`ENTRIES_MAX`] entries starting at `from`, and reads only those that are not cached yet.
 async fn journal(cx: &Cx, id: ExecutionId, from: Option<u64>) -> EngineResult<(Arc<Journal>, Window)> {
-    let head = match cx.engine.list_steps(page_request(id, 0, 1)).await {
-        // The engine may be a client of an older server, which has no steps.
-        Err(error) if matches!(error.root(), EngineError::Unavailable { .. }) => return Ok(Default::default()),
-        head => head?,
-    };
+    let head = cx.engine.list_steps(page_request(id, 0, 1)).await?;
     let Some(first) = head.items.first() else { return Ok(Default::default()) };
     let floor = head.floor;
     let length = head.length;

@@ -57,8 +57,7 @@ struct Subject {
     id: ExecutionId,
     status: ExecutionStatus,
     snapshot: ExecutionSnapshot,
-    /// An error if the server is older than the dashboard.
-    terms: EngineResult<ExecutionTerms>,
+    terms: ExecutionTerms,
     explanation: EngineResult<Arc<Explanation>>,
 }
 
@@ -70,6 +69,7 @@ impl Subject {
             cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)),
         );
         let (Some(status), Some(snapshot)) = (status?, snapshot?) else { return Ok(None) };
+        let terms = terms?;
 
         // Explaining a waiting execution reads every partition, so the result is cached until the execution changes.
         // Votes, escalations and finished undos may not change its record, so the states in which they occur expire
@@ -108,7 +108,7 @@ impl Subject {
 
     /// Returns true for a message to an actor.
     fn is_for_actor(&self) -> bool {
-        self.terms.as_ref().is_ok_and(|terms| terms.policy["mailbox"]["actor"] == true)
+        self.terms.policy["mailbox"]["actor"] == true
     }
 
     /// Returns true if the explanation has a blocker with this code.
@@ -197,7 +197,7 @@ fn buttons(cx: &Cx, subject: &Subject) -> Markup {
 
 /// Returns the nearest ancestors, outermost first. The chain stops at a parent that retention has removed.
 async fn parents(cx: &Cx, subject: &Subject) -> EngineResult<Vec<(String, Link)>> {
-    let mut next = subject.terms.as_ref().ok().and_then(|terms| terms.parent_id);
+    let mut next = subject.terms.parent_id;
     let mut parents = Vec::new();
     while let Some(id) = next {
         let Some(parent) = cx.engine.read_execution_info(id).await? else { break };

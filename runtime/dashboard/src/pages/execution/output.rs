@@ -69,7 +69,7 @@ async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
 
     let page = cx.links.execution(id);
     // A replay changes the element's id, which makes the JavaScript start a new stream.
-    let replays = subject.terms.as_ref().map_or(0, |terms| terms.replays);
+    let replays = subject.terms.replays;
 
     Ok(html! {
         pre.output id={ "output-" (replays) } tabindex="0" role="log" aria-label="Output" hx-morph-skip

@@ -249,7 +249,7 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
         (["flow", "replay", ..], Some(flow)) if cx.may(Scope::Operate) => asks("Replay the flow", flow.at("replay")),
         (["flow", ..], Some(flow)) => shows("Show the flow", flow),
         (["explain" | "cancel", id], _) => {
-            let is_parent = subject.terms.as_ref().is_ok_and(|terms| terms.parent_id == id.parse().ok());
+            let is_parent = subject.terms.parent_id == id.parse().ok();
             let other =
                 if blocker.cause.starts_with("dependency_") { "Show that member" } else { "Show that execution" };
             shows(if is_parent { "Show its parent" } else { other }, cx.links.executions().at(id))

@@ -90,7 +90,7 @@ async fn has_tag(cx: &Cx, tag: &str) -> EngineResult<bool> {
     args.tag = Some(tag.to_owned());
     args.limit = Some(1);
     match cx.engine.find_executions(args).await {
-        // The text cannot be a tag's value, or an older server needs the key.
+        // The text cannot be a tag's value.
         Err(error) if matches!(error.root(), EngineError::Validation { .. }) => Ok(false),
         found => Ok(!found?.items.is_empty()),
     }

@@ -32,16 +32,12 @@ pub(super) async fn catalogue(cx: &Cx) -> EngineResult<Arc<TaskPage>> {
 /// Returns one declaration for each method of an actor, by name.
 pub(crate) async fn methods(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Vec<TaskEntry>> {
     let all = catalogue(cx).await?;
-    let prefix = format!("{}.", mailbox.name);
     let owner = mailbox.name.split_once(':').map(|(tenant, _)| tenant);
     // Ignore declarations in the private lanes of other tenants.
     let counts = |task: &&TaskEntry| lane_owner(&task.lane_id).is_none_or(|tenant| Some(tenant) == owner);
-    let mut found: Vec<_> =
-        all.items.iter().filter(counts).filter(|task| task.execution_kind.starts_with(&prefix)).collect();
-    // Workers before 0.4.0 do not name the actor. If no declaration does, rely on the kind's prefix.
-    let is_said = |task: &&TaskEntry| task.actor.as_ref().is_some_and(|actor| actor.name == mailbox.name);
-    let has_said = found.iter().any(is_said);
-    found.retain(|task| if has_said { is_said(task) } else { task.actor.is_none() });
+    let is_method = |task: &&TaskEntry| task.actor.as_ref().is_some_and(|actor| actor.name == mailbox.name);
+
+    let mut found: Vec<_> = all.items.iter().filter(counts).filter(is_method).collect();
     found.sort_by_key(|task| (&task.execution_kind, task.namespace != mailbox.namespace, Reverse(task.workers)));
     found.dedup_by(|later, first| later.execution_kind == first.execution_kind);
     Ok(found.into_iter().cloned().collect())

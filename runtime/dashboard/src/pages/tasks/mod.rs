@@ -126,9 +126,12 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
         None => cx.links.submit().with("kind", kind).with("in", &stats.namespace),
     };
 
-    // A method needs the key of an actor, which the form does not ask for. Workers before 0.4.0 name no actor.
-    let guessed = kind.rsplit_once('.').filter(|_| lane.as_str().ends_with("leasehold.actors")).map(|(name, _)| name);
-    let actor = task.and_then(|task| task.actor.as_ref()).map(|actor| actor.name.as_str()).or(guessed);
+    // A method needs the key of an actor, which the form does not ask for.
+    let actor = match task {
+        Some(task) => task.actor.as_ref().map(|actor| actor.name.as_str()),
+        // Without a declaration, only the lane shows that the kind is a method.
+        None => kind.rsplit_once('.').filter(|_| lane.as_str().ends_with("leasehold.actors")).map(|(name, _)| name),
+    };
 
     let known = |shown: Markup| if counted.is_some() { shown } else { dash() };
     let time = |ms: Option<u64>| ms.map_or_else(dash, |ms| html! { (duration(ms)) });

@@ -32,7 +32,9 @@ async fn each_reason_has_its_remedy_beside_it() {
     let page = press(&root, id, "Hold", &[("reason", "until Monday")]).await;
     assert_eq!(page.says("until Monday").text("#why .button"), "Release the hold…");
     assert_eq!(press(&root, id, "Release the hold", &[]).await.text("#why h2"), "No worker can run it");
-    press(&root, id, "Change the priority", &[("priority", " 70 ")]).await.says("Priority 70");
+    let question = root.get(&root.get(&path(id)).await.link("Change the priority")).await;
+    assert!(question.all("#question .shell").is_empty(), "no command changes the priority of one execution");
+    root.confirm(&question, &[("priority", " 70 ")]).await.says("Priority 70");
     press(&root, id, "Reschedule", &[("start", "1h30m")]).await.says("until 23:43");
     press(&root, id, "Reschedule", &[("start", "2023-11-15T09:00+01:00")]).await.says("until 15 Nov 08:00");
 
