@@ -44,7 +44,20 @@ impl Fields {
 
     /// Parses a required value.
     pub fn need<T: FromStr<Err: Display>>(&self, name: &str) -> EngineResult<T> {
-        self.parse(name)?.ok_or_else(|| refused(name, &"a value is required"))
+        self.parse(name)?.ok_or_else(|| missing(name))
+    }
+
+    /// Returns a required value as it was sent.
+    pub fn need_raw(&self, name: &str) -> EngineResult<&str> {
+        self.raw(name).ok_or_else(|| missing(name))
+    }
+
+    /// Returns a value that must be one of the known words. The error suggests the nearest one.
+    pub fn one_of(&self, name: &str, known: &[&str]) -> EngineResult<&str> {
+        match self.get(name).unwrap_or_default() {
+            word if known.contains(&word) => Ok(word),
+            other => Err(leasehold_input::unknown(name, other, known).into()),
+        }
     }
 }
 
@@ -52,6 +65,11 @@ impl From<Vec<(String, String)>> for Fields {
     fn from(pairs: Vec<(String, String)>) -> Self {
         Self(pairs)
     }
+}
+
+/// Returns the error for a required field without a value.
+pub(crate) fn missing(name: &str) -> EngineError {
+    refused(name, &"a value is required")
 }
 
 /// Returns the error for an invalid field.

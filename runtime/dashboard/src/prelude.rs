@@ -5,11 +5,13 @@ pub(crate) use crate::links::Link;
 pub(crate) use crate::parts::card::{card, empty, more, table, title};
 pub(crate) use crate::parts::chart::{bars, gauge, spark};
 pub(crate) use crate::parts::confirm::Confirm;
-pub(crate) use crate::parts::controls::{act, ask, button, command, copy, field, hidden, menu, shell, tabs};
+pub(crate) use crate::parts::controls::{
+    act, ask, ask_main, button, checkbox, command, copy, field, hidden, menu, select, shell, tabs,
+};
 pub(crate) use crate::parts::id::{clipped, short_id};
 pub(crate) use crate::parts::json;
-pub(crate) use crate::parts::mark::{Tone, icon, look, mark, pill, state_mark, state_pill, symbol};
-pub(crate) use crate::parts::number::{count, dash, duration, grouped, percent, plural, rough, size};
+pub(crate) use crate::parts::mark::{Tone, icon, look, mark, marked_pill, pill, state_mark, symbol};
+pub(crate) use crate::parts::number::{count, dash, duration, grouped, or_dash, percent, plural, rough, size};
 pub(crate) use crate::parts::refusal::{failed, needs, notice, sentence};
 pub(crate) use crate::reply::{Answer, Page, Reply, Section};
 pub(crate) use crate::route::Route;

@@ -135,7 +135,6 @@ async fn read(cx: &Cx) -> EngineResult<BulkReport> {
 async fn one(cx: &Cx) -> Answer {
     let job = read(cx).await?;
     let (verb, past) = words(job.action);
-    let (name, tone, word) = job_look(&job);
     let heading = match job.filter.limit.filter(|_| job.state != BulkState::Completed) {
         Some(most) => format!("{verb} {}", plural(most.into(), "execution")),
         None if job.state == BulkState::Completed => format!("{verb} {}", plural(job.matched, "execution")),
@@ -168,7 +167,7 @@ async fn one(cx: &Cx) -> Answer {
 
     let body = html! {
         div.title {
-            h1 { (heading) } span.pill.(tone) { (mark(name, tone, "")) (word) }
+            h1 { (heading) } (marked_pill(job_look(&job)))
             div.row.end { (button(&all, &cx.links.search(&alike.into()))) (stop_button(cx, &job)) }
             p.progress { (progress(&job)) }
         }

@@ -98,8 +98,6 @@ const fn node_look(state: NodeState) -> (&'static str, Tone, &'static str) {
 }
 
 fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
-    let text = |text: &Option<String>| html! { @match text { Some(text) => (text), None => (dash()), } };
-
     let rows = html! {
         @for node in &cluster.items {
             @let (name, tone, word) = node_look(node.state);
@@ -121,9 +119,12 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
                     (count(node.partitions.into()))
                     @if node.share != node.partitions { span.faint { " · target " (node.share) } }
                 }
-                @if cluster.is_cluster { td.extra { code { (text(&node.address)) } } td.extra { (text(&node.zone)) } }
-                td.extra { (text(&node.version)) }
-                td.extra.num { @match node.started_at { Some(at) => (cx.ago(at.0)), None => (dash()), } }
+                @if cluster.is_cluster {
+                    td.extra { code { (or_dash(node.address.as_ref())) } }
+                    td.extra { (or_dash(node.zone.as_ref())) }
+                }
+                td.extra { (or_dash(node.version.as_ref())) }
+                td.extra.num { (or_dash(node.started_at.map(|at| cx.ago(at.0)))) }
             }
         }
     };

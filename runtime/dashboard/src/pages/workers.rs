@@ -197,7 +197,7 @@ async fn one(cx: &Cx) -> Answer {
                                 @if let Some(message) = &progress.message { (message) }
                             } @else { (dash()) }
                         }
-                        td.num { @match status.started_at_ms { Some(at) => (cx.ago(at)), None => (dash()), } }
+                        td.num { (or_dash(status.started_at_ms.map(|at| cx.ago(at)))) }
                     }
                 }
             },
@@ -223,7 +223,7 @@ async fn one(cx: &Cx) -> Answer {
                 dl.facts {
                     dt { "Busy slots" } dd { (load(worker)) }
                     dt { "Namespace" } dd { (worker.namespace) }
-                    dt { "Version" } dd { @match &worker.version { Some(version) => (version), None => (dash()), } }
+                    dt { "Version" } dd { (or_dash(worker.version.as_ref())) }
                     dt { "Started" } dd { (cx.exact(worker.registered_at.0)) }
                     dt { "Heartbeat" } dd { (last_heartbeat(cx, worker)) }
                     dt { "Lanes" }

@@ -15,6 +15,11 @@ pub(crate) fn ask(text: &str, to: &Link) -> Markup {
     html! { a.button href=(to) data-dialog { (text) "…" } }
 }
 
+/// Like [`ask`], but for the main action of a page.
+pub(crate) fn ask_main(text: &str, to: &Link) -> Markup {
+    html! { a.button.main href=(to) data-dialog { (text) "…" } }
+}
+
 /// Renders a button that acts at once.
 pub(crate) fn act(text: &str, to: &Link, is_main: bool) -> Markup {
     html! { form.act method="post" action=(to) { button.button.main[is_main] { (text) } } }
@@ -45,6 +50,22 @@ pub(crate) fn field(label: &str, name: &str, value: &str, hint: &str) -> Markup 
             @if !hint.is_empty() { small { (hint) } }
         }
     }
+}
+
+/// Renders a labelled list of `option` elements. The hint may be empty.
+pub(crate) fn select(label: &str, name: &str, options: Markup, hint: &str) -> Markup {
+    html! {
+        label.field {
+            span { (label) }
+            select name=(name) { (options) }
+            @if !hint.is_empty() { small { (hint) } }
+        }
+    }
+}
+
+/// Renders a checkbox that is not ticked.
+pub(crate) fn checkbox(name: &str, text: &str) -> Markup {
+    html! { label.check { input type="checkbox" name=(name); (text) } }
 }
 
 /// Renders a URL's query as hidden fields, so that a `GET` form keeps it.

@@ -77,10 +77,9 @@ pub(crate) fn state_mark(state: PublicState) -> Markup {
     mark(name, tone, word)
 }
 
-/// Shows the mark and the word of a state.
-pub(crate) fn state_pill(state: PublicState) -> Markup {
-    let (name, tone, word) = look(state);
-    html! { span.pill.(tone) { (mark(name, tone, "")) (word) } }
+/// Renders a pill from a symbol, a tone and a word, such as those that [`look`] returns.
+pub(crate) fn marked_pill((symbol, tone, word): (&str, Tone, &str)) -> Markup {
+    html! { span.pill.(tone) { (mark(symbol, tone, "")) (word) } }
 }
 
 pub(crate) fn pill(tone: Tone, text: &str) -> Markup {

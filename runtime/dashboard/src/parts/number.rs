@@ -1,6 +1,6 @@
 //! Formats numbers, durations and sizes for people.
 
-use maud::{Markup, html};
+use maud::{Markup, Render, html};
 
 /// Groups the digits: `1,052`.
 pub(crate) fn grouped(number: u64) -> String {
@@ -19,6 +19,11 @@ pub(crate) fn count(number: u64) -> Markup {
 /// Shows that there is no value.
 pub(crate) fn dash() -> Markup {
     html! { span.faint { "–" } }
+}
+
+/// Shows a value, or a dash if there is none.
+pub(crate) fn or_dash(value: Option<impl Render>) -> Markup {
+    value.map_or_else(dash, |value| value.render())
 }
 
 /// Counts things whose plural ends in s: `1 lane`, `1,052 executions`.

@@ -8,7 +8,7 @@ use std::fmt::Display;
 use std::ops::Range;
 
 /// Renders the page links for a list that the engine paginates. `name` is the cursor's query parameter.
-pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<&dyn Display>) -> Markup {
+pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<impl Display>) -> Markup {
     let is_later = cx.query.get(name).is_some();
     let first = cx.here.clone().without("page").without(name);
     html! {

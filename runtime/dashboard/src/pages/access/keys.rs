@@ -47,16 +47,13 @@ pub(super) fn exact(ms: u64) -> String {
 
 fn person_fields(key: Option<&ApiKeyView>) -> Markup {
     let groups = joined(key.iter().flat_map(|key| &key.groups));
+    let holders = html! {
+        option value="program" { "A program" }
+        option value="person" selected[key.is_some_and(|key| key.personal)] { "One person" }
+    };
     html! {
         div.fields {
-            label.field {
-                span { "Used by" }
-                select name="holder" {
-                    option value="program" { "A program" }
-                    option value="person" selected[key.is_some_and(|key| key.personal)] { "One person" }
-                }
-                small { "A program may vote under any name." }
-            }
+            (select("Used by", "holder", holders, "A program may vote under any name."))
             (field("Groups", "groups", &groups, "Approver groups that this person may vote for."))
         }
     }
@@ -79,14 +76,10 @@ fn tenant_fields(key: Option<&ApiKeyView>) -> Markup {
 }
 
 pub(super) fn ask_create(cx: &Cx) -> Answer {
+    let roles = html! { @for role in Role::ALL { option value=(role.name()) { (role.name()) ": " (role.scopes()) } } };
     let body = html! {
         (field("Name", "name", "", "Shown in the audit log and on votes."))
-        label.field {
-            span { "Role" }
-            select name="role" {
-                @for role in Role::ALL { option value=(role.name()) { (role.name()) ": " (role.scopes()) } }
-            }
-        }
+        (select("Role", "role", roles, ""))
         div.fields {
             @let chosen = cx.namespace.as_ref().map_or("", Namespace::as_str);
             (field("Namespace", "confined", chosen, "Empty means all namespaces."))
@@ -194,6 +187,11 @@ pub(super) async fn update(cx: &Cx) -> Answer {
 pub(super) async fn ask_rotate(cx: &Cx) -> Answer {
     let key = read(cx).await?;
     let ends_soon = key.expires_at.is_some_and(|at| at.0.since(cx.now) < SOON_MS);
+    let graces = html! {
+        option value="1d" { "In one day" }
+        option value="1h" { "In one hour" }
+        option value="0" { "Immediately (if it has leaked)" }
+    };
     let body = html! {
         p.soft { "The key gets a new secret, and keeps its name and permissions." }
         (facts(cx, &key))
@@ -202,14 +200,7 @@ pub(super) async fn ask_rotate(cx: &Cx) -> Answer {
         }
         @if is_own(cx, &key) { (notice(Tone::Late, html! { "Your login ends when the current secret expires." })) }
         div.fields {
-            label.field {
-                span { "The current secret expires" }
-                select name="grace" {
-                    option value="1d" { "In one day" }
-                    option value="1h" { "In one hour" }
-                    option value="0" { "Immediately (if it has leaked)" }
-                }
-            }
+            (select("The current secret expires", "grace", graces, ""))
             (field("Expires after", "expires", if ends_soon { "90d" } else { "" }, "Leave empty to keep the expiry."))
         }
     };

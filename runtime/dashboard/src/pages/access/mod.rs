@@ -8,7 +8,6 @@ use crate::prelude::*;
 use leasehold_access::CallerKind;
 use leasehold_contract::{ApiKeyView, AuditView, ListApiKeys, ListAudit, Role};
 use leasehold_core::ids::{ExecutionId, Namespace};
-use std::fmt::Display;
 use std::future::ready;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -55,9 +54,7 @@ fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
 
     let buttons = html! {
         (tabs("Access", &[("Keys", cx.links.access(), !is_audit), ("Audit", cx.links.access().at("audit"), is_audit)]))
-        @if cx.may(Scope::Admin) {
-            a.button.main href=(cx.links.access().at("create")) data-dialog { "Create an API key…" }
-        }
+        @if cx.may(Scope::Admin) { (ask_main("Create an API key", &cx.links.access().at("create"))) }
     };
     let lead = if is_audit {
         "A log of logins, cancellations, votes, and changes to schedules or by operators and admins. Entries never \
@@ -99,7 +96,7 @@ async fn list(cx: &Cx) -> Answer {
                     }))
                     (shell("leasehold api-key create checkout --role producer --expires 90d"))
                 }
-                (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
+                (by_cursor(cx, "cursor", page.next.as_ref()))
             }
         }
     });
@@ -206,7 +203,7 @@ async fn audit(cx: &Cx) -> Answer {
                 } @else {
                     (empty("The audit log is empty.", html! {}))
                 }
-                (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
+                (by_cursor(cx, "cursor", page.next.as_ref()))
             }
         }
     });
@@ -245,7 +242,7 @@ fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
                     None => (dash()),
                 }
             }
-            td.extra.soft { @match &call.address { Some(address) => (address), None => (dash()), } }
+            td.extra.soft { (or_dash(call.address.as_ref())) }
             td.extra.soft { (word) }
             td.extra.num { (cx.exact(entry.began_at.0)) }
         }

@@ -8,13 +8,7 @@ use leasehold_contract::{MailboxView, PauseMailbox, PoisonChoice, ReplayKeepingS
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::ORDERED;
 
-fn action(cx: &Cx) -> EngineResult<&str> {
-    const ACTIONS: [&str; 4] = ["pause", "resume", "retry", "skip"];
-    match cx.path.get("action").unwrap_or_default() {
-        action if ACTIONS.contains(&action) => Ok(action),
-        other => Err(leasehold_input::unknown("action", other, &ACTIONS).into()),
-    }
-}
+const ACTIONS: [&str; 4] = ["pause", "resume", "retry", "skip"];
 
 /// Returns the message whose failure paused the mailbox.
 fn poison(mailbox: &MailboxView) -> Option<ExecutionId> {
@@ -27,13 +21,11 @@ fn passed() -> EngineError {
 
 /// Renders the checkbox that a replay needs if the actor's state has changed.
 pub(crate) fn keep_steps() -> Markup {
-    html! {
-        label.check { input type="checkbox" name="keep"; "Keep finished steps even if the actor's state has changed" }
-    }
+    checkbox("keep", "Keep finished steps even if the actor's state has changed")
 }
 
 pub(super) async fn question(cx: &Cx) -> Answer {
-    let action = action(cx)?;
+    let action = cx.path.one_of("action", &ACTIONS)?;
     let mailbox = &read(cx).await?;
     let address = address(mailbox);
     let back = page(cx, mailbox);
@@ -77,7 +69,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 }
 
 pub(super) async fn change(cx: &Cx) -> Answer {
-    let action = action(cx)?;
+    let action = cx.path.one_of("action", &ACTIONS)?;
     let mailbox = &read(cx).await?;
     let resume = |poison| {
         let mut args = ResumeMailbox::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());

@@ -8,14 +8,12 @@ mod state;
 
 pub(super) use actions::keep_steps;
 
-use crate::fields::refused;
 use crate::parts::paging::by_cursor;
 use crate::parts::sieve;
 use crate::prelude::*;
 use leasehold_contract::{DescribeMailbox, ListActors, MailboxAddress, MailboxView};
 use leasehold_core::explain::actor_command;
 use leasehold_core::mailbox::ADDRESS_TAG;
-use std::fmt::Display;
 
 pub(super) const ROUTES: &[Route] = &[
     Route::get("/actors", |cx| Box::pin(list(cx))),
@@ -41,9 +39,9 @@ const ROWS: u32 = 50;
 
 /// Reads the mailbox named in the URL. A mailbox that does not exist is returned as empty.
 async fn read(cx: &Cx) -> EngineResult<MailboxView> {
-    let text = |name| cx.query.raw(name).ok_or_else(|| refused(name, &"a value is required"));
     let namespace = cx.query.parse("in")?.or_else(|| cx.namespace.clone());
-    cx.engine.describe_mailbox(DescribeMailbox::new(text("name")?, text("key")?).in_namespace(namespace)).await
+    let args = DescribeMailbox::new(cx.query.need_raw("name")?, cx.query.need_raw("key")?);
+    cx.engine.describe_mailbox(args.in_namespace(namespace)).await
 }
 
 fn address(mailbox: &MailboxView) -> String {
@@ -108,7 +106,7 @@ async fn list(cx: &Cx) -> Answer {
             } @else {
                 (empty("No actors yet.", html! { "An actor is created when you send it its first message." }))
             }
-            (by_cursor(cx, "cursor", listed.next.as_ref().map(|next| next as &dyn Display)))
+            (by_cursor(cx, "cursor", listed.next.as_ref()))
         }
     });
 

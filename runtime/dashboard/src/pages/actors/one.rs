@@ -25,13 +25,12 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         Box::pin(state::show(cx, mailbox))
     );
 
-    let (symbol, tone, word) = label(mailbox);
     let address = address(mailbox);
     let is_actor = mailbox.name != ORDERED;
     let body = html! {
         div.title {
             h1.wrap { (address) }
-            span.pill.(tone) { (mark(symbol, tone, "")) (word) }
+            (marked_pill(label(mailbox)))
             div.row.end {
                 @if is_actor && cx.may(Scope::Submit) { (ask("Send a message", &page(cx, mailbox).at("send"))) }
                 @if mailbox.paused.is_none() { (asks(cx, mailbox, "Pause", "pause")) }

@@ -65,7 +65,7 @@ fn row(cx: &Cx, message: &FoundExecution) -> Markup {
                 a href=(cx.links.execution(id)) { (message.kind) } " " (short_id(id))
                 @if let Some(error) = &message.error { small.cause.bad { (readable(error)) } }
             }
-            td.num.extra.soft { @if let Some(ms) = took { (duration(ms)) } @else { (dash()) } }
+            td.num.extra.soft { (or_dash(took.map(duration))) }
             td.num.soft { (cx.ago(message.ended_at.unwrap_or(message.created_at).0)) }
         }
     }

@@ -16,6 +16,12 @@ fn name_of<'a>(task: &'a TaskEntry, actor: &str) -> &'a str {
 pub(super) async fn question(cx: &Cx) -> Answer {
     let mailbox = &read(cx).await?;
     let methods = methods(cx, mailbox).await?;
+    let options = html! {
+        @for task in &methods {
+            @let name = name_of(task, &mailbox.name);
+            option value=(name) { (name) @if task.workers == 0 { " (no worker)" } }
+        }
+    };
 
     let body = html! {
         p.soft {
@@ -30,15 +36,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             (field("Method", "method", "", ""))
             (field("Lane", "lane", "", "Optional. Defaults to the lane that all actors share."))
         } @else {
-            label.field {
-                span { "Method" }
-                select name="method" {
-                    @for task in &methods {
-                        @let name = name_of(task, &mailbox.name);
-                        option value=(name) { (name) @if task.workers == 0 { " (no worker)" } }
-                    }
-                }
-            }
+            (select("Method", "method", options, ""))
         }
         label.field {
             span { "Argument" }

@@ -82,9 +82,7 @@ pub(super) async fn ask_edit(cx: &Cx) -> Answer {
             small { "A JSON object." }
         }
         (schema_field(stored.schema, declared))
-        @if mailbox.count > 0 {
-            label.check { input type="checkbox" name="force"; "Save even if the first message has started" }
-        }
+        @if mailbox.count > 0 { (checkbox("force", "Save even if the first message has started")) }
         input type="hidden" name="version" value=[stored.version];
     };
     Confirm::new(format!("Edit the state of {}", address(mailbox)), "Save", page(cx, mailbox), body)

@@ -126,7 +126,7 @@ pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, place: Place) -> Markup {
         } @else {
             (ask("Reject", &to("reject")))
             @if keys.len() > BUTTONS_MAX || place == Place::Execution {
-                a.button.main href=(to("approve")) data-dialog { "Approve…" }
+                (ask_main("Approve", &to("approve")))
             } @else {
                 @for key in keys {
                     @let text = if is_plain { "Approve".to_owned() } else { format!("Approve as {key}") };
@@ -202,7 +202,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         @if keys.len() == 1 {
             input type="hidden" name="at" value=(first);
         } @else {
-            label.field { span { "Vote as" } select name="at" { @for key in &keys { option value=(key) { (key) } } } }
+            (select("Vote as", "at", html! { @for key in &keys { option value=(key) { (key) } } }, ""))
         }
     };
 

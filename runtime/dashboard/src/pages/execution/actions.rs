@@ -265,6 +265,21 @@ fn message(cx: &Cx, id: ExecutionId) -> EngineResult<SendMessage> {
     Ok(message)
 }
 
+/// Cancels an execution with the form's reason, unless its replay count differs from `if_replays`.
+pub(in crate::pages) async fn cancel(cx: &Cx, execution_id: ExecutionId, if_replays: Option<u32>) -> EngineResult<()> {
+    let reason = cx.form.parse("reason")?.unwrap_or_default();
+    let source = CommandSource::OperatorOverride;
+    let args = CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE, if_replays };
+    cx.engine.cancel_execution(args).await.map(drop)
+}
+
+/// Gives an execution the form's priority.
+pub(in crate::pages) async fn set_priority(cx: &Cx, execution_id: ExecutionId) -> EngineResult<()> {
+    let given = leasehold_input::priority(cx.form.need("priority")?);
+    let new_priority = given.map_err(|error| refused("priority", &error))?;
+    cx.engine.change_priority(ChangePriority { execution_id, new_priority }).await.map(drop)
+}
+
 pub(super) async fn change(cx: &Cx) -> Answer {
     let (execution_id, action) = requested(cx)?;
     let engine = &cx.engine;
@@ -280,19 +295,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
 
     let done = match action {
         Action::Cancel => {
-            let source = CommandSource::OperatorOverride;
-            let fence = FenceTriple::NONE;
-            let if_replays = cx.form.parse("replays")?;
-            engine
-                .cancel_execution(CancelExecution {
-                    execution_id,
-                    reason: reason.unwrap_or_default(),
-                    source,
-                    fence,
-                    if_replays,
-                })
-                .await?;
-            "Cancelled the execution."
+            cancel(cx, execution_id, cx.form.parse("replays")?).await.map(|()| "Cancelled the execution.")?
         }
         Action::Restart => restart::restart(cx, execution_id, reason).await.map(|()| "Restarted the handler.")?,
         Action::CancelGroup => group::cancel(cx, execution_id, reason).await.map(|()| "Cancelled the group.")?,
@@ -305,12 +308,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
             engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: Some(start(cx)?) }).await?;
             "Rescheduled the execution."
         }
-        Action::Priority => {
-            let new_priority =
-                leasehold_input::priority(cx.form.need("priority")?).map_err(|it| refused("priority", &it))?;
-            engine.change_priority(ChangePriority { execution_id, new_priority }).await?;
-            "Changed the priority."
-        }
+        Action::Priority => set_priority(cx, execution_id).await.map(|()| "Changed the priority.")?,
         Action::Hold => {
             engine.hold_execution(HoldExecution { execution_id, reason }).await.map(|_| "The execution is on hold.")?
         }

@@ -22,6 +22,7 @@ mod scale;
 mod timeline;
 mod why;
 
+pub(super) use actions::{cancel, set_priority};
 pub(super) use replay::{force_field, is_unsafe};
 
 use crate::parts::refusal::as_sentence;

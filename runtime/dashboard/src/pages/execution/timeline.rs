@@ -415,7 +415,7 @@ impl Timeline<'_> {
                     }
                 } }
                 td { (ruler.track(&line.bars)) }
-                td.num { @if let Some(ms) = line.took_ms { (duration(ms)) } @else { (dash()) } }
+                td.num { (or_dash(line.took_ms.map(duration))) }
             }
         }
     }

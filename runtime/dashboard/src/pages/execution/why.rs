@@ -104,9 +104,9 @@ impl<'a> Reason<'a> {
         match cause.filter(|_| matches!(subject.state(), PublicState::Delayed | PublicState::WaitingChildren)) {
             Some(cause) => {
                 let name = if cause == "waits_for_children" { "waiting_children" } else { "delayed" };
-                html! { span.pill.(self.tone) { (mark(name, self.tone, "")) (self.headline) } }
+                marked_pill((name, self.tone, &self.headline))
             }
-            None => state_pill(subject.state()),
+            None => marked_pill(look(subject.state())),
         }
     }
 

@@ -6,13 +6,10 @@
 use super::change::{action, fields, words};
 use super::search::ROWS_MAX;
 use crate::fields::{Fields, refused};
-use crate::pages::execution::{force_field, is_unsafe};
+use crate::pages::execution::{cancel, force_field, is_unsafe, set_priority};
 use crate::prelude::*;
 use futures::future::{join_all, try_join_all};
-use leasehold_contract::{
-    BulkAction, CancelExecution, ChangePriority, CommandSource, ExecutionInfo, FenceTriple, FoundExecution,
-    ReadExecutionPolicy, ReplayExecution,
-};
+use leasehold_contract::{BulkAction, ExecutionInfo, FoundExecution, ReadExecutionPolicy, ReplayExecution};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::search::is_end;
 use leasehold_core::state::PublicState::{self, Delayed, RateLimited, Resumable, Waiting};
@@ -140,15 +137,7 @@ async fn change_one(cx: &Cx, action: BulkAction, execution_id: ExecutionId) -> E
     let reason = cx.form.parse::<String>("reason")?;
     let if_replays = cx.form.parse(&replays_field(execution_id))?;
     match action {
-        BulkAction::Cancel => {
-            let reason = reason.unwrap_or_default();
-            let source = CommandSource::OperatorOverride;
-            let fence = FenceTriple::NONE;
-            cx.engine
-                .cancel_execution(CancelExecution { execution_id, reason, source, fence, if_replays })
-                .await
-                .map(drop)
-        }
+        BulkAction::Cancel => cancel(cx, execution_id, if_replays).await,
         BulkAction::Replay => {
             let requested_by = Some(cx.caller.name().to_owned());
             let force = cx.form.get("force").is_some();
@@ -157,11 +146,7 @@ async fn change_one(cx: &Cx, action: BulkAction, execution_id: ExecutionId) -> E
                 .await
                 .map(drop)
         }
-        BulkAction::Priority => {
-            let given = leasehold_input::priority(cx.form.need("priority")?);
-            let new_priority = given.map_err(|error| refused("priority", &error))?;
-            cx.engine.change_priority(ChangePriority { execution_id, new_priority }).await.map(drop)
-        }
+        BulkAction::Priority => set_priority(cx, execution_id).await,
     }
 }
 

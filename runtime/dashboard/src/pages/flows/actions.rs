@@ -97,9 +97,7 @@ pub(super) async fn ask_cancel(cx: &Cx) -> Answer {
     let body = html! {
         p { "This cancels " (plural(open, "open member")) ". A cancelled flow cannot be replayed." }
         @if begun > 0 {
-            label.check {
-                input type="checkbox" name="spare"; "Let " (plural(begun, "running or suspended member")) " finish"
-            }
+            (checkbox("spare", &format!("Let {} finish", plural(begun, "running or suspended member"))))
         }
         (reason_field())
     };

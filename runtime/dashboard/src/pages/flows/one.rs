@@ -20,14 +20,13 @@ pub(super) async fn show(cx: &Cx) -> Answer {
 
     let header = &flow.header;
     let page = cx.links.flow(flow.header.flow_id);
-    let (symbol, tone, word) = flow_look(header.public_flow_state);
     let id = header.flow_id.to_string();
     let is_open = header.counts.ended() < header.counts.total();
 
     let body = html! {
         div.title {
             h1.wrap { (header.flow_kind) }
-            span.pill.(tone) { (mark(symbol, tone, "")) (word) }
+            (marked_pill(flow_look(header.public_flow_state)))
             div.row.end {
                 @if cx.may(Scope::Submit) && is_open && header.cancelled.is_none() {
                     (ask("Cancel", &page.clone().at("cancel")))
@@ -92,9 +91,7 @@ fn verdict(cx: &Cx, flow: &Flow) -> Markup {
                     }
                 }
                 @if is_replayable && flow.may_replay(cx) {
-                    div.row.end {
-                        a.button.main href=(cx.links.flow(header.flow_id).at("replay")) data-dialog { "Replay…" }
-                    }
+                    div.row.end { (ask_main("Replay", &cx.links.flow(header.flow_id).at("replay"))) }
                 }
             }
             (shell(&command(&["flow", if is_replayable { "replay" } else { "show" }, &id])))

@@ -4,6 +4,7 @@ mod one;
 mod state;
 
 use super::overview::facts::{self, Facts, LANES_READ, Lane, Trouble, in_states};
+use super::overview::lane_cells;
 use crate::parts::paging::by_number;
 use crate::prelude::*;
 use futures::future::join_all;
@@ -11,7 +12,7 @@ use leasehold_contract::{EngineStats, LaneStats};
 use leasehold_core::access::lane_owner;
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
-use leasehold_core::state::PublicState::{Active, Delayed, RateLimited, Suspended, WaitingChildren};
+use leasehold_core::state::PublicState::{Delayed, RateLimited, Suspended, WaitingChildren};
 use std::collections::BTreeSet;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -118,26 +119,10 @@ fn switch(cx: &Cx, lane: &LaneId, state: LaneState) -> Markup {
 
 fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
     let stats = &lane.stats;
-    let trouble = lane.trouble.map(|trouble| match trouble {
-        Trouble::NoWorker => (Tone::Late, "No worker"),
-        Trouble::Failing => (Tone::Bad, "Failing"),
-        Trouble::Behind => (Tone::Late, "Behind"),
-    });
+    let trouble = lane.trouble.map(Trouble::label);
     let state = lane.state.map_or(Some((Tone::Idle, "State unknown")), unusual);
 
-    let trend = facts.series.iter().find_map(|all| {
-        let minutes = &all.items.iter().find(|item| item.lane_id == lane.id)?.minutes;
-        // The present minute has only begun, and would look like a drop.
-        let known = minutes.get(all.unknown_minutes()..minutes.len().saturating_sub(1))?;
-        let sums = known
-            .rchunks_exact(known.len() / 20 + 1)
-            .rev()
-            .map(|part| part.iter().map(|minute| minute.completed).sum());
-        Some(sums.collect::<Vec<u64>>()).filter(|sums| sums.len() > 1)
-    });
-
     let list = |state| cx.links.executions().with("state", state).with("lane", &lane.id);
-    let busy = in_states(stats, &[Active]);
     let stopped = [(in_states(stats, &[RateLimited]), Tone::Late, "at a limit"), (stats.held, Tone::Idle, "held")];
     let is_late = matches!(lane.trouble, Some(Trouble::NoWorker | Trouble::Behind));
 
@@ -164,23 +149,11 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
                     (count(in_states(stats, &[RateLimited, WaitingChildren])))
                 }
             }
-            td.extra {
-                (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
-                @match lane.slots {
-                    Some(slots) if slots.is_known => { (grouped(busy)) span.faint { " of " (grouped(slots.all)) } },
-                    None if busy == 0 && facts.workers.is_ok() => span.faint { "none" },
-                    _ => (count(busy)),
-                }
-            }
+            td.extra { (lane_cells::busy_slots(facts, lane)) }
 
             td.num.extra { a href=(list("delayed")) { (count(in_states(stats, &[Delayed]))) } }
             td.num.extra { a href=(list("suspended")) { (count(in_states(stats, &[Suspended]))) } }
-            td.extra {
-                @match &trend {
-                    Some(trend) => (spark(trend, trouble.map_or(Tone::Idle, |it| it.0))),
-                    None => (dash()),
-                }
-            }
+            td.extra { (lane_cells::trend(facts, lane, trouble.map_or(Tone::Idle, |(tone, _)| tone))) }
             td.num.extra { a href=(list("completed").with("since", "1h")) { (count(stats.last_hour.completed)) } }
             td.num.extra { a href=(list("failed,expired").with("since", "1h")) { (count(stats.last_hour.failed)) } }
             td.num.extra { @if let Some(state) = lane.state { (switch(cx, &lane.id, state)) } }

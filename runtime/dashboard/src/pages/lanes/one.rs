@@ -96,9 +96,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let body = html! {
         div.title {
             h1 { (lane) }
-            @if let Some((tone, word)) = unusual(about.state) {
-                span.pill.(tone) { (mark("suspended", tone, "")) (word) }
-            }
+            @if let Some((tone, word)) = unusual(about.state) { (marked_pill(("suspended", tone, word))) }
             div.row.end { (actions) }
             p {
                 @if trouble == Some(Trouble::NoWorker) && about.state.hands_out() {

@@ -120,7 +120,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let body = html! {
         div.title {
             h1 { "Budget " (name) }
-            @if let Some((symbol, tone, word)) = label(&budget) { span.pill.(tone) { (mark(symbol, tone, "")) (word) } }
+            @if let Some(label) = label(&budget) { (marked_pill(label)) }
             div.row.end {
                 @if budget.stopped {
                     (asks(cx, &budget, "Resume", "resume"))

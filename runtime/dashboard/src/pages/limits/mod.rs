@@ -10,7 +10,6 @@ use crate::prelude::*;
 use futures::future::join_all;
 use leasehold_contract::{ListBudgets, ListQuotaPolicies};
 use load::Load;
-use std::fmt::Display;
 
 pub(super) const ROUTES: &[Route] = &[
     Route::get("/limits", |cx| Box::pin(list(cx))),
@@ -39,13 +38,10 @@ fn may_change(cx: &Cx) -> bool {
 
 /// Returns the action in the path, if it is a known one and the caller may change limits.
 fn action<'a>(cx: &'a Cx, known: &[&str]) -> EngineResult<&'a str> {
-    match cx.path.get("action").unwrap_or_default() {
-        _ if cx.is_confined() => {
-            Err(Denial::NamespaceRefused.error("changing a limit requires access to all namespaces"))
-        }
-        action if known.contains(&action) => Ok(action),
-        other => Err(leasehold_input::unknown("action", other, known).into()),
+    if cx.is_confined() {
+        return Err(Denial::NamespaceRefused.error("changing a limit requires access to all namespaces"));
     }
+    cx.path.one_of("action", known)
 }
 
 /// Renders an amount and its limit, with a warning colour from 90 %.
@@ -139,7 +135,7 @@ async fn list(cx: &Cx) -> Answer {
                 (none("budget", "budgets", page.next.is_some(), "It caps tokens, cents or any other amount."))
             }
             @else { (budget::rows(cx, &page.items)) }
-            (by_cursor(cx, "budgets", page.next.as_ref().map(|next| next as &dyn Display)))
+            (by_cursor(cx, "budgets", page.next.as_ref()))
         },
     };
 
@@ -152,7 +148,7 @@ async fn list(cx: &Cx) -> Answer {
                 (none("quota", "quotas", page.next.is_some(), "It caps how much runs at once, or how often."))
             }
             @else { (quota::rows(cx, &page.items, &loads)) }
-            (by_cursor(cx, "quotas", page.next.as_ref().map(|next| next as &dyn Display)))
+            (by_cursor(cx, "quotas", page.next.as_ref()))
         },
     };
 

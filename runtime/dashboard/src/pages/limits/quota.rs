@@ -7,7 +7,6 @@ use crate::prelude::*;
 use leasehold_contract::{ListQuotaKeys, QuotaKeyPage, QuotaStatus, QuotaTotal, ReadQuotaPolicyLimits};
 use leasehold_core::error::Entity;
 use leasehold_core::ids::QuotaPolicyId;
-use std::fmt::Display;
 
 pub(super) fn name(quota: &QuotaStatus) -> String {
     quota.name.clone().unwrap_or_else(|| quota.quota_policy_id.to_string())
@@ -135,7 +134,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let body = html! {
         div.title {
             h1 { (name) }
-            @if quota.stopped { span.pill.late { (mark("suspended", Tone::Late, "")) "Stopped" } }
+            @if quota.stopped { (marked_pill(("suspended", Tone::Late, "Stopped"))) }
             @if may_change(cx) {
                 div.row.end {
                     @if quota.stopped {
@@ -192,6 +191,6 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
                 "Submit executions with a " code { "quota_key" } ", such as a customer id."
             }))
         }
-        (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
+        (by_cursor(cx, "cursor", page.next.as_ref()))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::quota::{name, read};
 use super::{Load, action, amount, ask_switch, is_changed, limited, number};
-use crate::fields::refused;
+use crate::fields::{missing, refused};
 use crate::prelude::*;
 use leasehold_contract::{
     QuotaStatus, ReadQuotaKey, ResumeQuotaPolicy, SetQuotaKey, StopQuotaPolicy, UnsetQuotaKey,
@@ -38,7 +38,7 @@ fn total_terms(quota: &QuotaStatus) -> Markup {
 }
 
 fn key(cx: &Cx) -> EngineResult<&str> {
-    cx.query.raw("key").or(cx.form.get("key")).ok_or_else(|| refused("key", &"a value is required"))
+    cx.query.raw("key").or(cx.form.get("key")).ok_or_else(|| missing("key"))
 }
 
 pub(super) async fn question(cx: &Cx) -> Answer {

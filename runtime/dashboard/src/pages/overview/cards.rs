@@ -1,6 +1,7 @@
 //! Renders the counts, the lanes, the errors, the approvals and the next runs of the overview.
 
 use super::facts::{Facts, LANES_SHOWN, Lane, Trouble, in_states};
+use super::lane_cells;
 use crate::prelude::*;
 use leasehold_contract::{ERROR_STEP_MS, PendingApproval};
 use leasehold_core::ids::LaneId;
@@ -127,30 +128,14 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
     let label = match (lane.trouble, lane.state.map(LaneState::as_str)) {
         (_, Some("paused")) => Some((Tone::Idle, "Paused")),
         (_, Some("disabled")) => Some((Tone::Idle, "Disabled")),
-        (Some(Trouble::NoWorker), _) => Some((Tone::Late, "No worker")),
-        (Some(Trouble::Failing), _) => Some((Tone::Bad, "Failing")),
-        (Some(Trouble::Behind), _) => Some((Tone::Late, "Behind")),
+        (Some(trouble), _) => Some(trouble.label()),
         (None, Some("draining")) => Some((Tone::Idle, "Draining")),
         (None, _) if in_states(stats, &[RateLimited]) > 0 => Some((Tone::Late, "Limited")),
         (None, _) => None,
     };
 
-    let series =
-        facts.series.iter().find_map(|all| Some((all, all.items.iter().find(|item| item.lane_id == lane.id)?)));
-    let trend: Option<Vec<u64>> = series.map(|(all, item)| {
-        // Leave out the current minute, which is incomplete and would look like a drop. Merge the rest into at most 20
-        // points.
-        let known = item.minutes.get(all.unknown_minutes()..item.minutes.len().saturating_sub(1)).unwrap_or_default();
-        known
-            .rchunks_exact(known.len() / 20 + 1)
-            .rev()
-            .map(|minutes| minutes.iter().map(|minute| minute.completed).sum())
-            .collect()
-    });
-
     let list = |state| cx.links.executions().with("state", state).with("lane", &lane.id);
     let since = window(facts).1;
-    let busy = in_states(stats, &[Active]);
     let failed = stats.last_hour.failed;
     let is_late = matches!(lane.trouble, Some(Trouble::NoWorker | Trouble::Behind));
 
@@ -170,20 +155,8 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
             }
             td.num { a href=(list("waiting,resumable")) { (count(stats.runnable)) } }
 
-            td.extra {
-                (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
-                @match lane.slots {
-                    Some(slots) if slots.is_known => { (grouped(busy)) span.faint { " of " (grouped(slots.all)) } },
-                    None if busy == 0 && facts.workers.is_ok() => span.faint { "none" },
-                    _ => (count(busy)),
-                }
-            }
-            td.extra {
-                @match trend.filter(|trend| trend.len() > 1) {
-                    Some(trend) => (spark(&trend, label.map_or(Tone::Idle, |(tone, _)| tone))),
-                    None => (dash()),
-                }
-            }
+            td.extra { (lane_cells::busy_slots(facts, lane)) }
+            td.extra { (lane_cells::trend(facts, lane, label.map_or(Tone::Idle, |(tone, _)| tone))) }
             td.num.extra { a href=(list("completed").with("since", &since)) { (count(stats.last_hour.completed)) } }
             td.num.extra {
                 @let is_bad = lane.trouble == Some(Trouble::Failing) && failed > 0;

@@ -38,6 +38,14 @@ impl Trouble {
             _ => None,
         }
     }
+
+    pub const fn label(self) -> (Tone, &'static str) {
+        match self {
+            Self::NoWorker => (Tone::Late, "No worker"),
+            Self::Failing => (Tone::Bad, "Failing"),
+            Self::Behind => (Tone::Late, "Behind"),
+        }
+    }
 }
 
 pub(crate) struct Lane {

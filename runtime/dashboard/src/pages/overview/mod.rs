@@ -4,6 +4,7 @@ mod cards;
 pub(super) mod facts;
 mod findings;
 mod first_steps;
+pub(super) mod lane_cells;
 pub(super) mod throughput;
 
 use crate::prelude::*;

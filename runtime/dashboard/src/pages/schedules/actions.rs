@@ -14,7 +14,7 @@ use leasehold_core::time::{Rfc3339, TimestampMs};
 
 /// Returns the namespace and the name in the query.
 fn named(cx: &Cx) -> EngineResult<(Option<Namespace>, &str)> {
-    Ok((Some(cx.query.need("in")?), cx.query.raw("name").ok_or_else(|| refused("name", &"a value is required"))?))
+    Ok((Some(cx.query.need("in")?), cx.query.need_raw("name")?))
 }
 
 fn gone() -> EngineError {

@@ -10,7 +10,6 @@ use crate::parts::sieve::{self, FILTERED_MAX, WordFilter};
 use crate::prelude::*;
 use futures::future::try_join_all;
 use leasehold_contract::{ListSchedules, ScheduleRun, ScheduleState, ScheduleView};
-use std::fmt::Display;
 
 pub(super) const ROUTES: &[Route] = &[
     Route::get("/schedules", |cx| Box::pin(list(cx))),
@@ -123,7 +122,7 @@ async fn list(cx: &Cx) -> Answer {
     let (shown, numbers) = by_number(cx, page.kept, ROWS as usize)?;
 
     let rows = html! { @for (schedule, outcome) in &page.rows { (row(cx, schedule, *outcome)) } };
-    let foot = by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display));
+    let foot = by_cursor(cx, "cursor", page.next.as_ref());
     let body = html! {
         (title("Schedules", html! {}, html! { "A schedule creates an execution or a flow at set times." }))
         (sieve::field(cx, &cx.links.schedules(), "name, state or namespace"))

@@ -30,7 +30,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let body = html! {
         div.title {
             h1 { (schedule.name) }
-            @if let Some((name, tone, word)) = label(schedule) { span.pill.(tone) { (mark(name, tone, "")) (word) } }
+            @if let Some(label) = label(schedule) { (marked_pill(label)) }
             @if cx.may(Scope::Submit) {
                 div.row.end {
                     (ask("Backfill", &actions::link(cx, schedule, "backfill"))) (actions::buttons(cx, schedule))

@@ -134,7 +134,6 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
     };
 
     let known = |shown: Markup| if counted.is_some() { shown } else { dash() };
-    let time = |ms: Option<u64>| ms.map_or_else(dash, |ms| html! { (duration(ms)) });
     html! {
         tr id={ "task-" (kind.len()) "-" (kind) "-" (lane) } {
             th.two.clip.part scope="row" {
@@ -159,8 +158,8 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
                 } @else { (known(count(0))) }
             }
             td.num.extra { (known(count(stats.retried))) }
-            td.num.extra { (time(stats.run_mean_ms())) }
-            td.num.extra { (time((stats.runs > 0).then_some(stats.run_max_ms))) }
+            td.num.extra { (or_dash(stats.run_mean_ms().map(duration))) }
+            td.num.extra { (or_dash((stats.runs > 0).then(|| duration(stats.run_max_ms)))) }
 
             td.num.two {
                 @if let Some(name) = actor { (button("Actors", &cx.links.actors().with("q", format!("{name}/")))) }

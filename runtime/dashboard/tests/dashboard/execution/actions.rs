@@ -17,6 +17,19 @@ async fn press(visitor: &Visitor, id: ExecutionId, button: &str, typed: &[(&str,
 }
 
 #[tokio::test]
+async fn the_events_and_the_policy_name_the_commands_that_show_them() {
+    let site = Site::new().await;
+    let id = site.submit(site.client.submit("mail.send", "{}")).await;
+    let (root, plain) = (site.root().await, id.plain());
+    for (tab, line) in [
+        ("events", format!("leasehold tail --execution {plain} --no-follow")),
+        ("policy", format!("leasehold inspect {plain}")),
+    ] {
+        root.get(&format!("{}?tab={tab}", path(id))).await.says(&line);
+    }
+}
+
+#[tokio::test]
 async fn each_reason_has_its_remedy_beside_it() {
     let site = Site::new().await;
     let id = site.submit(site.client.submit("mail.send", "{}").lane("mail").delay(Duration::from_hours(2))).await;
