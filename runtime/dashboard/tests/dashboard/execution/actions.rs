@@ -17,6 +17,19 @@ async fn press(visitor: &Visitor, id: ExecutionId, button: &str, typed: &[(&str,
 }
 
 #[tokio::test]
+async fn the_events_and_the_policy_name_the_commands_that_show_them() {
+    let site = Site::new().await;
+    let id = site.submit(site.client.submit("mail.send", "{}")).await;
+    let (root, plain) = (site.root().await, id.plain());
+    for (tab, line) in [
+        ("events", format!("leasehold tail --execution {plain} --no-follow")),
+        ("policy", format!("leasehold inspect {plain}")),
+    ] {
+        root.get(&format!("{}?tab={tab}", path(id))).await.says(&line);
+    }
+}
+
+#[tokio::test]
 async fn each_reason_has_its_remedy_beside_it() {
     let site = Site::new().await;
     let id = site.submit(site.client.submit("mail.send", "{}").lane("mail").delay(Duration::from_hours(2))).await;
@@ -32,7 +45,9 @@ async fn each_reason_has_its_remedy_beside_it() {
     let page = press(&root, id, "Hold", &[("reason", "until Monday")]).await;
     assert_eq!(page.says("until Monday").text("#why .button"), "Release the hold…");
     assert_eq!(press(&root, id, "Release the hold", &[]).await.text("#why h2"), "No worker can run it");
-    press(&root, id, "Change the priority", &[("priority", " 70 ")]).await.says("Priority 70");
+    let question = root.get(&root.get(&path(id)).await.link("Change the priority")).await;
+    assert!(question.all("#question .shell").is_empty(), "no command changes the priority of one execution");
+    root.confirm(&question, &[("priority", " 70 ")]).await.says("Priority 70");
     press(&root, id, "Reschedule", &[("start", "1h30m")]).await.says("until 23:43");
     press(&root, id, "Reschedule", &[("start", "2023-11-15T09:00+01:00")]).await.says("until 15 Nov 08:00");
 
