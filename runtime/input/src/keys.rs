@@ -36,7 +36,7 @@ impl KeyMode {
             )));
         }
         match self {
-            // An older server knows singletons, but refuses the member.
+            // Keeping the open execution is the default.
             Self::Singleton => drop(policy.as_object_mut().map(|members| members.remove("on_duplicate"))),
             Self::Replacing => policy["on_duplicate"] = "replace".into(),
             Self::Debounce => policy["on_duplicate"] = "debounce".into(),

@@ -29,7 +29,7 @@ pub use keys::KeyMode;
 pub use names::{nearest, shown, unknown};
 pub use policy::policy;
 pub use priority::priority;
-pub use text::{json_bytes, text};
+pub use text::{TextReader, text};
 pub use time::{Instant, duration, instant, instant_ms, rfc3339};
 
 use leasehold_core::error::EngineError;

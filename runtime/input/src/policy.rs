@@ -1,7 +1,7 @@
 //! Checks an execution policy strictly. The engine's own reader ignores unknown members.
 
 use crate::whole::exact;
-use crate::{Instant, from_json, from_json_ignoring, json_bytes, shown, unknown};
+use crate::{Instant, from_json, from_json_ignoring, shown, text, unknown};
 use leasehold_core::command::Duplicates;
 use leasehold_core::error::{EngineError, ValidationKind};
 use leasehold_core::policy::{ExecutionPolicy, POLICY_BYTES_MAX};
@@ -31,7 +31,7 @@ fn invalid(detail: impl Display) -> EngineError {
 /// `invalid_policy_json` with the member, the value found and the possible
 /// ones; `invalid_capabilities`.
 pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
-    let mut value: Value = from_json(&json_bytes(json).map_err(invalid)?).map_err(invalid)?;
+    let mut value: Value = from_json(text(json).map_err(invalid)?.as_bytes()).map_err(invalid)?;
     make_whole(&mut value);
     normalize(object("policy", &mut value)?)?;
     let json = value.to_string().into_bytes();
