@@ -6,6 +6,7 @@ use leasehold_core::ids::ExecutionId;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
+use unicode_width::UnicodeWidthStr;
 
 /// The characters of a cell in a table.
 const CELL_MAX: usize = 64;
@@ -133,7 +134,7 @@ fn table(items: &[Node]) -> String {
             continue;
         }
 
-        width += 2 + column.iter().map(|cell| cell.chars().count()).max().unwrap_or(0);
+        width += 2 + column.iter().map(|cell| cell.width()).max().unwrap_or(0);
         if is_whole || width <= WIDTH_MAX {
             columns.push(column);
         } else {

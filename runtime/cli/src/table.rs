@@ -1,6 +1,7 @@
 //! Formats text tables.
 
 use std::fmt;
+use unicode_width::UnicodeWidthStr;
 
 /// Rows under headings, each column as wide as it must be.
 #[derive(Clone, Debug, Default)]
@@ -28,11 +29,12 @@ impl Table {
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let columns = self.rows.iter().map(Vec::len).max().unwrap_or(0);
-        let cell = |row: &Vec<String>, column: usize| row.get(column).map_or(0, |cell| cell.chars().count());
+        let cell = |row: &Vec<String>, column: usize| row.get(column).map_or(0, |cell| cell.width());
         let widths: Vec<usize> =
             (0..columns).map(|column| self.rows.iter().map(|row| cell(row, column)).max().unwrap_or(0)).collect();
         for (number, row) in self.rows.iter().enumerate() {
-            let cells: Vec<String> = row.iter().zip(&widths).map(|(text, &width)| format!("{text:width$}")).collect();
+            let padded = |(text, width): (&String, &usize)| format!("{text}{}", " ".repeat(width - text.width()));
+            let cells: Vec<String> = row.iter().zip(&widths).map(padded).collect();
             if number > 0 {
                 writeln!(f)?;
             }
@@ -69,5 +71,13 @@ mod tests {
         table.row(["long id", "waiting"]);
         table.row(["ü", ""]);
         assert_eq!(table.to_string(), "ID       STATE\nlong id  waiting\nü");
+    }
+
+    #[test]
+    fn a_wide_character_takes_two_columns_and_an_accent_none() {
+        let mut table = Table::new(["LANE", "N"]);
+        table.row(["注文票", "1"]);
+        table.row(["e\u{301}", "2"]);
+        assert_eq!(table.to_string(), "LANE    N\n注文票  1\ne\u{301}       2");
     }
 }

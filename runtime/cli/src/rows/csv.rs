@@ -1,15 +1,12 @@
 //! Turns the rows of a table into JSON objects, with the names of its header.
 
-use super::cells::{Record, split};
 use super::lines::Lines;
-use super::numbers::Point;
-use super::{Layout, Remarks, Row, Take, at, header, pass};
+use super::records::{DELIMITERS, Record, Records};
+use super::{Layout, Row, Take, at, header};
 use leasehold_input::{shown, unknown};
 use serde_json::json;
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
-
-const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
 
 /// The labels that spreadsheets give to a row of totals.
 const TOTALS: [&str; 4] = ["total", "totals", "grand total", "sum"];
@@ -19,35 +16,37 @@ const TITLE: &str = "use --skip-lines N to skip a title above the header";
 /// A table that is being read.
 pub(super) struct Csv<'a> {
     layout: &'a Layout,
-    lines: Lines<'a>,
-    /// The line that has shown the format, until it is split.
-    first_line: Option<String>,
-    /// All candidates until a row has chosen one. A single column keeps all, so a title cannot pass for it.
-    delimiters: Vec<char>,
+    records: Records<'a>,
     /// Empty until the first rows are judged.
     names: Vec<String>,
     /// The cells that no row of data may repeat.
     header: Vec<String>,
-    point: Point,
 }
 
 impl<'a> Csv<'a> {
-    pub fn new(layout: &'a Layout, first_line: String, lines: Lines<'a>) -> Self {
+    /// `first_line` is the line that `lines` has read last.
+    pub fn new(layout: &'a Layout, first_line: String, lines: Lines<'a>) -> Result<Self, String> {
         // Excel's way to name the delimiter.
-        let named = first_line.trim_matches('"').strip_prefix("sep=").and_then(|rest| rest.parse::<char>().ok());
-        let delimiters = layout.delimiter.or(named).map_or(DELIMITERS.to_vec(), |given| vec![given]);
-        let first_line = named.is_none().then_some(first_line);
-        Self { layout, lines, first_line, delimiters, names: Vec::new(), header: Vec::new(), point: Point::Unknown }
+        let named = first_line.trim_end_matches(['\r', '\n']).trim_matches('"').strip_prefix("sep=");
+        let named = named.and_then(|name| super::delimiter(name).ok());
+        let delimiter = match layout.delimiter.or(named) {
+            None => delimiter_in(&first_line).map_err(|fault| at(lines.number, &fault))?,
+            given => given,
+        };
+
+        let records = Records::new(if named.is_some() { String::new() } else { first_line }, lines, delimiter);
+        Ok(Self { layout, records, names: Vec::new(), header: Vec::new() })
     }
 
-    /// Passes each row below the header to `take`.
-    pub fn read(mut self, take: &mut Take<'_>) -> Result<Remarks, String> {
-        let mut warnings = Vec::new();
-        let mut head = self.head(&mut warnings)?.into_iter();
+    /// Passes each row below the header to `take`. Returns the names of the columns.
+    pub fn read(mut self, take: &mut Take<'_>) -> Result<Vec<String>, String> {
+        let mut head = self.head()?.into_iter();
+        let columns: Vec<_> = self.names.iter().filter(|name| !name.is_empty()).cloned().collect();
+
         // Lines of a title pass for a single column until the real header comes.
-        let mut near_title = if self.names.len() == 1 { header::SAMPLE_ROWS } else { 1 };
+        let mut near_title = if columns.len() == 1 { header::SAMPLE_ROWS } else { 1 };
         let mut ends_with_totals = false;
-        while let Some(row) = head.next().map_or_else(|| self.next(), |row| Ok(Some(row)))? {
+        while let Some(row) = head.next().map_or_else(|| self.records.read(), |row| Ok(Some(row)))? {
             let label = row.filled().next().unwrap_or_default().trim_end_matches(':');
             ends_with_totals = TOTALS.iter().any(|word| word.eq_ignore_ascii_case(label));
             let checked = self
@@ -56,71 +55,40 @@ impl<'a> Csv<'a> {
             checked.and_then(|()| self.pass(&row, take)).map_err(|fault| at(row.line, &fault))?;
             near_title = near_title.saturating_sub(1);
         }
+
         if ends_with_totals && self.layout.format.is_none() {
             return Err("the last row looks like totals; remove it, or pass --format csv to submit it too".to_owned());
         }
-        // Spreadsheets write semicolons where the comma is the decimal mark.
-        if let Point::Doubtful(fault) = self.point
-            && self.delimiters == [';']
-            && !self.layout.decimal_point
-        {
-            return Err(fault);
-        }
-        self.names.retain(|name| !name.is_empty());
-        Ok(Remarks { columns: self.names, warnings })
+        Ok(columns)
     }
 
-    /// Returns the next row that is not empty.
-    fn next(&mut self) -> Result<Option<Record>, String> {
-        let above = self.lines.number;
-        loop {
-            let text = self.first_line.take().map_or_else(|| self.lines.read_filled(), |line| Ok(Some(line)));
-            let line = self.lines.number;
-            let Some(text) = text.map_err(|fault| at(line, &fault))? else { return Ok(None) };
-            let (cells, delimiters) =
-                split(text, &self.delimiters, &mut self.lines).map_err(|fault| at(line, &fault))?;
-            if cells.iter().any(|cell| !cell.is_empty()) {
-                return Ok(Some(Record { line, cells, delimiters, follows_gap: line > above + 1 }));
-            }
-        }
-    }
-
-    /// Reads the first rows, takes the delimiter and the names from them, and returns those that are data.
-    fn head(&mut self, warnings: &mut Vec<String>) -> Result<Vec<Record>, String> {
+    /// Reads the first rows, takes the names from them, and returns those that are data.
+    fn head(&mut self) -> Result<Vec<Record>, String> {
         let mut rows = Vec::new();
-        while rows.len() < header::SAMPLE_ROWS
-            && let Some(row) = self.next()?
-        {
-            if row.delimiters.len() == 1 && (rows.is_empty() || row.filled().count() > 1) {
-                self.delimiters.clone_from(&row.delimiters);
+        while rows.len() < header::SAMPLE_ROWS {
+            match self.records.read() {
+                Ok(Some(row)) => rows.push(row),
+                Ok(None) => break,
+                Err(fault) if self.records.delimiter.is_none() => return Err(format!("{fault}; {TITLE}")),
+                Err(fault) => return Err(fault),
             }
-            rows.push(row);
         }
+        let Some(first) = rows.first() else { return Ok(rows) };
 
         let Layout { columns, skip_lines, header: given, .. } = self.layout;
-        let may_have_title = skip_lines.is_none() && given.unwrap_or(columns.is_empty());
-        let title = if may_have_title { header::title(&rows) } else { 0 };
-        for row in rows.drain(..title) {
-            let text = shown(row.filled().next().unwrap_or_default());
-            warnings.push(at(row.line, &format!("`{text}` was skipped as a title; pass --skip-lines 0 to keep it")));
+        if skip_lines.is_none() && given.is_none() && columns.is_empty() && header::may_have_title(&rows) {
+            let remedy = format!("pass --header if it is the header, or {TITLE}");
+            return Err(at(first.line, &format!("this row may be a title; {remedy}")));
         }
 
-        let [first, others @ ..] = &rows[..] else { return Ok(rows) };
-        let has_header = self.has_header(first, others).map_err(|fault| at(first.line, &fault))?;
+        let has_header = self.has_header(first).map_err(|fault| at(first.line, &fault))?;
         self.name(if columns.is_empty() { &first.cells } else { columns }).map_err(|fault| at(first.line, &fault))?;
         if has_header {
-            self.header.clone_from(&first.cells);
+            self.header = rows.remove(0).cells;
         } else if given.is_none() {
             self.header.clone_from(&self.names);
         }
 
-        if may_have_title && given.is_none() && header::stands_apart(&rows) {
-            return Err(at(
-                first.line,
-                &format!("this row may be a title; pass --header if it is the header, or {TITLE}"),
-            ));
-        }
-        rows.drain(..usize::from(has_header));
         if header::begins_with_words(&rows) && self.layout.format.is_none() {
             let remedy = format!("remove it, pass --format csv to submit it too, or {TITLE}");
             return Err(at(rows[0].line, &format!("this row looks like units or column names; {remedy}")));
@@ -129,17 +97,12 @@ impl<'a> Csv<'a> {
     }
 
     /// Returns true if the first row is the header. Refuses one that contradicts the default.
-    fn has_header(&self, first: &Record, others: &[Record]) -> Result<bool, String> {
-        if let [one, other, ..] = first.delimiters[..] {
-            return Err(format!(
-                "both {one:?} and {other:?} could be the delimiter; choose with --delimiter, or {TITLE}"
-            ));
-        }
+    fn has_header(&self, first: &Record) -> Result<bool, String> {
         let columns = &self.layout.columns;
         match self.layout.header {
             Some(false) if columns.is_empty() => Err("--header=false needs --columns".to_owned()),
             Some(given) => Ok(given),
-            None if columns.is_empty() => header::value_in(first, others).map_or(Ok(true), |cell| {
+            None if columns.is_empty() => first.filled().find(|cell| header::is_value(cell)).map_or(Ok(true), |cell| {
                 let remedy = "pass --header if this line is the header, or name the columns with --columns";
                 Err(format!("`{}` looks like a value, not a column name; {remedy}; {TITLE}", shown(cell)))
             }),
@@ -169,15 +132,12 @@ impl<'a> Csv<'a> {
         Ok(())
     }
 
-    fn pass(&mut self, row: &Record, take: &mut Take<'_>) -> Result<(), String> {
-        for (name, cell) in self.names.iter().zip(&row.cells).filter(|(name, _)| self.layout.is_json(name)) {
-            self.point.see(row.line, name, cell);
-        }
+    fn pass(&self, row: &Record, take: &mut Take<'_>) -> Result<(), String> {
         let payload = self.object(&row.cells)?;
         let has_cr = row.cells.iter().any(|cell| cell.contains('\r'));
         let unified =
             has_cr.then(|| self.object(&row.cells.iter().map(|cell| with_lf(cell)).collect::<Vec<_>>())).transpose()?;
-        pass(&Row { line: row.line, payload: &payload, identity: unified.as_ref().unwrap_or(&payload) }, take)
+        take(&Row { line: row.line, payload: &payload, identity: unified.as_ref().unwrap_or(&payload) })
     }
 
     fn object(&self, cells: &[String]) -> Result<String, String> {
@@ -214,6 +174,17 @@ impl<'a> Csv<'a> {
         if !self.layout.is_json(name) {
             return Ok(json!(cell).to_string());
         }
+
+        // Spreadsheets write semicolons where the comma is the decimal mark.
+        if self.records.delimiter == Some(';') && !self.layout.decimal_point && may_be_thousands(cell) {
+            let remedy = "remove the thousands separators, or pass --decimal-point if the dot is a decimal point";
+            return Err(format!(
+                "`{cell}` in the column `{}` may mean {}; {remedy}",
+                shown(name),
+                cell.replace('.', "")
+            ));
+        }
+
         match cell.trim().to_ascii_lowercase().as_str() {
             "" => Ok("null".to_owned()),
             word @ ("true" | "false" | "null") => Ok(word.to_owned()),
@@ -228,6 +199,23 @@ impl<'a> Csv<'a> {
             ),
         }
     }
+}
+
+/// Returns the usual delimiter that stands outside the quotes of a line, if there is one.
+fn delimiter_in(line: &str) -> Result<Option<char>, String> {
+    let mut found = DELIMITERS.into_iter().filter(|c| line.split('"').step_by(2).any(|part| part.contains(*c)));
+    match (found.next(), found.next()) {
+        (Some(one), Some(other)) => {
+            Err(format!("both {one:?} and {other:?} could be the delimiter; choose with --delimiter, or {TITLE}"))
+        }
+        (only, _) => Ok(only),
+    }
+}
+
+/// Returns true for a number such as 1.250.
+fn may_be_thousands(cell: &str) -> bool {
+    let Some((whole, rest)) = cell.trim().trim_start_matches('-').split_once('.') else { return false };
+    whole.parse().is_ok_and(|whole: u16| (1..1000).contains(&whole)) && rest.len() == 3 && rest.parse::<u16>().is_ok()
 }
 
 fn with_lf(text: &str) -> String {

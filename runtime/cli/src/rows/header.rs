@@ -1,111 +1,38 @@
-//! Judges the first rows of a table: a title, a header, units or data.
+//! Notices a table whose first row is no header, or whose second row is no data.
 //!
-//! The first row is the header unless there is evidence against that. A single odd cell below it is none.
+//! These tests only lead to refusals. They never change which rows are read.
 
-use super::cells::Record;
+use super::records::Record;
 
 /// The rows that are read before the first is judged.
 pub(super) const SAMPLE_ROWS: usize = 10;
 
-/// Returns the number of rows that are a title. Each has one cell, and an empty row parts them from a header.
-pub(super) fn title(rows: &[Record]) -> usize {
-    let Some(last) = rows.windows(2).position(|pair| pair[1].follows_gap) else { return 0 };
-    let (title, table) = rows.split_at(last + 1);
-    let [header, data @ ..] = table else { return 0 };
-    if !stands_apart(&rows[last..]) || title.iter().any(|row| row.filled().count() > 1) {
-        return 0;
-    }
-    // A single column may have an empty cell anywhere. Only phrases above a word above values are a title there.
-    let is_data = |cell: &str| is_value(cell) || has_digit(cell);
-    let heads_values = title.iter().flat_map(Record::filled).all(|cell| cell.contains(' '))
-        && !header.filled().any(is_data)
-        && mostly(data, 0, &is_data);
-    if header.filled().count() > 1 || heads_values { title.len() } else { 0 }
-}
-
-/// Returns true if an empty row follows the first. Some programs write one after each row, which means nothing.
-pub(super) fn stands_apart(rows: &[Record]) -> bool {
-    let follows_gap = |place: usize| rows.get(place).is_some_and(|row| row.follows_gap);
-    follows_gap(1) && !follows_gap(2)
-}
-
-/// Returns a cell that makes the first row look like the others.
-pub(super) fn value_in<'a>(first: &'a Record, others: &[Record]) -> Option<&'a str> {
-    first.filled().find(|cell| is_value(cell)).or_else(|| {
-        if names_values(first, others, &|cell| !has_digit(cell) && !is_path(cell)) {
-            return None;
-        }
-        let mut cells = first.cells.iter().map(String::as_str).enumerate();
-        cells.find(|(place, name)| mostly(others, *place, &|cell| is_alike(name, cell))).map(|(_, name)| name)
-    })
+/// Returns true if an empty row follows the first row, or a few rows with one phrase each.
+pub(super) fn may_have_title(rows: &[Record]) -> bool {
+    let Some(gap) = (1..rows.len()).find(|place| rows[*place].follows_gap) else { return false };
+    // Some programs write an empty row after each row.
+    let is_repeated = rows.get(gap + 1).is_some_and(|row| row.follows_gap);
+    let is_phrase = |row: &Record| row.filled().count() == 1 && row.filled().all(|cell| cell.contains(' '));
+    !is_repeated && (gap == 1 || rows[..gap].iter().all(is_phrase))
 }
 
 /// Returns true if the first of some rows has only words, also in a column where the others have values.
 pub(super) fn begins_with_words(rows: &[Record]) -> bool {
     let [first, others @ ..] = rows else { return false };
-    let is_missing = |cell: &str| ["na", "n/a", "null", "none"].iter().any(|word| word.eq_ignore_ascii_case(cell));
+    let is_missing = |cell: &str| ["", "na", "n/a", "null", "none"].iter().any(|word| word.eq_ignore_ascii_case(cell));
     !first.filled().any(|cell| is_value(cell) || cell.parse::<f64>().is_ok())
-        && names_values(first, others, &|cell| !is_missing(cell))
+        && first.cells.iter().enumerate().any(|(place, cell)| !is_missing(cell) && has_values(others, place))
 }
 
-/// Returns true if a cell of the first row passes `is_name`, and has values below it.
-fn names_values(first: &Record, others: &[Record], is_name: &dyn Fn(&str) -> bool) -> bool {
-    let mut cells = first.cells.iter().enumerate();
-    cells.any(|(place, cell)| !cell.is_empty() && is_name(cell) && mostly(others, place, &is_value))
-}
-
-/// Returns true if a column has filled cells, and at least half of them pass `test`.
-fn mostly(rows: &[Record], place: usize, test: &dyn Fn(&str) -> bool) -> bool {
+/// Returns true if a column has filled cells, and at least half of them are values.
+fn has_values(rows: &[Record], place: usize) -> bool {
     let cells = rows.iter().filter_map(|row| row.cells.get(place)).filter(|cell| !cell.is_empty());
-    let passing = cells.clone().filter(|cell| test(cell)).count();
-    passing > 0 && passing * 2 >= cells.count()
-}
-
-fn has_digit(cell: &str) -> bool {
-    cell.contains(|c: char| c.is_ascii_digit())
-}
-
-fn is_number(cell: &str) -> bool {
-    has_digit(cell) && !cell.contains(char::is_alphabetic)
+    let values = cells.clone().filter(|cell| is_value(cell)).count();
+    values > 0 && values * 2 >= cells.count()
 }
 
 /// Recognises numbers, dates and addresses.
-fn is_value(cell: &str) -> bool {
-    is_number(cell) || cell.contains("://") || cell.split_once('@').is_some_and(|(_, host)| host.contains('.'))
-}
-
-/// Recognises a path, and leaves dates and names such as `km/h` or `City/State/Zip` alone.
-fn is_path(cell: &str) -> bool {
-    let Some((folder, file)) = cell.rsplit_once(['/', '\\']) else { return false };
-    let is_nested = folder.contains(['/', '\\']) && !cell.contains(|c: char| c == ' ' || c.is_uppercase());
-    let is_rooted = cell.starts_with(['/', '\\', '.', '~']) || cell.contains(":\\");
-    !is_number(cell) && (is_rooted || is_nested || extension(file).is_some())
-}
-
-fn extension(cell: &str) -> Option<&str> {
-    cell.rsplit_once('.').map(|(_, end)| end).filter(|end| !end.is_empty() && end.chars().all(char::is_alphanumeric))
-}
-
-/// Returns true for two paths, files, digests or serial numbers of one form.
-fn is_alike(one: &str, other: &str) -> bool {
-    let both = |test: &dyn Fn(&str) -> bool| test(one) && test(other);
-    let same = |part: &dyn Fn(&str) -> Option<String>| part(one).is_some_and(|found| part(other) == Some(found));
-    both(&is_path)
-        || both(&|cell| cell.len() >= 7 && cell.chars().all(|c| c.is_ascii_hexdigit()))
-        || same(&|cell| extension(cell).map(str::to_owned))
-        || same(&|cell| cell.split_once(['/', '\\']).map(|(folder, _)| folder.to_owned()))
-        || same(&|cell| has_digit(cell).then(|| cell.replace(|c: char| c.is_ascii_digit(), "")))
-        || same(&form)
-}
-
-/// Returns the form of an id. Names such as `line1` have fewer digits.
-/// A long id, such as a UUID, has its letters and digits at random places.
-fn form(cell: &str) -> Option<String> {
-    let is_id = cell.bytes().filter(u8::is_ascii_digit).count() >= 3 && !cell.contains(' ') && !is_number(cell);
-    let class = |c: char| match c {
-        '0'..='9' if cell.len() < 12 => '0',
-        _ if c.is_alphanumeric() => 'a',
-        other => other,
-    };
-    is_id.then(|| cell.chars().map(class).collect())
+pub(super) fn is_value(cell: &str) -> bool {
+    let is_number = cell.contains(|c: char| c.is_ascii_digit()) && !cell.contains(char::is_alphabetic);
+    is_number || cell.contains("://") || cell.split_once('@').is_some_and(|(_, host)| host.contains('.'))
 }

@@ -1,17 +1,15 @@
 //! Reads the payloads in a file of JSON Lines or CSV, as people save them.
 
-mod cells;
 mod csv;
 mod header;
 mod lines;
-mod numbers;
+mod records;
 #[cfg(test)]
 mod tests;
 
+use self::csv::Csv;
 use crate::error::CliError;
-use crate::payload::bytes_max;
 use clap::{Args, ValueEnum};
-use csv::Csv;
 use encoding_rs::Encoding;
 use lines::Lines;
 use serde_json::value::RawValue;
@@ -33,13 +31,13 @@ pub(crate) struct Layout {
     /// The format of --file. By default it is detected from the file's extension or first character.
     #[arg(long)]
     format: Option<Format>,
-    /// The encoding of --file if it is neither UTF-8 nor UTF-16, such as windows-1252.
+    /// The encoding of --file if it is not UTF-8 and has no byte-order mark, such as windows-1252.
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
     /// Skip this many lines at the start of --file, such as a title.
     #[arg(long, value_name = "N")]
     skip_lines: Option<u64>,
-    /// The CSV delimiter: one character, or `tab`. By default it is detected from the header.
+    /// The CSV delimiter: one ASCII character, or `tab`. By default it is detected from the header.
     #[arg(long, value_name = "CHAR", value_parser = delimiter)]
     delimiter: Option<char>,
     /// Treat the first CSV row as the header, even if it looks like data. Use --header=false to treat it as data.
@@ -71,21 +69,17 @@ pub(crate) struct Row<'a> {
 /// Accepts a row, or returns its fault.
 pub(crate) type Take<'a> = dyn FnMut(&Row<'_>) -> Result<(), String> + 'a;
 
-/// The choices of a read that its user should see.
-#[derive(Default)]
-pub(crate) struct Remarks {
-    /// The names of the columns of CSV.
-    pub columns: Vec<String>,
-    pub warnings: Vec<String>,
-}
-
 pub(crate) fn encoding(name: &str) -> Result<&'static Encoding, &'static str> {
     Encoding::for_label_no_replacement(name.as_bytes())
         .ok_or("unknown encoding; use a name such as windows-1252, latin2 or shift_jis")
 }
 
 fn delimiter(text: &str) -> Result<char, &'static str> {
-    if ["tab", r"\t"].contains(&text) { Ok('\t') } else { text.parse().map_err(|_| "expected one character, or `tab`") }
+    match text.as_bytes() {
+        b"tab" | br"\t" => Ok('\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(char::from(*byte)),
+        _ => Err("expected one ASCII character other than a quote, or `tab`"),
+    }
 }
 
 /// Words the failure of the temporary file that holds checked rows.
@@ -101,29 +95,40 @@ impl Layout {
         Self { format: Some(Format::Jsonl), encoding, ..Self::default() }
     }
 
-    /// Passes each row to `take`. The first fault ends the read, and gets the number of its line.
-    pub fn read(&self, path: &Path, source: &mut dyn Read, take: &mut Take<'_>) -> Result<Remarks, String> {
-        let mut lines = Lines::new(source, self.encoding);
+    /// Passes each row to `take`, and returns the names of the columns of CSV. A payload may have `bytes_max` bytes.
+    ///
+    /// The first fault ends the read, and gets the number of its line.
+    pub fn read(
+        &self,
+        path: &Path,
+        source: &mut dyn Read,
+        bytes_max: usize,
+        take: &mut Take<'_>,
+    ) -> Result<Vec<String>, String> {
+        let mut take =
+            |row: &Row<'_>| if row.payload.len() > bytes_max { Err(lines::too_long(bytes_max)) } else { take(row) };
+        let mut lines = Lines::new(source, self.encoding, bytes_max);
         let mut format = self.format;
         let mut is_one_array = None;
-        while let Some(text) = lines.read_filled().map_err(|fault| at(lines.number, &fault))? {
+        while let Some(text) = lines.read_filled()? {
             let line = lines.number;
             if line <= self.skip_lines.unwrap_or(0) {
                 continue;
             }
             if *format.get_or_insert_with(|| self.detect(path, &text)) == Format::Csv {
-                return Csv::new(self, text, lines).read(take);
+                return Csv::new(self, text, lines)?.read(&mut take);
             }
-            let payload = &json(&text).map_err(|fault| at(line, &fault))?;
+            let payload = &json(text.trim_end_matches(['\r', '\n'])).map_err(|fault| at(line, &fault))?;
             is_one_array = Some(is_one_array.is_none() && payload.starts_with('['));
-            pass(&Row { line, payload, identity: payload }, take).map_err(|fault| at(line, &fault))?;
+            take(&Row { line, payload, identity: payload }).map_err(|fault| at(line, &fault))?;
         }
+
         if is_one_array == Some(true) && self.format.is_none() {
             return Err(format!(
                 "the file contains a single JSON array; {ARRAY}, or pass --format jsonl to submit it as one payload"
             ));
         }
-        Ok(Remarks::default())
+        Ok(Vec::new())
     }
 
     fn is_json(&self, name: &str) -> bool {
@@ -143,10 +148,6 @@ impl Layout {
 
 fn at(line: u64, text: &str) -> String {
     format!("line {line}: {text}")
-}
-
-fn pass(row: &Row<'_>, take: &mut Take<'_>) -> Result<(), String> {
-    if row.payload.len() > bytes_max() { Err(lines::too_long()) } else { take(row) }
 }
 
 /// Checks a line of JSON. Its digits and the order of its members stay.
