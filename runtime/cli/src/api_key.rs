@@ -3,6 +3,7 @@
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
 use crate::fields::typed;
+use crate::modes::{List, Modes, Output};
 use crate::server::Server;
 use crate::table::Table;
 use crate::{output, render, time};
@@ -42,6 +43,8 @@ enum Verb {
         /// Only API keys that are scoped to this namespace.
         #[arg(long, value_parser = |text: &str| Namespace::try_new(text.trim()))]
         namespace: Option<Namespace>,
+        #[command(flatten)]
+        output: Output,
         #[command(flatten)]
         connection: Connection,
     },
@@ -155,6 +158,11 @@ impl ApiKeyArgs {
                 &mut named.connection
             }
         }
+    }
+
+    pub(crate) fn modes(&self) -> Modes {
+        let Verb::List { output, .. } = &self.verb else { return Modes::default() };
+        Modes { pace: None, listing: output.of(List::by("name")) }
     }
 
     pub(crate) async fn run(&mut self) -> Result<(), CliError> {
@@ -274,16 +282,12 @@ fn show_issued(issued: &ApiKeyIssued, as_json: bool) {
 
 /// Returns all keys, page by page.
 pub(crate) async fn all(server: &Server, namespace: Option<Namespace>) -> Result<Vec<ApiKeyView>, CliError> {
-    let (mut keys, mut args) = (Vec::new(), ListApiKeys::default());
-    (args.namespace, args.limit) = (namespace, Some(1000));
-    loop {
-        let page = server.ask(server.engine.list_api_keys(args.clone())).await?;
-        keys.extend(page.items);
-        args.cursor = page.next;
-        if args.cursor.is_none() {
-            return Ok(keys);
-        }
-    }
+    let read = |cursor| {
+        let mut args = ListApiKeys::default();
+        (args.namespace, args.cursor, args.limit) = (namespace.clone(), cursor, Some(1000));
+        server.engine.list_api_keys(args)
+    };
+    server.pages(read, |page| (page.items, page.next)).await
 }
 
 fn list(keys: &[ApiKeyView], as_json: bool) {
@@ -348,7 +352,7 @@ mod tests {
     #[test]
     fn the_examples_parse() {
         for line in super::EXAMPLES.lines().skip(1) {
-            crate::arguments::program().try_get_matches_from(line.split_whitespace()).unwrap();
+            <crate::Cli as clap::CommandFactory>::command().try_get_matches_from(line.split_whitespace()).unwrap();
         }
     }
 }

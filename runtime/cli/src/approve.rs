@@ -49,14 +49,8 @@ impl ApproveArgs {
             }
         };
 
-        let by = match server.ask(Box::pin(server.engine.whoami())).await {
-            Ok(caller) if caller.groups.is_some() => caller.name,
-            // A server from before API keys lacks the route.
-            Err(error) if error.refusal().is_none_or(|refusal| ![404, 501].contains(&refusal.status.as_u16())) => {
-                return Err(error);
-            }
-            _ => self.by.clone(),
-        };
+        let caller = server.ask(Box::pin(server.engine.whoami())).await?;
+        let by = if caller.groups.is_some() { caller.name } else { self.by.clone() };
 
         let request = DeliverApprovalSignalRequest {
             waitpoint_id,

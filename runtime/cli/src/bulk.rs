@@ -3,6 +3,7 @@
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::fields::{Given, arguments, typed};
+use crate::modes::{List, Modes, Output};
 use crate::server::Server;
 use crate::table::Table;
 use crate::{output, progress, render, search};
@@ -41,7 +42,12 @@ enum Verb {
     /// Stop a bulk job. Changes that it has already made are kept.
     Stop(Job),
     /// List the last 100 bulk jobs.
-    List(Connection),
+    List {
+        #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
+        connection: Connection,
+    },
 }
 
 #[derive(Args, Debug)]
@@ -62,9 +68,6 @@ struct Change {
     /// Count the matching executions, without changing them.
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask for confirmation.
-    #[arg(long, short)]
-    yes: bool,
     /// Start the bulk job, but do not wait for it to finish.
     #[arg(long)]
     no_wait: bool,
@@ -101,8 +104,13 @@ impl BulkArgs {
         match &mut self.verb {
             Verb::Cancel(change) | Verb::Replay(change) | Verb::Priority { change, .. } => &mut change.connection,
             Verb::Show(job) | Verb::Wait(job) | Verb::Stop(job) => &mut job.connection,
-            Verb::List(connection) => connection,
+            Verb::List { connection, .. } => connection,
         }
+    }
+
+    pub(crate) fn modes(&self) -> Modes {
+        let Verb::List { output, .. } = &self.verb else { return Modes::default() };
+        Modes { pace: None, listing: output.of(List::by("bulk_id")) }
     }
 
     pub(crate) async fn run(&mut self) -> Result<(), CliError> {
@@ -114,7 +122,7 @@ impl BulkArgs {
                 return change.run(&server, BulkAction::Priority, Some(*priority)).await;
             }
             Verb::Wait(job) => return judge(&follow(&server, job.id, None, as_json).await?, as_json),
-            Verb::List(_) => {
+            Verb::List { .. } => {
                 return server
                     .ask(server.engine.list_bulks(ListBulks::default()))
                     .await
@@ -147,7 +155,7 @@ impl Change {
         order.bulk_id = Some(preview.bulk_id);
 
         if !as_json {
-            if preview.matched > 0 && (self.dry_run || !self.yes) {
+            if preview.matched > 0 && (self.dry_run || !self.connection.yes) {
                 let sample = SearchExecutions { limit: Some(preview.matched.min(5) as u32), ..order.filter.clone() };
                 output::data(&search::rows(&search::find(server, sample.into()).await?.items).to_string());
             }
@@ -166,9 +174,8 @@ impl Change {
             }
             return Ok(());
         }
-        if !self.yes && (as_json || !output::is_confirmed("Change them all?")) {
-            return Err(CliError::Failed(format!("nothing was changed; pass --yes to change all {}", preview.matched)));
-        }
+        let refusal = format!("nothing was changed; pass --yes to change all {}", preview.matched);
+        self.connection.confirm("Change them all?", refusal)?;
 
         let id = preview.bulk_id;
         if !as_json {

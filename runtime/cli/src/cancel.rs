@@ -2,6 +2,7 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
+use crate::modes::ExecutionIds;
 use crate::{output, replay};
 use clap::Args;
 use leasehold_contract::{CancelExecution, CommandSource, Executions, FenceTriple};
@@ -10,8 +11,8 @@ use serde_json::json;
 /// Cancel an execution that has not finished.
 #[derive(Args, Debug)]
 pub struct CancelArgs {
-    /// The execution id.
-    pub id: String,
+    #[command(flatten)]
+    ids: ExecutionIds,
     /// The reason to record for the cancellation.
     #[arg(long, default_value = "")]
     pub reason: String,
@@ -25,7 +26,11 @@ pub struct CancelArgs {
 
 impl CancelArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let (execution_id, server) = (execution_id(&self.id)?, self.connection.server()?);
+        self.ids.each(&self.connection, &|id| Box::pin(self.cancel(id))).await
+    }
+
+    async fn cancel(&self, id: String) -> Result<(), CliError> {
+        let (execution_id, server) = (execution_id(&id)?, self.connection.server()?);
         let (reason, source) = (self.reason.clone(), CommandSource::OperatorOverride);
         let if_replays = match self.if_replays {
             // An emergency stop must work even if the key may not read. The cancel reports any other error itself.

@@ -8,13 +8,13 @@ use std::path::PathBuf;
 ///
 /// This command reads the configured store directly, so it works even if no node responds.
 #[derive(Args, Clone, Debug)]
-#[non_exhaustive]
 pub struct ClusterArgs {
     /// The subcommand to run. Defaults to `nodes`.
     #[command(subcommand)]
     pub command: Option<ClusterCommand>,
-    /// The configuration file. Defaults to `cluster.toml` if it exists, otherwise the built-in settings.
-    #[arg(long, env = "LEASEHOLD_CONFIG", global = true)]
+    /// The configuration file. Defaults to `LEASEHOLD_CONFIG`, then `cluster.toml` if it exists, then the built-in
+    /// settings.
+    #[arg(long, global = true)]
     pub config: Option<PathBuf>,
     /// Print the output as JSON.
     #[arg(long, global = true)]
@@ -26,7 +26,6 @@ pub struct ClusterArgs {
 
 /// The subcommands of `leasehold cluster`.
 #[derive(Clone, Debug, Subcommand)]
-#[non_exhaustive]
 pub enum ClusterCommand {
     /// List the nodes with their partitions and rates.
     Nodes,

@@ -8,7 +8,6 @@ use std::path::Path;
 
 /// Serve the dashboard of a remote server on this machine.
 #[derive(Args, Clone, Debug)]
-#[non_exhaustive]
 pub struct DashboardArgs {
     /// The port to listen on at 127.0.0.1. Use 0 to pick a free port.
     #[arg(long, default_value_t = 7430)]
@@ -28,13 +27,9 @@ pub struct DashboardArgs {
 }
 
 impl DashboardArgs {
-    /// Returns the engine of the server. Calls `configured` as [`run_configured`](crate::run_configured) does.
-    pub async fn client(
-        &mut self,
-        configured: impl FnOnce(Option<&Path>) -> Configured,
-    ) -> Result<HttpEngine, CliError> {
-        self.connection.complete(configured)?;
-        self.connection.prefer_live().await?;
+    /// Returns the engine of the server. Calls `configured` as [`ClientCommand::run`](crate::ClientCommand::run) does.
+    pub async fn client(&mut self, configured: fn(Option<&Path>) -> Configured) -> Result<HttpEngine, CliError> {
+        self.connection.complete(configured).await?;
         Ok(self.connection.server()?.for_feeds())
     }
 }

@@ -23,6 +23,9 @@ pub struct DemoArgs {
     /// A PEM file with CA certificates to trust for --via instead of the system's.
     #[arg(long, requires = "via")]
     pub ca_file: Option<PathBuf>,
+    /// Keep the server running with sample traffic, and open the dashboard in a browser.
+    #[arg(long)]
+    pub open: bool,
     /// Print the final report as JSON.
     #[arg(long)]
     pub json: bool,

@@ -6,16 +6,15 @@
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
 use crate::fields::{Given, arguments, handle};
+use crate::modes::each::{self, Kind};
+use crate::modes::{List, Modes, Output, Pace, Repeat};
 use crate::server::Server;
-use crate::{api_key, doctor, limits, output, render, retention, search, tail, tasks, trends};
+use crate::{api_key, doctor, limits, output, render, retention, search, tasks, trends};
 use clap::error::ErrorKind;
-use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
 use futures::future::BoxFuture;
 use leasehold_client::Call;
-use leasehold_contract::{
-    ApprovalPage, AuditPage, ErrorPage, ExecutionEvents, Explanation, FindingPage, KindPage, SearchPage, TaskPage,
-    ThroughputSeries,
-};
+use leasehold_contract::{ApprovalPage, AuditPage, ErrorPage, Explanation, FindingPage, SearchPage, TaskPage};
 use leasehold_operations::{Operation, named};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -42,11 +41,6 @@ fn layout(outcome: TypeId) -> Option<Run> {
         (TypeId::of::<Explanation>(), |server, fields, as_json| Box::pin(search::explain(server, fields, as_json))),
         (TypeId::of::<ApprovalPage>(), |server, fields, as_json| Box::pin(search::approvals(server, fields, as_json))),
         (TypeId::of::<ErrorPage>(), |server, fields, as_json| Box::pin(trends::errors(server, fields, as_json))),
-        (TypeId::of::<ThroughputSeries>(), |server, fields, as_json| {
-            Box::pin(trends::throughput(server, fields, as_json))
-        }),
-        (TypeId::of::<ExecutionEvents>(), |server, fields, as_json| Box::pin(tail::history(server, fields, as_json))),
-        (TypeId::of::<KindPage>(), |server, fields, as_json| Box::pin(trends::kinds(server, fields, as_json))),
         (TypeId::of::<FindingPage>(), |server, fields, as_json| Box::pin(doctor::work::list(server, fields, as_json))),
         (TypeId::of::<TaskPage>(), |server, fields, as_json| Box::pin(tasks::list(server, fields, as_json))),
         (TypeId::of::<AuditPage>(), |server, fields, as_json| Box::pin(api_key::audit(server, fields, as_json))),
@@ -109,6 +103,24 @@ const REMARKS: &[(&str, &str)] = &[
     ("describe-lane", "The command reads every partition's index, so do not call it in a tight loop."),
 ];
 
+/// The commands that take `--output`, each with the id of its items.
+const LISTS: &[(&str, &str)] = &[
+    ("search", "execution_id"),
+    ("approvals", "execution_id"),
+    ("errors", "id"),
+    ("supervision", "kind"),
+    ("audit", "audit_id"),
+    ("budget list", "budget_id"),
+    ("quota list", "quota_policy_id"),
+    ("quota key list", "key"),
+];
+
+/// The commands that take `--watch`.
+const PACES: &[(&str, Pace)] = &[("search", Pace::Fast), ("errors", Pace::Fast), ("approvals", Pace::Slow)];
+
+/// The commands that take `--stdin` in place of an execution id.
+const FOR_EACH: [&str; 3] = ["explain", "hold", "release-hold"];
+
 /// Returns true for an option that a handle makes needless.
 fn is_of_lease(argument: &Arg) -> bool {
     !argument.is_positional() && ["execution_id", "lease_epoch", "fence"].contains(&argument.get_id().as_str())
@@ -129,19 +141,43 @@ impl Row {
         })
     }
 
-    /// Returns true if it asks a person first.
-    fn asks(&self) -> bool {
-        self.operation.name == retention::ASKS
+    /// Returns its entry in a table by the words of commands.
+    fn entry<T: Copy>(&self, table: &[(&str, T)]) -> Option<T> {
+        table.iter().find_map(|(words, entry)| (self.operation.cli == Some(*words)).then_some(*entry))
+    }
+
+    fn takes_stdin(&self) -> bool {
+        self.operation.cli.is_some_and(|words| FOR_EACH.contains(&words))
     }
 
     fn command(&self, word: &'static str) -> Command {
+        let mut command = Command::new(word).args(self.arguments());
+        if self.takes_stdin() {
+            let stdin = Arg::new("stdin").long("stdin").action(ArgAction::SetTrue).help(each::HELP);
+            command = command.arg(stdin.conflicts_with("execution_id"));
+        }
+        if self.entry(PACES).is_some() {
+            command = Repeat::augment_args(command);
+        }
+        if self.entry(LISTS).is_some() {
+            command = Output::augment_args(command);
+        }
+
         let mut help: Vec<_> = self.help.iter().map(|line| line.trim()).collect();
-        help.extend(
-            REMARKS.iter().filter(|(words, _)| self.operation.cli == Some(words)).flat_map(|(_, text)| ["", text]),
-        );
-        let yes = self.asks().then(retention::yes);
-        let command = Connection::augment_args(Command::new(word).args(self.arguments()).args(yes));
-        command.about(help.first().map_or("", |line| line.trim_end_matches('.'))).long_about(help.join("\n"))
+        help.extend(self.entry(REMARKS).into_iter().flat_map(|text| ["", text]));
+        let about = help.first().map_or("", |line| line.trim_end_matches('.'));
+        Connection::augment_args(command).about(about).long_about(help.join("\n"))
+    }
+
+    fn modes(&self, matches: &ArgMatches) -> Result<Modes, Error> {
+        let mut modes = Modes::default();
+        if let Some(pace) = self.entry(PACES) {
+            modes.pace = Repeat::from_arg_matches(matches)?.at(pace);
+        }
+        if let Some(id) = self.entry(LISTS) {
+            modes.listing = Output::from_arg_matches(matches)?.of(List::by(id));
+        }
+        Ok(modes)
     }
 
     /// Returns the parameters of its path, and the one field by which `find` finds.
@@ -163,6 +199,9 @@ impl Row {
             _ if self.operation.lease_fields.is_some() && argument.is_required_set() && is_of_lease(&argument) => {
                 argument.required(false).required_unless_present("handle")
             }
+            _ if self.takes_stdin() && argument.is_positional() => {
+                argument.required(false).required_unless_present("stdin")
+            }
             _ if self.operation.name == "list_errors" && argument.get_long() == Some("window") => {
                 argument.visible_alias("since")
             }
@@ -178,7 +217,6 @@ const GROUPS: &[(&str, &str)] = &[
     ("quota", "Limit how many executions start in a window or run at once"),
     ("quota key", "Show and set the limits of individual quota keys, such as customers"),
     ("retention", "Show and set how long finished executions and events are kept"),
-    ("stream", "Read the stored output of one attempt"),
     ("worker", "Manage the registration of a worker that does not register itself"),
 ];
 
@@ -200,16 +238,28 @@ fn group(words: &str, last: &'static str) -> Command {
 pub struct DerivedCommand {
     row: &'static Row,
     given: Given,
-    asks: bool,
+    stdin: bool,
+    pub(crate) modes: Modes,
     pub(crate) connection: Connection,
 }
 
 impl DerivedCommand {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
+        if self.stdin {
+            return each::run(Kind::Execution, &self.connection, &|id| Box::pin(self.call(Some(id)))).await;
+        }
+        self.call(None).await
+    }
+
+    /// Calls the operation. `execution_id` comes from the standard input.
+    async fn call(&self, execution_id: Option<String>) -> Result<(), CliError> {
         let (server, as_json) = (self.connection.server()?, self.connection.json);
-        let fields = limits::resolve_names((self.row.outcome)(), self.given.resolve(&server).await?)?;
-        if self.asks {
-            retention::confirm(&server, &fields, as_json).await?;
+        let mut fields = limits::resolve_names((self.row.outcome)(), self.given.resolve(&server).await?)?;
+        if let Some(id) = execution_id {
+            fields["execution_id"] = id.into();
+        }
+        if self.row.operation.cli == Some("retention set") && !self.connection.yes {
+            retention::confirm(&self.connection, &fields).await?;
         }
 
         if let Some(run) = self.row.follow.or_else(|| layout((self.row.outcome)())) {
@@ -257,7 +307,8 @@ impl FromArgMatches for DerivedCommand {
         Ok(Self {
             row,
             given: Given::read(&row.arguments(), matches),
-            asks: row.asks() && !matches.get_flag(retention::YES),
+            stdin: row.takes_stdin() && matches.get_flag("stdin"),
+            modes: row.modes(matches)?,
             connection: Connection::from_arg_matches(matches)?,
         })
     }

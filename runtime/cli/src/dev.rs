@@ -8,7 +8,6 @@ use std::path::PathBuf;
 ///
 /// This command does not read a configuration file.
 #[derive(Args, Clone, Debug)]
-#[non_exhaustive]
 pub struct DevArgs {
     /// Keep all data in memory, and discard it on exit.
     #[arg(long)]

@@ -11,7 +11,7 @@ pub(crate) mod work;
 
 pub use leases::worker_leases;
 
-use crate::connection::DEFAULT_URL;
+use crate::connection::Connection;
 use crate::error::CliError;
 use crate::output;
 use crate::refusal::ClientError;
@@ -23,8 +23,6 @@ use futures::future::BoxFuture;
 use leasehold_client::{Request, StatusCode};
 use leasehold_contract::{GetRetention, Keep, Retention, Version};
 use serde_json::json;
-use std::fmt;
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -35,20 +33,8 @@ const CLOCK_OFF_MS: i64 = 2_000;
 const DEADLINE: Duration = Duration::from_secs(8);
 
 /// Check the configuration, the store and the server, and suggest fixes.
-#[derive(Args, Clone)]
+#[derive(Args, Clone, Debug)]
 pub struct DoctorArgs {
-    /// The configuration file. Defaults to `cluster.toml` if it exists, otherwise the built-in settings.
-    #[arg(long, env = "LEASEHOLD_CONFIG")]
-    pub config: Option<PathBuf>,
-    /// The server's URL. Defaults to the listen address in the configuration.
-    #[arg(long, env = "LEASEHOLD_URL")]
-    pub url: Option<String>,
-    /// Your API key, or the server's root token. Defaults to the token in the configuration.
-    #[arg(long, env = "LEASEHOLD_TOKEN", hide_env_values = true)]
-    pub token: Option<String>,
-    /// A PEM file with CA certificates to trust instead of the system's.
-    #[arg(long, env = "LEASEHOLD_CA_FILE")]
-    pub ca_file: Option<PathBuf>,
     /// Also count the keys of a Valkey or Redis store by kind.
     #[arg(long)]
     pub keys: bool,
@@ -59,15 +45,9 @@ pub struct DoctorArgs {
     /// longer exists.
     #[arg(long, requires = "deep")]
     pub mend: bool,
-    /// Print the output as JSON.
-    #[arg(long)]
-    pub json: bool,
-}
-
-impl fmt::Debug for DoctorArgs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DoctorArgs").field("config", &self.config).field("url", &self.url).finish_non_exhaustive()
-    }
+    /// The server.
+    #[command(flatten)]
+    pub connection: Connection,
 }
 
 /// The severity of a finding.
@@ -125,7 +105,7 @@ impl Finding {
 pub async fn run(args: &DoctorArgs, mut findings: Vec<Finding>) -> ExitCode {
     findings.extend(examine(args).await);
 
-    if args.json {
+    if args.connection.json {
         let list: Vec<_> = findings
             .iter()
             .map(|found| {
@@ -153,13 +133,12 @@ pub async fn run(args: &DoctorArgs, mut findings: Vec<Finding>) -> ExitCode {
 
 /// Queries the running server and returns the findings about it.
 async fn examine(args: &DoctorArgs) -> Vec<Finding> {
-    let all = Server::new(args.url.as_deref().unwrap_or(DEFAULT_URL), args.token.as_deref());
-    let all = match all.and_then(|all| all.trusting(args.ca_file.as_deref())) {
+    let all = match args.connection.server() {
         Ok(all) => all,
         Err(error) => return vec![Finding::failure("http", error.to_string(), "check --url, --token and --ca-file")],
     };
 
-    let mut findings = Vec::from_iter(access::plain_token(all.urls(), args.token.as_deref()));
+    let mut findings = Vec::from_iter(access::plain_token(all.urls(), args.connection.token.as_deref()));
     let mut first = None;
     for server in all.each() {
         // An overload is a finding, so it is reported instead of waited for.
@@ -224,11 +203,6 @@ async fn answers(server: &Server, findings: &mut Vec<Finding>) -> bool {
     true
 }
 
-/// Returns true if the server or its store's format lacks what a check reads, or the key may not read it.
-fn is_out_of_reach(error: &CliError) -> bool {
-    error.is_forbidden() || schedules::are_unknown(error)
-}
-
 async fn in_time<T>(server: &Server, call: BoxFuture<'_, Result<T, CliError>>) -> Result<T, CliError> {
     let late = |_| ClientError::Late { url: server.url().to_owned() };
     tokio::time::timeout(DEADLINE, call).await.map_err(late)?
@@ -244,13 +218,13 @@ async fn engine(server: &Server) -> Finding {
     }
 }
 
-/// Returns nothing if the server is too old to have retention, or if the API key may not read it.
+/// Returns nothing if the API key may not read the rules.
 async fn retention(server: &Server) -> Option<Finding> {
     const CHECK: &str = "retention";
     let rules = match in_time(server, Box::pin(server.ask(server.engine.get_retention(GetRetention::default())))).await
     {
         Ok(rules) => rules,
-        Err(error) if is_out_of_reach(&error) => return None,
+        Err(error) if error.is_forbidden() => return None,
         Err(error) => return Some(of_failed_read(CHECK, &error)),
     };
     if let Some(cause) = &rules.trouble {

@@ -1,6 +1,5 @@
 //! `leasehold erase`: removes the users' values from ended executions, and lists the copies.
 
-use crate::actor::Consent;
 use crate::bulk::Filter;
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
@@ -26,8 +25,9 @@ pub struct EraseArgs {
     ids: Vec<ExecutionId>,
     #[command(flatten)]
     filter: Filter,
-    #[command(flatten)]
-    consent: Consent,
+    /// Show what would change, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
     /// The server.
     #[command(flatten)]
     pub connection: Connection,
@@ -59,7 +59,7 @@ impl EraseArgs {
         let chosen = self.chosen(&server).await?;
         if let Chosen::Found(search) = &chosen
             && search.error.is_some()
-            && !self.consent.dry_run
+            && !self.dry_run
         {
             // An erasure blanks the error first, so the filter no longer finds one that was interrupted.
             let mut begun = search.clone();
@@ -68,18 +68,18 @@ impl EraseArgs {
             begun.tag = Some(format!("{}={}", ERASED_TAG.0, ERASED_TAG.1));
             run(&server, &Chosen::Found(begun), false, as_json).await?;
         }
-        if self.consent.previews() {
+        if self.dry_run || !self.connection.yes {
             let preview = run(&server, &chosen, true, as_json).await?;
-            if preview.erased.is_empty() && !self.consent.dry_run {
+            if preview.erased.is_empty() && !self.dry_run {
                 return preview.finish(as_json);
             }
-            if self.consent.dry_run || !as_json {
+            if self.dry_run || !as_json {
                 preview.show(as_json);
             }
-            if self.consent.dry_run {
+            if self.dry_run {
                 return Ok(());
             }
-            Consent::ask(&format!("permanently erase these executions ({})", preview.erased.len()), as_json)?;
+            self.connection.confirm_to(&format!("permanently erase these executions ({})", preview.erased.len()))?;
         }
         run(&server, &chosen, false, as_json).await?.finish(as_json)
     }

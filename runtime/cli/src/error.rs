@@ -9,7 +9,6 @@ use thiserror::Error;
 
 /// Why a subcommand did not do what it was asked.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum CliError {
     /// The server refused it, or cannot be reached.
     #[error(transparent)]

@@ -2,19 +2,20 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
-use crate::list::{PAGE_MAX, waiting};
-use crate::server::Server;
+use crate::modes::{ExecutionIds, Modes, Pace, Repeat};
+use crate::server::{PAGE_MAX, Server};
 use crate::table::Table;
 use crate::{limits, output, payload, steps, time, wait};
 use clap::Args;
 use leasehold_contract::{
-    AttachedLimit, AttemptView, ExecutionSnapshot, ExecutionStatus, ExecutionTerms, Looking, ProgressView,
-    ReadExecutionPolicy, Reads,
+    AttachedLimit, AttemptView, ExecutionSnapshot, ExecutionStatus, ExecutionTerms, ExplainExecution, Looking,
+    ProgressView, ReadExecutionPolicy, Reads,
 };
 use leasehold_core::envelope::readable;
 use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -27,51 +28,88 @@ const RESULT_CHARS: usize = 200;
 
 /// Show an execution with its policy, attempts, steps and result.
 #[derive(Args, Debug)]
+#[command(mut_arg("stdin", |stdin| stdin.conflicts_with("watch")))]
 pub struct InspectArgs {
-    /// The execution id.
-    pub id: String,
+    #[command(flatten)]
+    pub(crate) ids: ExecutionIds,
+    #[command(flatten)]
+    repeat: Repeat,
     /// The server.
     #[command(flatten)]
     pub connection: Connection,
+    #[arg(skip)]
+    known: Mutex<Option<KnownLimits>>,
 }
 
 /// The limits that an earlier round of `--watch` has read. Their read may look at every partition.
-#[derive(Debug, Default)]
-pub(crate) struct Memory(Option<(PublicState, Instant, Vec<AttachedLimit>)>);
+#[derive(Debug)]
+struct KnownLimits {
+    id: ExecutionId,
+    state: PublicState,
+    read_at: Instant,
+    limits: Vec<AttachedLimit>,
+}
 
 impl InspectArgs {
-    pub(crate) async fn show(&self, memory: &mut Memory) -> Result<(), CliError> {
-        let (id, server) = (execution_id(&self.id)?, self.connection.server()?);
+    pub(crate) fn modes(&self) -> Modes {
+        Modes { pace: self.repeat.at(Pace::Fast), listing: None }
+    }
+
+    pub(crate) async fn run(&self) -> Result<(), CliError> {
+        self.ids.each(&self.connection, &|id| Box::pin(self.show(id))).await
+    }
+
+    async fn limits(
+        &self,
+        server: &Server,
+        id: ExecutionId,
+        state: PublicState,
+    ) -> Result<Vec<AttachedLimit>, CliError> {
+        if let Some(known) = &*self.known.lock()
+            && (known.id, known.state) == (id, state)
+            && known.read_at.elapsed() < LIMITS_LAST
+        {
+            return Ok(known.limits.clone());
+        }
+        let limits = limits::attached(server, id).await?;
+        *self.known.lock() = Some(KnownLimits { id, state, read_at: Instant::now(), limits: limits.clone() });
+        Ok(limits)
+    }
+
+    async fn show(&self, id: String) -> Result<(), CliError> {
+        let (id, server) = (execution_id(&id)?, self.connection.server()?);
         let execution = server.ask(server.routes().read_execution_status(&id)).await?;
         let snapshot = server.ask(server.routes().describe_execution(&id)).await?;
         let attempts = attempts(&server, id).await?;
         let state = execution.status.info.public_state;
         let result = wait::result(&server, id, state, self.connection.json).await?;
-        let (_, _, limits) = match memory.0.take().filter(|(then, at, _)| *then == state && at.elapsed() < LIMITS_LAST)
-        {
-            Some(known) => memory.0.insert(known),
-            None => memory.0.insert((state, Instant::now(), limits::attached(&server, id).await?)),
-        };
+        let limits = self.limits(&server, id, state).await?;
+        let terms = server.ask(server.engine.read_execution_policy(ReadExecutionPolicy::new(id))).await?;
 
         if self.connection.json {
             let result = result.as_deref().map(payload::base64);
             output::json(&json!({
                 "execution": execution, "snapshot": snapshot, "attempts": attempts, "result": result, "limits": limits,
+                "terms": terms,
             }));
             return Ok(());
         }
 
-        let wait = waiting(&server, &execution.status).await?;
-        let terms =
-            unless_rejected(server.ask(server.engine.read_execution_policy(ReadExecutionPolicy::new(id))).await)?;
-        let steps = unless_rejected(steps::latest(&server, id).await)?.flatten();
+        let wait = match state {
+            PublicState::Delayed => {
+                server.ask(server.engine.explain_execution(ExplainExecution::new(id))).await?.waiting
+            }
+            _ => None,
+        };
+        let steps = match steps::latest(&self.connection, id).await {
+            Err(error) if error.is_forbidden() => None,
+            steps => steps?,
+        };
 
         let mut facts = Facts(Table::of_pairs());
         facts.add_state(&execution.status, wait);
-        facts.add_submission(&execution.status, &snapshot.snapshot, limits);
-        if let Some(terms) = terms {
-            facts.add_terms(&terms)?;
-        }
+        facts.add_submission(&execution.status, &snapshot.snapshot, &limits);
+        facts.add_terms(&terms)?;
         facts.add_run(&execution.status, &snapshot.snapshot, result.as_deref());
         output::data(&facts.0.to_string());
 
@@ -86,16 +124,6 @@ impl InspectArgs {
     }
 }
 
-/// Leaves out a part that the API key may not read, or that an older server does not have.
-fn unless_rejected<T>(read: Result<T, CliError>) -> Result<Option<T>, CliError> {
-    match read {
-        Err(error) if error.refusal().is_some_and(|refusal| [403, 404, 501].contains(&refusal.status.as_u16())) => {
-            Ok(None)
-        }
-        read => read.map(Some),
-    }
-}
-
 /// Prints the last failure if it has several lines and is not `shown` already. The table has one line of each.
 fn show_full_failure(attempts: &[AttemptView], shown: Option<&str>) {
     let last = attempts.iter().rev().find_map(|it| Some((it.attempt_index, it.failure_reason.as_deref()?)));
@@ -107,15 +135,8 @@ fn show_full_failure(attempts: &[AttemptView], shown: Option<&str>) {
 
 /// All attempts, page by page.
 pub(crate) async fn attempts(server: &Server, id: ExecutionId) -> Result<Vec<AttemptView>, CliError> {
-    let (mut attempts, mut cursor) = (Vec::new(), None);
-    loop {
-        let page = server.ask(server.engine.list_attempts(id, cursor, PAGE_MAX)).await?;
-        attempts.extend(page.attempts);
-        cursor = page.next_cursor;
-        if cursor.is_none() {
-            return Ok(attempts);
-        }
-    }
+    let read = |cursor| server.engine.list_attempts(id, cursor, PAGE_MAX);
+    server.pages(read, |page| (page.attempts, page.next_cursor)).await
 }
 
 /// The names and values at the top of the output. The state vector and the lease's id and epoch are left to `--json`.

@@ -5,10 +5,11 @@
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
 use crate::table::Table;
-use crate::{list, output, payload, time};
+use crate::{output, payload, time};
 use clap::Args;
 use leasehold_client::wire::RotateWaitpointHmacSecretAllRequest;
 use leasehold_contract::{SecretHex, SeedHmacSecret, Suspension};
+use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::token::Seeded;
 use serde_json::json;
 use std::path::PathBuf;
@@ -54,8 +55,8 @@ pub struct KeysArgs {
     pub connection: Connection,
 }
 
-fn secret(file: &std::path::Path) -> Result<SecretHex, CliError> {
-    let bytes = payload::read(None, Some(file))?;
+fn secret(file: &std::path::Path, connection: &Connection) -> Result<SecretHex, CliError> {
+    let bytes = payload::read(None, Some(file), connection)?;
     let text = leasehold_input::text(&bytes)
         .map_err(|_| invalid("--secret-file", "the file is not text; write the secret in hexadecimal digits"))?;
     Ok(SecretHex::new(text.trim().to_owned()))
@@ -65,7 +66,7 @@ impl RotateKeyArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let request = RotateWaitpointHmacSecretAllRequest {
             new_kid: self.kid.clone(),
-            new_secret_hex: secret(&self.secret_file)?,
+            new_secret_hex: secret(&self.secret_file, &self.connection)?,
             grace_ms: self.grace_ms,
             per_partition: false,
         };
@@ -82,7 +83,7 @@ impl RotateKeyArgs {
 
 impl SeedKeyArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let args = SeedHmacSecret { kid: self.kid.clone(), secret_hex: secret(&self.secret_file)? };
+        let args = SeedHmacSecret { kid: self.kid.clone(), secret_hex: secret(&self.secret_file, &self.connection)? };
         let server = self.connection.server()?;
         let answer = server.ask(server.engine.seed_waitpoint_hmac_secret(args)).await?;
         if self.connection.json {
@@ -99,7 +100,8 @@ impl SeedKeyArgs {
 impl KeysArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let server = self.connection.server()?;
-        let answer = server.ask(server.engine.list_waitpoint_hmac_kids(list::partition(self.partition))).await?;
+        let partition = Partition { family: PartitionFamily::Flow, index: self.partition };
+        let answer = server.ask(server.engine.list_waitpoint_hmac_kids(partition)).await?;
         if self.connection.json {
             output::json(&json!(answer));
             return Ok(());

@@ -2,15 +2,14 @@
 
 use crate::error::CliError;
 use crate::profile::ProfileArgs;
-use crate::{arguments, help, output};
-use clap::Subcommand;
+use crate::{Cli, help, output};
+use clap::{CommandFactory, Subcommand};
 use clap_complete::Shell;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// The subcommands that work on this machine alone.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
 pub enum LocalCommand {
     /// Save server URLs and tokens as named profiles.
     ///
@@ -49,7 +48,7 @@ impl LocalCommand {
             Self::Completions { shell } => {
                 // The generator panics if its output fails, as a closed pipe does.
                 let mut script = Vec::new();
-                clap_complete::generate(*shell, &mut arguments::program(), "leasehold", &mut script);
+                clap_complete::generate(*shell, &mut Cli::command(), "leasehold", &mut script);
                 output::data(String::from_utf8_lossy(&script).trim_end());
                 Ok(())
             }
@@ -62,7 +61,7 @@ impl LocalCommand {
 }
 
 fn write_pages(folder: &Path) -> Result<(), CliError> {
-    let program = help::with_examples(arguments::program());
+    let program = help::with_examples(Cli::command());
     let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(program, folder));
     written.map_err(|error| CliError::Failed(format!("{} cannot be written: {error}", folder.display())))?;
     output::data(&output::printable(&folder.join("leasehold.1").display().to_string()));

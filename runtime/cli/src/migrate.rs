@@ -10,8 +10,9 @@ use std::path::PathBuf;
 /// `serve` upgrades the store automatically when it starts.
 #[derive(Args, Clone, Debug)]
 pub struct MigrateArgs {
-    /// The configuration file. Defaults to `cluster.toml` if it exists, otherwise the built-in settings.
-    #[arg(long, env = "LEASEHOLD_CONFIG")]
+    /// The configuration file. Defaults to `LEASEHOLD_CONFIG`, then `cluster.toml` if it exists, then the built-in
+    /// settings.
+    #[arg(long)]
     pub config: Option<PathBuf>,
     /// Show what would change, without changing anything.
     #[arg(long)]

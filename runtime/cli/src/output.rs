@@ -166,6 +166,11 @@ pub fn note(line: &str) {
     }
 }
 
+/// Writes a warning, whose text may come from outside, to the standard error output.
+pub(crate) fn warn(text: &str) {
+    note(&format!("warning: {}", printable(text)));
+}
+
 /// Shows progress. Without a terminal it writes a note, unless a program reads the notes.
 pub(crate) fn advance(text: &str, as_json: bool) {
     if progress::is_shown() {

@@ -1,7 +1,8 @@
 //! Reads the payload of an execution.
 
+use crate::connection::Connection;
 use crate::error::CliError;
-use crate::{codec, output};
+use crate::output;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -11,24 +12,19 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-/// Returns the most bytes of a payload.
-pub(crate) fn bytes_max() -> usize {
-    codec::room(PAYLOAD_BYTES_MAX)
-}
-
 /// The payload from the command line or from a file; `-` is the standard
 /// input. One that is too large is refused before it is sent, so that the
 /// refusal does not depend on how much of it the server reads.
-pub(crate) fn read(text: Option<&str>, file: Option<&Path>) -> Result<Bytes, CliError> {
+pub(crate) fn read(text: Option<&str>, file: Option<&Path>, connection: &Connection) -> Result<Bytes, CliError> {
+    let most = connection.bytes_max(PAYLOAD_BYTES_MAX);
     let bytes = match (text, file) {
         (Some(text), _) => text.as_bytes().to_vec(),
-        (None, Some(path)) => file_bytes(path, bytes_max())?,
+        (None, Some(path)) => file_bytes(path, most)?,
         (None, None) => Vec::new(),
     };
-    if bytes.len() > bytes_max() {
+    if bytes.len() > most {
         return Err(EngineError::invalid_input(format!(
-            "the payload exceeds the limit of {} bytes; store the data elsewhere and send a reference",
-            bytes_max()
+            "the payload exceeds the limit of {most} bytes; store the data elsewhere and send a reference"
         ))
         .into());
     }
@@ -36,14 +32,14 @@ pub(crate) fn read(text: Option<&str>, file: Option<&Path>) -> Result<Bytes, Cli
 }
 
 /// Bytes as requests and answers carry them.
-pub fn base64(bytes: &[u8]) -> String {
+pub(crate) fn base64(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
 /// Warns of a payload that is probably meant as JSON and that a worker cannot read as such.
 pub(crate) fn warn_if_malformed(bytes: &[u8]) {
     if let Some(warning) = json_warning(bytes) {
-        output::note(&output::printable(&format!("warning: {warning}")));
+        output::warn(&warning);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
+use crate::modes::ExecutionIds;
 use crate::output;
 use clap::Args;
 use leasehold_client::wire::PromoteDelayedRequest;
@@ -12,8 +13,8 @@ use serde_json::json;
 /// Make a delayed execution ready to run.
 #[derive(Args, Debug)]
 pub struct PromoteArgs {
-    /// The execution id.
-    id: String,
+    #[command(flatten)]
+    ids: ExecutionIds,
     /// Make the execution ready to run now, even if its delay has not ended.
     #[arg(long)]
     now: bool,
@@ -23,7 +24,11 @@ pub struct PromoteArgs {
 
 impl PromoteArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let (id, server) = (execution_id(&self.id)?, self.connection.server()?);
+        self.ids.each(&self.connection, &|id| Box::pin(self.promote(id))).await
+    }
+
+    async fn promote(&self, id: String) -> Result<(), CliError> {
+        let (id, server) = (execution_id(&id)?, self.connection.server()?);
         let request = PromoteDelayedRequest { now: self.now.into(), execution_id: None };
         let outcome = server.ask(server.routes().promote_delayed(&id, &request)).await?;
 

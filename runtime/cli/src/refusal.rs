@@ -42,13 +42,8 @@ impl Refusal {
     fn text(&self) -> String {
         let Envelope { error, code, message, limit_bytes, .. } = self.fields();
         let (error, message) = (error.as_str(), message.as_deref().unwrap_or_default());
-        // An older server opens the message with the code.
-        let code = code.as_deref().filter(|code| !message.is_empty() && !message.starts_with(&format!("{code}: ")));
-        let error = code.unwrap_or(error);
-        // The first word may be a code with a detail, which the message has in
-        // more words.
-        let in_full = |(code, detail)| message.starts_with(code) && message.ends_with(detail);
-        let says_all = message.starts_with(error) || error.split_once(": ").is_some_and(in_full);
+        let error = code.as_deref().filter(|_| !message.is_empty()).unwrap_or(error);
+        let says_all = message.starts_with(error);
         let mut text = match (error.is_empty(), message.is_empty() || says_all) {
             (true, _) => format!("the server returned {}", self.status),
             (false, true) => if message.is_empty() { error } else { message }.to_owned(),
@@ -190,10 +185,6 @@ mod tests {
             (
                 json!({"error": "payload_too_large", "limit_bytes": 7}),
                 "payload_too_large: the request body is limited to 7 bytes",
-            ),
-            (
-                json!({"error": "invalid_input: too many", "message": "invalid_input: an argument was refused: too many"}),
-                "invalid_input: an argument was refused: too many",
             ),
             (json!(null), "the server returned 409 Conflict"),
         ] {

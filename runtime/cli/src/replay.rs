@@ -2,6 +2,7 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
+use crate::modes::ExecutionIds;
 use crate::output;
 use crate::server::Server;
 use clap::Args;
@@ -16,8 +17,8 @@ use serde_json::json;
 /// Run a finished execution again.
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// The execution id.
-    pub id: String,
+    #[command(flatten)]
+    ids: ExecutionIds,
     /// The reason to record for the replay.
     #[arg(long)]
     pub reason: Option<String>,
@@ -64,7 +65,11 @@ pub(crate) async fn condition(server: &Server, id: ExecutionId, given: Option<u3
 
 impl ReplayArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let execution_id = execution_id(&self.id)?;
+        self.ids.each(&self.connection, &|id| Box::pin(self.replay(id))).await
+    }
+
+    async fn replay(&self, id: String) -> Result<(), CliError> {
+        let execution_id = execution_id(&id)?;
         let server = self.connection.server()?;
         let if_replays = condition(&server, execution_id, self.if_replays).await?;
         let requested_by = Some("cli".to_owned());
@@ -91,7 +96,7 @@ impl ReplayArgs {
     fn show(&self, done: &ReplayAnswer) {
         output::outcome(&json!(done), &[&done.execution_id.plain(), &done.public_state], self.connection.json);
         for warning in done.warnings.iter().filter(|_| !self.connection.json) {
-            output::note(&format!("warning: {}", output::printable(warning)));
+            output::warn(warning);
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
+use crate::modes::ExecutionIds;
 use crate::output;
 use crate::start::Start;
 use clap::Args;
@@ -10,10 +11,10 @@ use serde_json::json;
 
 /// Change the start time of a delayed or waiting execution.
 #[derive(Args, Debug)]
+#[command(mut_group("start", |group| group.required(true)))]
 pub struct RescheduleArgs {
-    /// The execution id.
-    #[arg(requires = "start")]
-    id: String,
+    #[command(flatten)]
+    ids: ExecutionIds,
     #[command(flatten)]
     start: Start,
     #[command(flatten)]
@@ -22,7 +23,11 @@ pub struct RescheduleArgs {
 
 impl RescheduleArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let (id, server) = (execution_id(&self.id)?, self.connection.server()?);
+        self.ids.each(&self.connection, &|id| Box::pin(self.reschedule(id))).await
+    }
+
+    async fn reschedule(&self, id: String) -> Result<(), CliError> {
+        let (id, server) = (execution_id(&id)?, self.connection.server()?);
         let delay_until = self.start.resolve(&server).await?;
         let request = RescheduleExecutionRequest { delay_until, ..RescheduleExecutionRequest::default() };
         let done = server.ask(server.routes().reschedule_execution(&id, &request)).await;

@@ -2,6 +2,7 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
+use crate::modes::ExecutionIds;
 use crate::output;
 use clap::Args;
 use leasehold_contract::{Engine, ReadExecutionPolicy, RevokeLease};
@@ -11,8 +12,8 @@ use serde_json::json;
 /// Restart a hung handler. Finished steps are kept, undos do not run, and the restart does not count as a retry.
 #[derive(Args, Debug)]
 pub struct RestartArgs {
-    /// The execution id.
-    id: String,
+    #[command(flatten)]
+    ids: ExecutionIds,
     /// The reason to record in the execution's history.
     #[arg(long, default_value = "restarted by an operator")]
     reason: String,
@@ -22,7 +23,11 @@ pub struct RestartArgs {
 
 impl RestartArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let id = execution_id(&self.id)?;
+        self.ids.each(&self.connection, &|id| Box::pin(self.restart(id))).await
+    }
+
+    async fn restart(&self, id: String) -> Result<(), CliError> {
+        let id = execution_id(&id)?;
         let server = self.connection.server()?;
         let engine: &dyn Engine = &server.engine;
 

@@ -1,38 +1,23 @@
 //! Makes `leasehold retention set` ask for confirmation before it removes anything.
 
+use crate::connection::Connection;
 use crate::error::CliError;
 use crate::fields::typed;
-use crate::output;
-use crate::refusal::Refusal;
-use crate::server::Server;
-use clap::{Arg, ArgAction};
-use leasehold_contract::{RefusalCause, Retention, RetentionPreview, SetRetentionRule};
+use leasehold_contract::{Retention, RetentionPreview, SetRetentionRule};
 use serde_json::Value;
 
-/// The operation that asks.
-pub(crate) const ASKS: &str = "set_retention_rule";
-
-/// The id of the option that skips the question.
-pub(crate) const YES: &str = "yes";
-
-pub(crate) fn yes() -> Arg {
-    Arg::new(YES).long(YES).short('y').action(ArgAction::SetTrue).help("Do not ask for confirmation")
-}
-
-/// Returns true if an older server has no dry run, or a record is damaged. Neither must bar a rule.
-fn is_uncountable(refusal: &Refusal) -> bool {
-    refusal.field_with(RefusalCause::UnknownField).as_deref() == Some("dry_run") || refusal.code() == "corruption"
-}
-
 /// Fails if the rule would delete data now, unless a person confirms it.
-pub(crate) async fn confirm(server: &Server, fields: &Value, as_json: bool) -> Result<(), CliError> {
+pub(crate) async fn confirm(connection: &Connection, fields: &Value) -> Result<(), CliError> {
     let mut rule: SetRetentionRule = typed(fields)?;
     if rule.forever || std::mem::replace(&mut rule.dry_run, true) {
         return Ok(());
     }
+
+    let server = connection.server()?;
     let loss = match server.ask(server.engine.set_retention_rule(rule.clone())).await {
         Ok(settings) => settings.would_remove.and_then(loss),
-        Err(error) if error.refusal().is_some_and(is_uncountable) => {
+        // A damaged record must not prevent a rule.
+        Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "corruption") => {
             Some(format!("The data that the rule would delete cannot be counted: {error}."))
         }
         Err(error) => return Err(error),
@@ -40,10 +25,8 @@ pub(crate) async fn confirm(server: &Server, fields: &Value, as_json: bool) -> R
     let Some(loss) = loss else { return Ok(()) };
 
     let age = rule.max_age_ms.map(|ms| format!("The rule keeps data for {}. ", in_words(ms))).unwrap_or_default();
-    if !as_json && output::is_confirmed(&format!("{age}{loss} Set the rule?")) {
-        return Ok(());
-    }
-    Err(CliError::Failed(format!("nothing was changed. {age}{loss} Pass --yes to set the rule")))
+    let refusal = format!("nothing was changed. {age}{loss} Pass --yes to set the rule");
+    connection.confirm(&format!("{age}{loss} Set the rule?"), refusal)
 }
 
 /// Describes what would go, unless that is certainly nothing.

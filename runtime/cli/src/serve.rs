@@ -6,8 +6,9 @@ use std::path::PathBuf;
 /// Run a server on the configured store.
 #[derive(Args, Clone, Debug)]
 pub struct ServeArgs {
-    /// The configuration file. Defaults to `cluster.toml` if it exists, otherwise the built-in settings.
-    #[arg(long, env = "LEASEHOLD_CONFIG")]
+    /// The configuration file. Defaults to `LEASEHOLD_CONFIG`, then `cluster.toml` if it exists, then the built-in
+    /// settings.
+    #[arg(long)]
     pub config: Option<PathBuf>,
     /// Print the address as JSON.
     #[arg(long)]

@@ -4,7 +4,7 @@
 //! command tries the next node, as long as the call definitely had no effect or is safe to retry. `doctor` checks every
 //! address.
 
-use crate::codec;
+use crate::codec::ProfileCodec;
 use crate::error::CliError;
 use crate::refusal::{ClientError, Refusal};
 use crate::watch::Watch;
@@ -19,7 +19,11 @@ use leasehold_contract::{EngineError, EngineResult, Maintenance};
 use leasehold_core::time::TimestampMs;
 use std::cell::Cell;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
+
+/// The maximum number of entries in a page from the server.
+pub(crate) const PAGE_MAX: usize = 1000;
 
 /// The time within which the opening of a feed, or a page of long work, is tried again.
 const FEED_PATIENCE: Duration = Duration::from_secs(10);
@@ -28,9 +32,6 @@ const FEED_PATIENCE: Duration = Duration::from_secs(10);
 const CHOICE_DEADLINE: Duration = Duration::from_secs(2);
 
 tokio::task_local! {
-    /// The server of the commands that a mode runs.
-    static SHARED: Server;
-
     /// The failure of the current call in the terms of HTTP. An `EngineError` lacks the status and the envelope.
     static CAUSE: Cell<Option<ClientError>>;
 }
@@ -72,16 +73,9 @@ impl Server {
             error
         });
 
-        let patient = codec::applied(engine.clone().patience(FEED_PATIENCE));
-        Self {
-            clients,
-            engine: codec::applied(engine.clone()),
-            patient,
-            stored: engine,
-            watch,
-            overload_limit: Duration::ZERO,
-        }
-        .retrying_overload(OVERLOAD_MAX)
+        let patient = engine.clone().patience(FEED_PATIENCE);
+        Self { clients, engine: engine.clone(), patient, stored: engine, watch, overload_limit: Duration::ZERO }
+            .retrying_overload(OVERLOAD_MAX)
     }
 
     /// Sets how long each call retries a 429.
@@ -104,14 +98,9 @@ impl Server {
         }
     }
 
-    /// Lets all commands within `work` use this server's connections.
-    pub async fn shared(self, work: BoxFuture<'_, Result<(), CliError>>) -> Result<(), CliError> {
-        SHARED.scope(self, work).await
-    }
-
-    /// Returns the server that [`Self::shared`] has set.
-    pub fn of_mode() -> Option<Self> {
-        SHARED.try_with(Self::clone).ok()
+    /// Passes the values of all calls through a codec, except those of [`Self::stored`].
+    pub fn with_codec(self, codec: &Arc<ProfileCodec>) -> Self {
+        Self { engine: codec.around(self.engine), patient: codec.around(self.patient), ..self }
     }
 
     /// Returns the addresses, beginning with the first that is healthy.
@@ -179,9 +168,28 @@ impl Server {
         Ok(answer.expect("a call that succeeds has set its answer"))
     }
 
+    /// Reads a list to its end. `read` asks for the page after a cursor, and `split` returns its items and next cursor.
+    pub async fn pages<'a, Page: Send, Item, Cursor>(
+        &self,
+        read: impl Fn(Option<Cursor>) -> BoxFuture<'a, EngineResult<Page>>,
+        split: fn(Page) -> (Vec<Item>, Option<Cursor>),
+    ) -> Result<Vec<Item>, CliError> {
+        let (mut all, mut cursor) = (Vec::new(), None);
+        loop {
+            let (items, next) = split(self.ask(read(cursor)).await?);
+            all.extend(items);
+            if next.is_none() {
+                return Ok(all);
+            }
+            cursor = next;
+        }
+    }
+
     async fn complete(&self, call: BoxFuture<'_, EngineResult<()>>) -> Result<(), CliError> {
         let explained = CAUSE.scope(Cell::new(None), async {
             Ok(call.await.map_err(|error| match (CAUSE.with(Cell::take), error) {
+                // The refusal that led to the version check would hide its remedy.
+                (_, error) if error.code() == "server_too_old" => CliError::from(error),
                 (Some(cause), _) => cause.into(),
                 (None, EngineError::Transport { message, .. }) => ClientError::Garbled(message).into(),
                 (None, refused) => CliError::from(refused),

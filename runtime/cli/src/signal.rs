@@ -66,7 +66,7 @@ impl SignalArgs {
             ..DeliverSignalRequest::default()
         };
         if self.payload.is_some() || self.payload_file.is_some() {
-            let payload = payload::read(self.payload.as_deref(), self.payload_file.as_deref())?;
+            let payload = payload::read(self.payload.as_deref(), self.payload_file.as_deref(), &self.connection)?;
             if !self.connection.json {
                 payload::warn_if_malformed(&payload);
             }

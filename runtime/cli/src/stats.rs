@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
+use crate::modes::{List, Modes, Output, Pace, Repeat};
 use crate::table::{Table, printable};
 use crate::{output, time};
 use clap::Args;
@@ -22,10 +23,18 @@ pub struct StatsArgs {
     #[arg(long, default_value_t = 200)]
     limit: u32,
     #[command(flatten)]
+    repeat: Repeat,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
     pub(crate) connection: Connection,
 }
 
 impl StatsArgs {
+    pub(crate) fn modes(&self) -> Modes {
+        Modes { pace: self.repeat.at(Pace::Fast), listing: self.output.of(List::by("lane_id")) }
+    }
+
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let lane = |field, text: &Option<String>| {
             text.as_ref().map(LaneId::try_new).transpose().map_err(|error| invalid(field, error))

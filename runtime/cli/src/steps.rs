@@ -2,10 +2,10 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
-use crate::server::Server;
+use crate::modes::{List, Modes, Output};
 use crate::table::Table;
 use crate::time::utc;
-use crate::{codec, output, render};
+use crate::{output, render};
 use clap::Args;
 use leasehold_contract::{EntryKind, ListSteps, StepEntry, Streams};
 use leasehold_core::envelope::readable;
@@ -20,7 +20,6 @@ const LATEST: u32 = 20;
 
 /// List the steps, children and messages of an execution.
 #[derive(Args, Debug)]
-#[non_exhaustive]
 pub struct StepsArgs {
     /// The execution id.
     pub id: String,
@@ -30,12 +29,18 @@ pub struct StepsArgs {
     /// The maximum number of entries to list, from 1 to 10,000. A page is also limited to about 4 MiB.
     #[arg(long, default_value_t = 1000)]
     pub limit: u32,
+    #[command(flatten)]
+    output: Output,
     /// The server.
     #[command(flatten)]
     pub connection: Connection,
 }
 
 impl StepsArgs {
+    pub(crate) fn modes(&self) -> Modes {
+        Modes { pace: None, listing: self.output.of(List { option: "after", ..List::by("seq") }) }
+    }
+
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let (mut args, server) = (ListSteps::new(execution_id(&self.id)?), self.connection.server()?);
         (args.after, args.limit) = (self.after, Some(self.limit));
@@ -66,7 +71,8 @@ impl StepsArgs {
 }
 
 /// Returns the latest entries as `inspect` shows them, or nothing if the execution has none.
-pub(crate) async fn latest(server: &Server, id: ExecutionId) -> Result<Option<String>, CliError> {
+pub(crate) async fn latest(connection: &Connection, id: ExecutionId) -> Result<Option<String>, CliError> {
+    let server = connection.server()?;
     let mut args = ListSteps::new(id);
     args.limit = Some(LATEST);
     let mut page = server.ask(server.stored().list_steps(args)).await?;
@@ -80,7 +86,7 @@ pub(crate) async fn latest(server: &Server, id: ExecutionId) -> Result<Option<St
     }
 
     // Decoding a step's value may read a large file, or fail and so change the exit code. That is left to `steps`.
-    if codec::is_chosen() {
+    if connection.codec.is_some() {
         for entry in &mut page.items {
             entry.value = None;
             entry.value_base64 = None;

@@ -14,9 +14,9 @@ use crate::tasks::{self, DEFAULT_NAMESPACE, Declared};
 use crate::{output, payload, wait};
 use clap::Args;
 use keys::Keys;
-use leasehold_client::Call;
 use leasehold_client::wire::{CreateExecutionAnswer, CreateExecutionRequest};
 use leasehold_contract::TaskEntry;
+use leasehold_core::command::PAYLOAD_BYTES_MAX;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::SignalId;
 use serde_json::value::{RawValue, to_raw_value};
@@ -36,18 +36,15 @@ pub struct SubmitArgs {
     /// Read the payload from this file, or from stdin with `-`.
     #[arg(long)]
     pub payload_file: Option<PathBuf>,
-    /// The lane (queue) to submit to.
-    #[arg(long, default_value = "default")]
-    pub lane: String,
+    /// The lane (queue) to submit to [default: default].
+    #[arg(long)]
+    lane: Option<String>,
     /// The execution's namespace. Defaults to your API key's namespace, or `default`.
-    #[arg(long, default_value = DEFAULT_NAMESPACE, hide_default_value = true)]
-    pub namespace: String,
-    /// True if `namespace` was typed.
-    #[arg(skip)]
-    names_namespace: bool,
-    /// The priority within the lane, from 0 to 9000; higher runs first.
-    #[arg(long, default_value_t = 0, allow_hyphen_values = true)]
-    pub priority: i32,
+    #[arg(long)]
+    namespace: Option<String>,
+    /// The priority within the lane, from 0 to 9000; higher runs first [default: 0].
+    #[arg(long, allow_hyphen_values = true)]
+    priority: Option<i32>,
     /// A tag, such as shop.order=42. The key must be in lower case and contain a dot. May be repeated.
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     pub tags: Vec<String>,
@@ -73,8 +70,13 @@ pub struct SubmitArgs {
     refuse_different: bool,
     #[command(flatten)]
     keys: Keys,
-    #[command(flatten)]
-    declared: AsDeclared,
+    /// Use the lane, priority and policy that workers declare for this task. Options that you pass take precedence.
+    ///
+    /// Without this flag, nothing is copied from the declaration, and options that differ from it cause a warning. If
+    /// the task is declared with different lanes in your namespace and in the namespace `default`, choose one with
+    /// --lane.
+    #[arg(long)]
+    as_declared: bool,
     #[command(flatten)]
     rows: file::FileArgs,
     /// Wait for the execution to finish. Exits with code 1 if it does not complete successfully.
@@ -87,34 +89,18 @@ pub struct SubmitArgs {
     pub connection: Connection,
 }
 
-#[derive(Args, Debug)]
-#[group(skip)]
-struct AsDeclared {
-    /// Use the lane, priority and policy that workers declare for this task. Options that you pass take precedence.
-    ///
-    /// Without this flag, nothing is copied from the declaration, and options that differ from it cause a warning. If
-    /// the task is declared with different lanes in your namespace and in the namespace `default`, choose one with
-    /// --lane.
-    #[arg(long = "as-declared")]
-    is_wanted: bool,
-    /// True if `lane` was typed.
-    #[arg(skip)]
-    names_lane: bool,
-    /// True if `priority` was typed.
-    #[arg(skip)]
-    names_priority: bool,
-}
-
 impl SubmitArgs {
-    /// Notes which options with a default were typed. Their released fields cannot show that.
-    pub(crate) fn note_typed(&mut self, is_typed: &dyn Fn(&str) -> bool) {
-        self.names_namespace = is_typed("namespace");
-        (self.declared.names_lane, self.declared.names_priority) = (is_typed("lane"), is_typed("priority"));
+    fn lane(&self) -> &str {
+        self.lane.as_deref().unwrap_or("default")
+    }
+
+    fn namespace(&self) -> &str {
+        self.namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE)
     }
 
     /// The request, as far as it does not depend on the server's clock.
     fn request(&self, task: Option<&TaskEntry>) -> Result<CreateExecutionRequest, CliError> {
-        let payload = payload::read(self.payload.as_deref(), self.payload_file.as_deref())?;
+        let payload = payload::read(self.payload.as_deref(), self.payload_file.as_deref(), &self.connection)?;
         // MCP returns the notes beside the answer.
         if !self.connection.json || output::is_collecting() {
             payload::warn_if_malformed(&payload);
@@ -135,15 +121,15 @@ impl SubmitArgs {
             }
         }
 
-        let lane = task.filter(|_| !self.declared.names_lane).map_or(&*self.lane, |task| task.lane_id.as_str());
-        let priority = task.filter(|_| !self.declared.names_priority).and_then(|task| task.priority);
+        let lane = task.filter(|_| self.lane.is_none()).map_or(self.lane(), |task| task.lane_id.as_str());
+        let priority = self.priority.or_else(|| task?.priority);
         let key = self.keys.attach(&mut policy, &self.kind)?;
         Ok(CreateExecutionRequest {
-            namespace: Some(self.namespace.clone()).filter(|name| self.names_namespace || name != DEFAULT_NAMESPACE),
+            namespace: self.namespace.clone(),
             lane_id: Some(lane.to_owned()),
             execution_kind: self.kind.clone(),
             input_payload: Some(payload.into()),
-            priority: priority.unwrap_or(self.priority).into(),
+            priority: priority.unwrap_or(0).into(),
             creator_identity: "cli".to_owned(),
             tags: tags(&self.tags)?,
             idempotency_key: key.or_else(|| self.idempotency_key.clone()),
@@ -166,32 +152,23 @@ impl SubmitArgs {
         let mut policy = Value::from(tasks::members(policy.get().as_bytes())?);
         policy["submit_token"] = SignalId::new().to_string().into();
         let with_token = CreateExecutionRequest { policy: policy_text(&policy)?, ..request.clone() };
-        match server.ask(server.routes().create_execution(&with_token)).await {
-            // An older server or format knows no token, and has created nothing.
-            Err(error)
-                if error.refusal().is_some_and(|it| ["invalid_policy_json", "unavailable"].contains(&it.code())) =>
-            {
-                let once =
-                    Call::new(leasehold_operations::named("create_execution"), &[]).json(request).repeatable(false);
-                server.ask(Box::pin(server.engine.call(once))).await
-            }
-            answer => answer,
-        }
+        server.ask(server.routes().create_execution(&with_token)).await
     }
 
     /// Returns the warnings about an accepted request.
     async fn warnings(&self, server: &Server, sent: &CreateExecutionRequest, is_new: bool) -> Vec<String> {
-        let mut warnings = Vec::from_iter(tasks::hook_warning(server, sent, &self.namespace).await);
-        if is_new && !self.declared.is_wanted {
-            warnings.extend(tasks::warning(server, sent, &self.namespace).await);
+        let mut warnings = Vec::from_iter(tasks::hook_warning(server, sent, self.namespace()).await);
+        if is_new && !self.as_declared {
+            warnings.extend(tasks::warning(server, sent, self.namespace()).await);
         }
         warnings
     }
 
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let mut file = self.rows.check(&self.kind, self.idempotency_key.as_deref())?;
-        if let Some(file) = file.as_mut().filter(|_| !self.connection.json) {
-            file.show_remarks();
+        let bytes_max = self.connection.bytes_max(PAYLOAD_BYTES_MAX);
+        let file = self.rows.check(&self.kind, self.idempotency_key.as_deref(), bytes_max)?;
+        if let Some(file) = file.as_ref().filter(|_| !self.connection.json) {
+            file.show_columns();
         }
         let file = match file {
             Some(file) if self.rows.dry_run => return file.print(),
@@ -199,11 +176,9 @@ impl SubmitArgs {
         };
 
         let server = self.connection.server()?;
-        let mut request = if self.declared.is_wanted {
-            let lane = self.declared.names_lane.then_some(self.lane.as_str());
-            self.request(Some(
-                Declared::to_take(&server, &self.kind, &self.namespace, lane).await?.chosen(&self.lane)?,
-            ))?
+        let mut request = if self.as_declared {
+            let declared = Declared::to_take(&server, &self.kind, self.namespace(), self.lane.as_deref()).await?;
+            self.request(Some(declared.chosen(self.lane())?))?
         } else {
             self.request(None)?
         };
@@ -238,7 +213,7 @@ impl SubmitArgs {
         let warnings = self.warnings(&server, &request, outcome == "created").await;
         if !warnings.is_empty() {
             for warning in warnings.iter().filter(|_| !self.connection.json) {
-                output::note(&format!("warning: {}", output::printable(warning)));
+                output::warn(warning);
             }
             shown["warnings"] = warnings.into();
         }

@@ -2,19 +2,15 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::{CliError, invalid};
-use crate::fields::typed;
 use crate::frames::Choice;
-use crate::server::Server;
-use crate::{output, render};
+use crate::output;
 use clap::Args;
-use leasehold_contract::{
-    CursorTooOld, EventCursor, EventFeed, EventItem, EventView, Events, Looking, Reads, Subscribe,
-};
+use leasehold_contract::{CursorTooOld, EventCursor, EventFeed, EventItem, EventView, Events, Reads, Subscribe};
 use leasehold_core::event::EventId;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::search::is_end;
 use leasehold_core::time::Rfc3339;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::io::{ErrorKind, Write};
 
 /// Print events as they happen, or the streamed output of one execution.
@@ -154,26 +150,6 @@ impl TailArgs {
         }
         Ok(())
     }
-}
-
-/// `leasehold history`: prints the stored events of one execution.
-pub(crate) async fn history(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
-    let page = server.ask(server.engine.list_execution_events(typed(&fields)?)).await?;
-    if as_json {
-        render::show(&page, true);
-        return Ok(());
-    }
-    for event in &page.items {
-        output::data(&line(event));
-    }
-    if page.items.is_empty() {
-        output::note("no events");
-    }
-    if let Some(at) = page.removed_until_at {
-        output::note(&format!("history may be missing: retention has removed events up to {at}"));
-    }
-    render::more("cursor", page.next.as_deref());
-    Ok(())
 }
 
 fn line(event: &EventView) -> String {

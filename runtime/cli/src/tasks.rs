@@ -174,7 +174,7 @@ fn label(member: &str) -> &str {
     }
 }
 
-/// Compares a submit that has succeeded. An older server, and a key without the scope, have nothing to compare with.
+/// Compares a submit that has succeeded. A key that may not list tasks has nothing to compare with.
 pub(crate) async fn warning(server: &Server, request: &CreateExecutionRequest, namespace: &str) -> Option<String> {
     compared(Declared::read(server, &request.execution_kind, namespace).await.and_then(|all| all.difference(request)))
 }
@@ -195,7 +195,7 @@ pub(crate) async fn hook_warning(server: &Server, request: &CreateExecutionReque
 fn compared(outcome: Result<Option<String>, CliError>) -> Option<String> {
     match outcome {
         Ok(warning) => warning,
-        Err(error) if error.refusal().is_some_and(|refusal| refusal.status.is_client_error()) => None,
+        Err(error) if error.is_forbidden() => None,
         Err(error) => Some(format!("the submission could not be compared with the declared task: {error}")),
     }
 }

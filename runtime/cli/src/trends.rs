@@ -1,13 +1,12 @@
-//! `leasehold errors`, `kinds` and `throughput`, which show what the nodes have counted lately.
+//! `leasehold errors`: the failures that the nodes have counted lately.
 
 use crate::error::CliError;
 use crate::fields::typed;
 use crate::server::Server;
 use crate::table::{Table, printable};
 use crate::{output, render, time};
-use leasehold_contract::{ErrorGroup, Stats, Throughput};
+use leasehold_contract::{ErrorGroup, Stats};
 use leasehold_core::explain::quoted;
-use leasehold_core::ids::LaneId;
 use leasehold_core::time::Rfc3339;
 use serde_json::{Value, json};
 
@@ -93,56 +92,6 @@ fn next_step(group: &ErrorGroup) -> String {
     let fields = filter.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
     words.extend(fields.map(|(name, value)| format!("--{}={}", name.replace('_', "-"), quoted(&output::plain(value)))));
     words.join(" ")
-}
-
-pub(crate) async fn kinds(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
-    let page = server.ask(server.engine.list_kinds(typed(&fields)?)).await?;
-    if as_json {
-        render::show(&page, true);
-        return Ok(());
-    }
-    let mut table =
-        Table::new(["KIND", "LANE", "NAMESPACE", "CREATED", "COMPLETED", "FAILED", "RETRIED", "MEAN RUN", "LONGEST"]);
-    for row in &page.items {
-        let counts = [row.counts.created, row.counts.completed, row.counts.failed, row.retried].map(|n| n.to_string());
-        let times = row
-            .run_mean_ms()
-            .map_or_else(|| ["-"; 2].map(str::to_owned), |mean| [mean, row.run_max_ms].map(render::span));
-        let names = [row.kind.as_str(), row.lane_id.as_str(), row.namespace.as_str()];
-        table.row(names.into_iter().chain(counts.iter().chain(&times).map(String::as_str)));
-    }
-    output::data(&table.to_string());
-    output::note(&format!("the counts cover the last {}", time::age(page.window_ms as i64)));
-    if page.is_partial {
-        output::note("some counts are missing: a node is not responding, or has seen too many task kinds");
-    }
-    Ok(())
-}
-
-pub(crate) async fn throughput(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
-    let series = server.ask(server.engine.read_throughput(typed(&fields)?)).await?;
-    if as_json {
-        render::show(&series, true);
-        return Ok(());
-    }
-    let unknown = series.unknown_minutes();
-    let mut table = Table::new(["LANE", "CREATED", "COMPLETED", "FAILED", "ENDED IN EACH MINUTE"]);
-    let lanes = series.items.iter().map(|lane| (lane.lane_id.as_str(), &lane.minutes));
-    for (lane, minutes) in lanes.chain((series.items.len() != 1).then_some(("(all)", &series.total))) {
-        let sum = |count: fn(&Throughput) -> u64| minutes.iter().map(count).sum::<u64>().to_string();
-        let ended: Vec<_> = minutes.iter().map(|minute| minute.ended).collect();
-        let is_unknown = |place| place < unknown && ended[place] == 0;
-        let drawn: String =
-            bars(&ended).chars().enumerate().map(|(place, bar)| if is_unknown(place) { '·' } else { bar }).collect();
-        table.row([lane, &sum(|one| one.created), &sum(|one| one.completed), &sum(|one| one.failed), &drawn]);
-    }
-    output::data(&table.to_string());
-    if series.is_partial {
-        output::note("there are too many lanes to count separately; the row (all) includes the unlisted lanes");
-    }
-    note_gaps(series.start_at, series.known_since_at, &series.missing_nodes);
-    render::more("cursor", series.next.as_ref().map(LaneId::as_str));
-    Ok(())
 }
 
 #[cfg(test)]

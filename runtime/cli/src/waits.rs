@@ -3,8 +3,8 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
-use crate::list::PAGE_MAX;
-use crate::server::Server;
+use crate::modes::ExecutionIds;
+use crate::server::{PAGE_MAX, Server};
 use crate::table::Table;
 use crate::{output, time};
 use clap::Args;
@@ -27,16 +27,10 @@ pub struct WaitpointsArgs {
 
 /// Every waitpoint that is pending or active, page by page.
 pub(crate) async fn open_waitpoints(server: &Server, id: ExecutionId) -> Result<Vec<PendingWaitpointInfo>, CliError> {
-    let (mut waitpoints, mut after) = (Vec::new(), None);
-    loop {
-        let args = ListPendingWaitpoints { execution_id: id, after, limit: Some(PAGE_MAX) };
-        let page = server.ask(server.engine.list_pending_waitpoints(args)).await?;
-        waitpoints.extend(page.entries);
-        after = page.next_cursor;
-        if after.is_none() {
-            return Ok(waitpoints);
-        }
-    }
+    let args = |after| ListPendingWaitpoints { execution_id: id, after, limit: Some(PAGE_MAX) };
+    server
+        .pages(|after| server.engine.list_pending_waitpoints(args(after)), |page| (page.entries, page.next_cursor))
+        .await
 }
 
 impl WaitpointsArgs {
@@ -67,8 +61,8 @@ impl WaitpointsArgs {
 /// Resume a suspended execution without waiting for its signals.
 #[derive(Args, Debug)]
 pub struct ResumeArgs {
-    /// The execution id.
-    pub id: String,
+    #[command(flatten)]
+    ids: ExecutionIds,
     /// The delay before the execution resumes, in milliseconds.
     #[arg(long, default_value_t = 0)]
     pub delay_ms: u64,
@@ -79,7 +73,11 @@ pub struct ResumeArgs {
 
 impl ResumeArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let (id, server) = (execution_id(&self.id)?, self.connection.server()?);
+        self.ids.each(&self.connection, &|id| Box::pin(self.resume(id))).await
+    }
+
+    async fn resume(&self, id: String) -> Result<(), CliError> {
+        let (id, server) = (execution_id(&id)?, self.connection.server()?);
         let args =
             ResumeExecution { execution_id: id, trigger: ResumeTrigger::Operator, resume_delay_ms: self.delay_ms };
         let done = server.ask(server.engine.resume_execution(args)).await?;

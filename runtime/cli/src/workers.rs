@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use crate::error::CliError;
+use crate::modes::{List, Modes, Output, Pace, Repeat};
 use crate::output;
 use crate::table::Table;
 use clap::Args;
@@ -18,10 +19,18 @@ pub struct WorkersArgs {
     #[arg(long, value_parser = |text: &str| Namespace::try_new(text.trim()))]
     namespace: Option<Namespace>,
     #[command(flatten)]
+    repeat: Repeat,
+    #[command(flatten)]
+    output: Output,
+    #[command(flatten)]
     pub(crate) connection: Connection,
 }
 
 impl WorkersArgs {
+    pub(crate) fn modes(&self) -> Modes {
+        Modes { pace: self.repeat.at(Pace::Slow), listing: self.output.of(List::by("worker_instance_id")) }
+    }
+
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let server = self.connection.server()?;
         let args =

@@ -14,7 +14,7 @@ mod migrate;
 mod options;
 mod serve;
 
-use leasehold_cli::{Command, Program, output};
+use leasehold_cli::{Cli, Command, output};
 use std::process::ExitCode;
 
 /// A commit takes some thousand small allocations on one thread that others
@@ -24,7 +24,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let program = Program::read();
+    let command = Cli::read();
     let runtime = match leasehold::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -32,25 +32,21 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    output::exit_code(runtime.block_on(dispatch(program)))
+    output::exit_code(runtime.block_on(dispatch(command)))
 }
 
-async fn dispatch(program: Program) -> ExitCode {
-    let command = match program {
-        Program::Common(command) => command,
-        Program::Cluster(args) => return cluster_command::run(args).await,
-        Program::Dev(args) => return dev::run(args).await,
-        Program::Dashboard(args) => return dashboard_command::run(args).await,
-        Program::OpenDemo(args) => return demo::open(args).await,
-        Program::Local(command) => return command.run(),
-        _ => unreachable!("the binary and its command line have one version"),
-    };
+async fn dispatch(command: Command) -> ExitCode {
     match command {
         Command::Serve(args) => serve::run(args).await,
+        Command::Demo(args) if args.open => demo::open(args).await,
         Command::Demo(args) => demo::run(args).await,
         Command::DemoWorker(args) => demo::worker(args).await,
         Command::Doctor(args) => doctor::run(args).await,
         Command::Migrate(args) => migrate::run(args).await,
-        Command::Client(command) => leasehold_cli::run_configured(command, config::server_address).await,
+        Command::Client(command) => command.run(config::server_address).await,
+        Command::Cluster(args) => cluster_command::run(args).await,
+        Command::Dev(args) => dev::run(args).await,
+        Command::Dashboard(args) => dashboard_command::run(args).await,
+        Command::Local(command) => command.run(),
     }
 }

@@ -8,9 +8,8 @@
 //!
 //! # The format upgrade
 //!
-//! The upgrade, which the stores' API calls the *switch*, is atomic. So the command can be killed or run several times
-//! at once. On PostgreSQL it is one short transaction, and does not wait for `pg_dump`. On SQLite, stop the server
-//! before `--dry-run`.
+//! The upgrade is atomic. So the command can be killed or run several times at once. On PostgreSQL it is one short
+//! transaction, and does not wait for `pg_dump`. On SQLite, stop the server before `--dry-run`.
 //!
 //! The upgrade waits indefinitely for a running older node, and until the lease of a killed one has expired. An older
 //! version that starts afterwards exits with both schema versions. One that resumes after a freeze logs

@@ -1,6 +1,6 @@
 //! `leasehold actor delete`: one key, one key with its ended messages, or many keys.
 
-use super::keys::{Consent, Keys};
+use super::keys::Keys;
 use super::{Target, at, state};
 use crate::erase::{self, Chosen};
 use crate::error::{CliError, invalid};
@@ -41,7 +41,7 @@ impl Delete {
         let as_json = self.keys.connection.json;
         match self.keys.one()? {
             Some(target) if self.purge => self.purge(server, &target).await,
-            Some(target) if self.keys.consent.dry_run => {
+            Some(target) if self.keys.dry_run => {
                 let (_, effect) = self.look(server, &target).await?;
                 output::outcome(&json!({"outcome": "would_delete", "detail": effect}), &[&effect], as_json);
                 Ok(())
@@ -126,23 +126,23 @@ impl Delete {
 
     /// The deletion comes first, because it ends a pause, and a failed message that pauses cannot be erased.
     async fn purge(&self, server: &Server, target: &Target) -> Result<(), CliError> {
-        let (consent, as_json) = (&self.keys.consent, target.connection.json);
+        let as_json = target.connection.json;
         let (search, effect) = self.look(server, target).await?;
         let chosen = Chosen::Found(Box::new(search));
-        if consent.previews() {
+        if self.keys.previews() {
             let preview = erase::run(server, &chosen, true, as_json).await?;
             if !as_json {
                 output::data(&output::printable(&effect));
             }
-            if consent.dry_run || !as_json {
+            if self.keys.dry_run || !as_json {
                 preview.show(as_json);
             }
-            if consent.dry_run {
+            if self.keys.dry_run {
                 return Ok(());
             }
-            Consent::ask("permanently delete the actor and erase its messages", as_json)?;
+            target.connection.confirm_to("permanently delete the actor and erase its messages")?;
         } else {
-            // A server that cannot erase must say so while the state is still there.
+            // A key that may not erase must be refused while the state is still there.
             erase::run(server, &Chosen::Ids(Vec::new(), None), true, as_json).await?;
         }
         self.delete(server, target).await?;

@@ -32,8 +32,9 @@ pub(super) struct Keys {
     /// The actor's namespace. Defaults to your API key's namespace, or `default`.
     #[arg(long)]
     pub namespace: Option<Namespace>,
-    #[command(flatten)]
-    pub consent: Consent,
+    /// Show what would change, without changing anything.
+    #[arg(long)]
+    pub dry_run: bool,
     #[command(flatten)]
     pub connection: Connection,
 }
@@ -44,32 +45,6 @@ fn split(text: &str) -> Result<(String, Option<String>), String> {
     }
     MailboxAddress::check_name(text).map_err(|error| error.to_string())?;
     Ok((text.to_owned(), None))
-}
-
-/// The options of a command that shows what it will change, and asks first.
-#[derive(Args, Debug)]
-pub(crate) struct Consent {
-    /// Show what would change, without changing anything.
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Do not ask for confirmation.
-    #[arg(long, short)]
-    pub yes: bool,
-}
-
-impl Consent {
-    /// Returns true if the command must look before it changes anything.
-    pub const fn previews(&self) -> bool {
-        self.dry_run || !self.yes
-    }
-
-    /// Asks a person whether to do something, such as `delete 3 keys`. A program is refused.
-    pub fn ask(action: &str, as_json: bool) -> Result<(), CliError> {
-        if as_json || !output::is_confirmed(&output::printable(&format!("Really {action}?"))) {
-            return Err(CliError::Failed(format!("nothing was changed; pass --yes to {action}")));
-        }
-        Ok(())
-    }
 }
 
 /// Changes the page of keys after a cursor, or with true only looks at it.
@@ -87,6 +62,11 @@ struct Tally {
 impl Keys {
     pub fn name(&self) -> &str {
         &self.address.0
+    }
+
+    /// Returns true if the command must look before it changes anything.
+    pub const fn previews(&self) -> bool {
+        self.dry_run || !self.connection.yes
     }
 
     /// Returns the one actor that was named, or none for many.
@@ -116,19 +96,19 @@ impl Keys {
     /// Previews a change, asks, and makes it. `action` goes before a count of keys, and `done` after it.
     pub async fn change(&self, action: &str, done: &str, change: &Change<'_>) -> Result<(), CliError> {
         let as_json = self.connection.json;
-        if self.consent.previews() {
+        if self.previews() {
             let preview = self.tally(change, true, "found").await?;
-            let is_last = self.consent.dry_run || preview.changed == 0;
+            let is_last = self.dry_run || preview.changed == 0;
             if is_last || !as_json {
                 self.show(&preview, true, &format!("to {action}"));
             }
-            if self.consent.dry_run {
+            if self.dry_run {
                 return Ok(());
             }
             if is_last {
                 return preview.verdict();
             }
-            Consent::ask(&format!("{action} {}", self.counted(preview.changed)), as_json)?;
+            self.connection.confirm_to(&format!("{action} {}", self.counted(preview.changed)))?;
         }
         let report = self.tally(change, false, done).await?;
         self.show(&report, false, done);

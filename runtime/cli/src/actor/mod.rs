@@ -8,8 +8,6 @@ mod send;
 mod state;
 mod transfer;
 
-pub(crate) use keys::Consent;
-
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
 use crate::payload;
@@ -117,7 +115,6 @@ fn split(text: &str) -> Result<(String, String), String> {
 
 /// Reads JSON from an argument or a file, as editors and shells leave it.
 fn json(field: &str, text: Option<&str>, file: Option<&Path>, most: usize) -> Result<Option<JsonText>, CliError> {
-    let most = crate::codec::room(most);
     // UTF-16 takes twice the bytes. The server checks the exact size.
     let bytes = match (text, file) {
         (Some(text), _) => text.as_bytes().to_vec(),

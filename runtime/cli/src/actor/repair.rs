@@ -56,7 +56,7 @@ impl Resume {
                 .change(action, done, &|cursor, dry_run| Box::pin(self.page(server, cursor, dry_run)))
                 .await;
         };
-        if self.kind.is_some() || self.keys.consent.dry_run {
+        if self.kind.is_some() || self.keys.dry_run {
             return Err(invalid(
                 "NAME/KEY",
                 "--kind and --dry-run need --prefix or --all; use `actor show` to inspect a single actor",
@@ -184,7 +184,7 @@ impl Forget {
                 .await;
         };
         let (name, key) = &target.address;
-        let dry_run = self.keys.consent.dry_run;
+        let dry_run = self.keys.dry_run;
         let outcome = match (self.page(server, Some(key), None, dry_run).await?.keys.is_empty(), dry_run) {
             (true, _) => {
                 let fault = format!(

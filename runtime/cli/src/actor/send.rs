@@ -62,7 +62,8 @@ impl Message {
 
     async fn send(&self, server: &Server, ask: bool) -> Result<(ExecutionId, Value), CliError> {
         let (mut args, mut item) = (at!(SendToActor, self.target), ActorMessage::new(&self.method));
-        item.payload = json("argument", self.argument.as_deref(), self.argument_file.as_deref(), MESSAGE_BYTES_MAX)?;
+        let most = self.target.connection.bytes_max(MESSAGE_BYTES_MAX);
+        item.payload = json("argument", self.argument.as_deref(), self.argument_file.as_deref(), most)?;
         (item.ask, item.lane_id, item.idempotency_key) = (ask, self.lane.clone(), self.idempotency_key.clone());
         let mut warnings = Vec::from_iter(self.take_declared(server, &mut item).await?);
         warnings.extend(if self.force { None } else { self.check(server, item.lane_id.clone()).await? });
@@ -71,7 +72,7 @@ impl Message {
         let sent =
             sent.ok_or_else(|| CliError::Failed("the server's response contains no message id".to_owned()))??;
         for warning in warnings.iter().filter(|_| !self.target.connection.json) {
-            output::note(&format!("warning: {warning}"));
+            output::warn(warning);
         }
         let (id, outcome) = (sent.execution_id, if sent.duplicate { "duplicate" } else { "created" });
         Ok((id, serde_json::json!({"execution_id": id, "id": id.plain(), "outcome": outcome, "warnings": warnings})))

@@ -51,7 +51,7 @@ fn show(stored: &ActorStored, target: &Target) {
         None => "version none: no state is stored".to_owned(),
     });
     for warning in &stored.warnings {
-        output::note(&output::printable(&format!("warning: {warning}")));
+        output::warn(&warning);
     }
 }
 
@@ -78,7 +78,8 @@ fn unwrapped(json: &JsonText) -> Option<(JsonText, u32)> {
 
 impl Edit {
     pub async fn run(&self, server: &Server) -> Result<(), CliError> {
-        let given = json("state", self.state.as_deref(), self.state_file.as_deref(), STATE_BYTES_MAX)?;
+        let most = self.target.connection.bytes_max(STATE_BYTES_MAX);
+        let given = json("state", self.state.as_deref(), self.state_file.as_deref(), most)?;
         let given = given.ok_or_else(|| invalid("state", "expected a JSON object"))?;
         let (state, schema) = unwrapped(&given).map_or((given, None), |(state, schema)| (state, Some(schema)));
         let mut args = at!(PutActor, self.target, state);

@@ -11,10 +11,11 @@ use crate::error::CliError;
 use crate::refusal::ClientError;
 use crate::rows::{self, Layout, unbuffered};
 use crate::server::Server;
-use crate::{codec, json_escape, output, payload, progress};
+use crate::{json_escape, output, payload, progress};
 use clap::Args;
 use encoding_rs::Encoding;
 use leasehold_contract::{ExportActors, ExportedActor, ImportActors, JsonText, Streams, TRANSFER_BYTES};
+use leasehold_core::command::PAYLOAD_BYTES_MAX;
 use leasehold_core::ids::Namespace;
 use leasehold_core::mailbox::STATE_BYTES_MAX;
 use serde::Serialize;
@@ -56,7 +57,7 @@ pub(super) struct Import {
     /// Import the states into this namespace. All states in the file must come from a single namespace.
     #[arg(long)]
     namespace: Option<Namespace>,
-    /// The encoding of the file if it is neither UTF-8 nor UTF-16, such as windows-1252.
+    /// The encoding of the file if it is not UTF-8 and has no byte-order mark, such as windows-1252.
     #[arg(long, value_name = "NAME", value_parser = rows::encoding)]
     encoding: Option<&'static Encoding>,
     #[command(flatten)]
@@ -118,7 +119,7 @@ impl Export {
         let left: Vec<_> =
             left.iter().filter(|(_, sum)| *sum > 0).map(|(what, sum)| format!("{what} ({sum})")).collect();
         if !left.is_empty() {
-            output::note(&format!("warning: an export contains only states; it leaves out {}", left.join(", ")));
+            output::warn(&format!("an export contains only states; it leaves out {}", left.join(", ")));
         }
         Ok(())
     }
@@ -199,7 +200,8 @@ impl Import {
         let mut first_namespace = None;
 
         let mut source = payload::open(&self.file)?;
-        let read = Layout::json_lines(self.encoding).read(&self.file, &mut *source, &mut |row| {
+        let bytes_max = self.connection.bytes_max(PAYLOAD_BYTES_MAX);
+        let read = Layout::json_lines(self.encoding).read(&self.file, &mut *source, bytes_max, &mut |row| {
             let line = row.payload;
             let mut item = parse_line(line)?;
             if self.namespace.is_some() {
@@ -212,7 +214,7 @@ impl Import {
             }
             // The engine's limit does not apply to a state that goes to the folder.
             if let Some(empty) =
-                JsonText::new("{}").filter(|_| codec::has_folder() && item.state.bytes().starts_with(b"{"))
+                JsonText::new("{}").filter(|_| self.connection.has_folder() && item.state.bytes().starts_with(b"{"))
             {
                 item.state = empty;
             }

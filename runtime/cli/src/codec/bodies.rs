@@ -1,5 +1,6 @@
 //! Encodes the values in the body of a request, and decodes those of an answer. All other text stays as it is.
 
+use super::ProfileCodec;
 use super::places::{self, ANSWERS, Change, Form, PayloadPath, REQUESTS};
 use crate::error::CliError;
 use crate::flow::object::{Object, items, written};
@@ -12,9 +13,9 @@ use leasehold_contract::{ActorSnapshot, EngineError, EngineResult, JsonText, Rea
 use leasehold_core::envelope::{MARK, canonical};
 use leasehold_core::ids::{Namespace, SignalId};
 use leasehold_core::stream::FrameEncoding;
-use leasehold_sdk::codec::{Codec, Role};
+use leasehold_sdk::codec::Role;
 use serde_json::{Value, json};
-use std::sync::OnceLock;
+use std::sync::Arc;
 
 /// The items of a list that are changed at once. Each may need a request.
 const AT_ONCE: usize = 16;
@@ -23,10 +24,9 @@ const ENVELOPE: &str = "$leasehold";
 
 #[derive(Debug)]
 pub(super) struct Bodies {
-    pub codec: &'static Codec,
+    pub profile: Arc<ProfileCodec>,
     /// Shows values as they are stored.
     pub engine: HttpEngine,
-    pub unread: &'static OnceLock<String>,
 }
 
 impl Filter for Bodies {
@@ -36,7 +36,9 @@ impl Filter for Bodies {
 
     fn response(&self, operation: &'static str, body: Bytes) -> BoxFuture<'_, EngineResult<Bytes>> {
         if operation == "get_execution_result" {
-            return Box::pin(async move { Ok(self.shown(self.codec.decode(body.clone()).await).unwrap_or(body)) });
+            return Box::pin(
+                async move { Ok(self.shown(self.profile.codec.decode(body.clone()).await).unwrap_or(body)) },
+            );
         }
         Box::pin(self.body(places::of(ANSWERS, operation), body))
     }
@@ -159,7 +161,7 @@ impl Bodies {
                 Change::Inline => Role::Inline,
                 _ => Role::Value,
             };
-            self.codec.encoder(&self.engine, || &salt).bytes(Some(&data), role).await
+            self.profile.codec.encoder(&self.engine, || &salt).bytes(Some(&data), role).await
         };
 
         // A missing folder is no fault of the server, and no repeat mends it.
@@ -171,22 +173,22 @@ impl Bodies {
 
     /// Notes a failure, and lets the command show the rest of its answer.
     fn shown<T>(&self, decoded: EngineResult<T>) -> Option<T> {
-        decoded.map_err(|error| self.unread.get_or_init(|| cause(error))).ok()
+        decoded.map_err(|error| self.profile.unread.get_or_init(|| cause(error))).ok()
     }
 
     async fn decoded(&self, data: Bytes, form: Form) -> Option<Bytes> {
         match form {
             Form::State => self.shown(self.decoded_state(data).await)?,
             _ if !data.starts_with(MARK) => None,
-            Form::Reason => Some(self.codec.decode(data).await.unwrap_or_else(|error| cause(error).into())),
-            _ => self.shown(self.codec.decode(data).await),
+            Form::Reason => Some(self.profile.codec.decode(data).await.unwrap_or_else(|error| cause(error).into())),
+            _ => self.shown(self.profile.codec.decode(data).await),
         }
     }
 
     async fn decoded_state(&self, data: Bytes) -> EngineResult<Option<Bytes>> {
         let mut stored = ActorSnapshot::default();
         stored.state = JsonText::new(data);
-        Ok(self.codec.open_state(stored).await?.state.map(|state| state.bytes().clone()))
+        Ok(self.profile.codec.open_state(stored).await?.state.map(|state| state.bytes().clone()))
     }
 
     /// Keeps the public fields that the stored state has, so that a profile need not list them.
@@ -228,7 +230,7 @@ impl Bodies {
         }
 
         let public: Vec<_> = beside.into_iter().flat_map(|stored| stored.0).map(|(name, _)| name).collect();
-        let codec = self.codec.clone().public(&name, public);
+        let codec = self.profile.codec.clone().public(&name, public);
         let seed = if change == Change::Import { address } else { SignalId::new().to_string() };
         Ok(Some(codec.encoder(&self.engine, || &seed).state(&name, state).await?.bytes().clone()))
     }

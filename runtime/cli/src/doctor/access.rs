@@ -1,6 +1,6 @@
 //! Warns of a token that travels without TLS, and of keys that are about to expire.
 
-use super::{Finding, in_time, is_out_of_reach, of_failed_read};
+use super::{Finding, in_time, of_failed_read};
 use crate::address::is_on_this_machine;
 use crate::error::CliError;
 use crate::server::Server;
@@ -38,7 +38,7 @@ pub(super) async fn expiring_keys(server: &Server) -> Option<Finding> {
     };
     match in_time(server, Box::pin(read)).await {
         Ok(finding) => finding,
-        Err(error) if is_out_of_reach(&error) => None,
+        Err(error) if error.is_forbidden() => None,
         Err(error) => Some(of_failed_read(KEYS, &error)),
     }
 }

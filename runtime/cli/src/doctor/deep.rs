@@ -26,8 +26,7 @@
 
 use super::{Finding, remedy_of};
 use crate::error::CliError;
-use crate::list::PAGE_MAX;
-use crate::server::Server;
+use crate::server::{PAGE_MAX, Server};
 use crate::{output, progress};
 use leasehold_contract::{
     Budgets, CheckJournals, CheckMailboxes, CountersReconciled, IndexFlawKind, IndexReconciled, ListApiKeys, ListAudit,
@@ -72,13 +71,6 @@ pub(super) async fn findings(server: &Server, mend: bool) -> Vec<Finding> {
         let mut walk = Walk { check, mend, ..Walk::default() };
         findings.push(match walk.run(server, subject).await {
             Ok(()) => walk.verdict(),
-            // An older server or store format supports only these four checks, so skip any other that it lacks.
-            Err(error)
-                if !matches!(subject, Subject::Indexes | Subject::Flows | Subject::Budgets | Subject::Quotas)
-                    && super::schedules::are_unknown(&error) =>
-            {
-                continue;
-            }
             Err(error) => {
                 Finding::failure(check, format!("{}; then the check failed: {error}", walk.counts()), remedy_of(&error))
             }

@@ -1,8 +1,6 @@
 //! Compares the leases of workers with the lease of a node in a cluster.
 
 use super::{DoctorArgs, Finding};
-use crate::connection::DEFAULT_URL;
-use crate::server::Server;
 use leasehold_contract::{ListWorkers, Reads, WorkerEntry, Workers};
 use std::time::Duration;
 
@@ -33,8 +31,7 @@ pub async fn worker_leases(args: &DoctorArgs, node_lease_ms: u64) -> Finding {
 }
 
 async fn shortest(args: &DoctorArgs) -> Option<(u64, String)> {
-    let server = Server::new(args.url.as_deref().unwrap_or(DEFAULT_URL), args.token.as_deref()).ok()?;
-    let engine = &server.trusting(args.ca_file.as_deref()).ok()?.engine;
+    let engine = &args.connection.engine().ok()?;
     let workers = engine.list_workers(ListWorkers { namespace: None, lane_id: None, cursor: None, limit: None });
     let lease_of = |worker: WorkerEntry| async move {
         let lease = engine.describe_execution(*worker.running.last()?).await.ok()??.current_lease?;

@@ -1,10 +1,8 @@
 //! Warns of schedules that rest because the clock has stepped back, and repeats the server's warnings about others.
 
-use super::{Finding, in_time, is_out_of_reach, of_failed_read};
-use crate::error::CliError;
+use super::{Finding, in_time, of_failed_read};
 use crate::output;
 use crate::server::Server;
-use leasehold_client::StatusCode;
 use leasehold_contract::{Controls, ListSchedules, ScheduleState, ScheduleView};
 
 const CHECK: &str = "schedules";
@@ -12,19 +10,14 @@ const CHECK: &str = "schedules";
 /// The pages that are read. A step of the clock affects many schedules, so it shows among these.
 const PAGES_MAX: usize = 10;
 
-/// Returns true if the server or its store's format has no schedules.
-pub(super) fn are_unknown(error: &CliError) -> bool {
-    error.refusal().is_some_and(|refusal| refusal.status == StatusCode::NOT_FOUND || refusal.code() == "unavailable")
-}
-
-/// Returns nothing for a server without schedules.
+/// Returns nothing if there is no schedule, or the API key may not list them.
 pub(super) async fn finding(server: &Server) -> Option<Finding> {
     let (mut schedules, mut args) = (Vec::new(), ListSchedules::default());
     args.limit = Some(1000);
     for _ in 0..PAGES_MAX {
         let page = match in_time(server, Box::pin(server.ask(server.engine.list_schedules(args.clone())))).await {
             Ok(page) => page,
-            Err(error) if is_out_of_reach(&error) => return None,
+            Err(error) if error.is_forbidden() => return None,
             Err(error) => return Some(of_failed_read(CHECK, &error)),
         };
         schedules.extend(page.items);

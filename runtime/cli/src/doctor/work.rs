@@ -1,6 +1,6 @@
 //! Shows the server's list of what needs a person, for `doctor` and `leasehold findings`.
 
-use super::{Finding, in_time, is_out_of_reach, remedy_of};
+use super::{Finding, in_time, remedy_of};
 use crate::error::CliError;
 use crate::fields::typed;
 use crate::server::Server;
@@ -16,7 +16,7 @@ fn gaps(page: &FindingPage) -> impl Iterator<Item = String> {
     page.unchecked.iter().cloned().chain((page.omitted > 0).then(|| format!("{} more are not listed.", page.omitted)))
 }
 
-/// Returns nothing for an older server. All are warnings, because the exit code says only whether the server works.
+/// All findings are warnings, because the exit code says only whether the server works.
 pub(super) async fn findings(server: &Server) -> Vec<Finding> {
     let read = async {
         // A small store is counted within this wait after a restart.
@@ -26,7 +26,7 @@ pub(super) async fn findings(server: &Server) -> Vec<Finding> {
     };
     let page = match in_time(server, Box::pin(read)).await {
         Ok(page) => page,
-        Err(error) if is_out_of_reach(&error) => return Vec::new(),
+        Err(error) if error.is_forbidden() => return Vec::new(),
         Err(error) => return vec![Finding::warning(CHECK, format!("not checked: {error}"), remedy_of(&error))],
     };
     let listed = page.items.iter().map(|found| {

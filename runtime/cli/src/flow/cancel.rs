@@ -3,6 +3,7 @@
 use super::flow_id;
 use crate::connection::Connection;
 use crate::error::CliError;
+use crate::modes::FlowIds;
 use crate::output;
 use clap::Args;
 use leasehold_client::wire::{CancelFlowQuery, CancelFlowRequest};
@@ -16,8 +17,8 @@ const WAIT_MS: u64 = 60_000;
 /// Cancel a flow.
 #[derive(Args, Debug)]
 pub struct CancelFlowArgs {
-    /// The flow id.
-    pub id: String,
+    #[command(flatten)]
+    ids: FlowIds,
     /// The reason to record for the cancellation.
     #[arg(long, default_value = "")]
     pub reason: String,
@@ -34,7 +35,11 @@ pub struct CancelFlowArgs {
 
 impl CancelFlowArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let (id, server) = (flow_id(&self.id)?, self.connection.server()?);
+        self.ids.each(&self.connection, &|id| Box::pin(self.cancel(id))).await
+    }
+
+    async fn cancel(&self, id: String) -> Result<(), CliError> {
+        let (id, server) = (flow_id(&id)?, self.connection.server()?);
         let query = CancelFlowQuery { wait_ms: self.wait.then_some(WAIT_MS), wait: None };
         let (reason, cancellation_policy) = (self.reason.clone(), Some(self.policy.clone()));
         let request = CancelFlowRequest { reason, cancellation_policy, if_open: true, flow_id: None };

@@ -2,12 +2,13 @@
 
 use crate::connection::Connection;
 use crate::error::CliError;
-use crate::list::{PAGE_MAX, Which, parse_partition, partition};
-use crate::server::Server;
+use crate::modes::{List, Modes, Output};
+use crate::server::{PAGE_MAX, Server};
 use crate::table::Table;
 use crate::{output, time};
 use clap::Args;
 use leasehold_contract::{FlowStatus, Flows, Operator, RecentFlow};
+use leasehold_core::partition::{Partition, PartitionFamily};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 
@@ -16,21 +17,42 @@ use std::cmp::Reverse;
 pub struct ListFlowsArgs {
     /// The number of the partition to list, or `all`.
     #[arg(long, default_value = "all", value_parser = parse_partition)]
-    pub partition: Which,
+    partition: Which,
     /// The maximum number of flows to list.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub limit: u32,
+    #[command(flatten)]
+    output: Output,
     /// The server.
     #[command(flatten)]
     pub connection: Connection,
 }
 
+/// Which partitions are listed.
+#[derive(Clone, Copy, Debug)]
+enum Which {
+    All,
+    One(Partition),
+}
+
+fn parse_partition(text: &str) -> Result<Which, &'static str> {
+    if text == "all" {
+        return Ok(Which::All);
+    }
+    let index = text.parse().map_err(|_| "expected a partition number or `all`")?;
+    Ok(Which::One(Partition { family: PartitionFamily::Flow, index }))
+}
+
 impl ListFlowsArgs {
+    pub(crate) fn modes(&self) -> Modes {
+        Modes { pace: None, listing: self.output.of(List { items: "flows", ..List::by("flow_id") }) }
+    }
+
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let (server, limit) = (self.connection.server()?, self.limit as usize);
         let (flows, more) = match self.partition {
             Which::All => newest(&server, limit).await?,
-            Which::One(index) => newest_of(&server, index, limit).await?,
+            Which::One(partition) => newest_of(&server, partition, limit).await?,
         };
         if self.connection.json {
             output::json(&json!({"flows": flows.iter().map(entry).collect::<Value>(), "more": more}));
@@ -71,16 +93,9 @@ async fn newest(server: &Server, limit: usize) -> Result<(Vec<RecentFlow>, bool)
 }
 
 /// Reads all of one partition, because the server lists a partition by id.
-async fn newest_of(server: &Server, index: u16, limit: usize) -> Result<(Vec<RecentFlow>, bool), CliError> {
-    let (mut all, mut cursor) = (Vec::new(), None);
-    loop {
-        let page = server.ask(server.engine.list_flows(partition(index), cursor, PAGE_MAX)).await?;
-        all.extend(page.flows);
-        cursor = page.next_cursor;
-        if cursor.is_none() {
-            break;
-        }
-    }
+async fn newest_of(server: &Server, partition: Partition, limit: usize) -> Result<(Vec<RecentFlow>, bool), CliError> {
+    let read = |cursor| server.engine.list_flows(partition, cursor, PAGE_MAX);
+    let mut all = server.pages(read, |page| (page.flows, page.next_cursor)).await?;
     all.sort_by_key(|flow| Reverse(flow.created_at));
     let mut flows = Vec::new();
     for listed in all.iter().take(limit) {

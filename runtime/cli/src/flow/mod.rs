@@ -17,6 +17,7 @@ pub(crate) use lenient::compact;
 
 use crate::connection::Connection;
 use crate::error::CliError;
+use crate::modes::Modes;
 use clap::{Args, Subcommand};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::FlowId;
@@ -59,6 +60,14 @@ impl FlowArgs {
             FlowCommand::List(args) => &mut args.connection,
             FlowCommand::Cancel(args) => &mut args.connection,
             FlowCommand::Step(step) => step.connection(),
+        }
+    }
+
+    pub(crate) fn modes(&self) -> Modes {
+        match &self.command {
+            FlowCommand::Show(args) => args.modes(),
+            FlowCommand::List(args) => args.modes(),
+            _ => Modes::default(),
         }
     }
 

@@ -3,6 +3,7 @@
 use super::{flow_id, wait};
 use crate::connection::Connection;
 use crate::error::CliError;
+use crate::modes::FlowIds;
 use crate::reconnect::Reconnect;
 use crate::server::Server;
 use crate::{output, replay};
@@ -15,8 +16,8 @@ use serde_json::json;
 /// Rerun a flow's failed members, and the members that were skipped because of them.
 #[derive(Args, Debug)]
 pub struct ReplayFlowArgs {
-    /// The flow id.
-    id: String,
+    #[command(flatten)]
+    ids: FlowIds,
     /// Replay from this member instead of the failed ones, even if it has completed.
     #[arg(long, value_name = "NAME")]
     from: Option<String>,
@@ -56,7 +57,11 @@ async fn find_member(server: &Server, flow_id: FlowId, name: &str) -> Result<Opt
 
 impl ReplayFlowArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let (id, server) = (flow_id(&self.id)?, self.connection.server()?);
+        self.ids.each(&self.connection, &|id| Box::pin(self.replay(id))).await
+    }
+
+    async fn replay(&self, id: String) -> Result<(), CliError> {
+        let (id, server) = (flow_id(&id)?, self.connection.server()?);
         let (from, reason) = (self.from.clone(), self.reason.clone());
         let mut if_replays = self.if_replays;
         if let Some(name) = &from

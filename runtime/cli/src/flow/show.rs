@@ -6,8 +6,8 @@
 use super::flow_id;
 use crate::connection::Connection;
 use crate::error::CliError;
-use crate::list::PAGE_MAX;
-use crate::server::Server;
+use crate::modes::{List, Modes, Output, Pace, Repeat};
+use crate::server::{PAGE_MAX, Server};
 use crate::{output, time};
 use clap::Args;
 use leasehold_client::wire::{DescribeFlowAnswer, MemberView};
@@ -29,12 +29,23 @@ const REASON_CHARS: usize = 200;
 pub struct ShowFlowArgs {
     /// The flow id.
     pub id: String,
+    #[command(flatten)]
+    repeat: Repeat,
+    #[command(flatten)]
+    output: Output,
     /// The server.
     #[command(flatten)]
     pub connection: Connection,
 }
 
 impl ShowFlowArgs {
+    pub(crate) fn modes(&self) -> Modes {
+        Modes {
+            pace: self.repeat.at(Pace::Fast),
+            listing: self.output.of(List { items: "members", ..List::by("execution_id") }),
+        }
+    }
+
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let (id, server) = (flow_id(&self.id)?, self.connection.server()?);
         let flow = server.ask(server.routes().describe_flow(&id)).await?;
@@ -53,15 +64,8 @@ impl ShowFlowArgs {
 
 /// All members, page by page.
 pub(super) async fn members(server: &Server, id: FlowId) -> Result<Vec<MemberView>, CliError> {
-    let (mut members, mut cursor) = (Vec::new(), None);
-    loop {
-        let page = server.ask(server.engine.list_member_statuses(id, cursor, PAGE_MAX)).await?;
-        members.extend(page.members.into_iter().map(MemberView::from));
-        cursor = page.next_cursor;
-        if cursor.is_none() {
-            return Ok(members);
-        }
-    }
+    let read = |cursor| server.engine.list_member_statuses(id, cursor, PAGE_MAX);
+    server.pages(read, |page| (page.members.into_iter().map(MemberView::from).collect(), page.next_cursor)).await
 }
 
 fn heading(flow: &DescribeFlowAnswer) -> String {

@@ -32,7 +32,6 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("doctor", &["leasehold doctor", "leasehold doctor --deep"]),
     ("findings", &["leasehold findings", "leasehold findings --namespace shop --json"]),
     ("errors", &["leasehold errors", "leasehold errors --since 12h --lane mail"]),
-    ("open", &["leasehold open", "leasehold open $ID"]),
     ("stats", &["leasehold stats --watch", "leasehold stats --lane nightly --json"]),
     ("cancel", &["leasehold cancel $ID --reason 'sent by mistake'", "leasehold cancel --stdin"]),
     ("replay", &["leasehold replay $ID --reason 'the mail server is back'", "leasehold replay $ID --from ship"]),

@@ -1,8 +1,8 @@
 //! Parses each `leasehold` command of the README and the manual.
 
-use crate::Program;
-use clap::FromArgMatches;
+use crate::Cli;
 use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -57,13 +57,8 @@ fn words(script: &str, sample: &str) -> Vec<OsString> {
 
 fn refusal(program: &mut clap::Command, script: &str) -> Option<clap::Error> {
     let parse = |sample: &&str| {
-        let words = words(script, sample);
-        let matches = if words.iter().any(|word| word == "--stdin") {
-            crate::modes::each::prepared(crate::arguments::program(), &words).try_get_matches_from(words)
-        } else {
-            program.try_get_matches_from_mut(words)
-        };
-        matches.and_then(|matches| Program::from_arg_matches(&matches)).err().filter(clap::Error::use_stderr)
+        let matches = program.try_get_matches_from_mut(words(script, sample));
+        matches.and_then(|matches| Cli::from_arg_matches(&matches)).err().filter(clap::Error::use_stderr)
     };
     SAMPLES.iter().map(parse).collect::<Option<Vec<_>>>()?.into_iter().next()
 }
@@ -94,7 +89,7 @@ fn faults(program: &mut clap::Command, page: &str) -> Vec<String> {
 
 #[test]
 fn every_command_of_the_manual_parses() {
-    let (root, mut program) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), crate::arguments::program());
+    let (root, mut program) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), Cli::command());
     let mut found = Vec::new();
     for path in ["README.md", "docs"].into_iter().flat_map(|name| pages(root.join(name))) {
         let page = std::fs::read_to_string(&path).unwrap();
@@ -105,7 +100,7 @@ fn every_command_of_the_manual_parses() {
 
 #[test]
 fn a_wrong_command_is_found_wherever_it_stands() {
-    let mut program = crate::arguments::program();
+    let mut program = Cli::command();
     for page in [
         "\n```sh\nleasehold wait $(leasehold submit 'a b' \\\n --wrong)\n```",
         "\n```console\n$ A=1 leasehold wait | cat\nleasehold prints this\n```",

@@ -9,12 +9,8 @@ mod examples;
 #[cfg(test)]
 mod manual;
 
-use crate::fields::arguments;
-use clap::builder::StyledStr;
-use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Command, Error};
+use clap::Command;
 use examples::EXAMPLES;
-use leasehold_contract::FindExecutions;
 use leasehold_operations::{Tier, named};
 use std::ffi::OsString;
 
@@ -23,30 +19,8 @@ const EVERYDAY: [&str; 12] = [
     "demo", "dev", "serve", "submit", "wait", "inspect", "search", "explain", "doctor", "findings", "cancel", "replay",
 ];
 
-/// The commands that few users need, or that a listed command covers. A guide or `explain` must not name them.
-const UNLISTED: &[&str] = &[
-    // `inspect` and `tail --execution` cover these.
-    "policy",
-    "history",
-    // `search` covers these.
-    "list",
-    "suspended",
-    // `stats` and `errors` cover these.
-    "kinds",
-    "throughput",
-    // `tail`, `cluster`, `bulk` and the dashboard cover these.
-    "stream",
-    "nodes",
-    "priority",
-    "open",
-    // The SDKs and the server normally do these.
-    "worker",
-    "signal",
-    "waitpoint-token",
-    "close-waitpoint",
-    "keys",
-    "seed-key",
-];
+/// The commands for what the SDKs and the server normally do. A guide or `explain` must not name them.
+const UNLISTED: [&str; 6] = ["worker", "signal", "waitpoint-token", "close-waitpoint", "keys", "seed-key"];
 
 /// A list of commands. Pages show them in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,7 +55,7 @@ impl Group {
             _ if words.contains(' ') => Self::Further,
             _ if ["api-key", "audit", "read-token", "whoami"].contains(&words) => Self::Access,
             _ if ["completions", "man", "profile"].contains(&words) => Self::Shell,
-            _ if ["nodes", "supervision"].contains(&words) => Self::Operating,
+            _ if words == "supervision" => Self::Operating,
             Some((_, "suspension")) => Self::Waits,
             Some((_, "budgets" | "quotas")) => Self::Limits,
             Some((_, "retention" | "workers")) | None => Self::Operating,
@@ -209,23 +183,10 @@ fn is_listed(words: &str) -> bool {
     !UNLISTED.contains(&words) && Group::of(words) != Group::Manual
 }
 
-/// Names `search` where `list` was given one of its filters. `word` is the first argument of the program.
-pub(crate) fn with_remedy(mut error: Error, word: Option<&str>) -> Error {
-    if let (ErrorKind::UnknownArgument, Some("list")) = (error.kind(), word)
-        && let Some(ContextValue::String(given)) = error.get(ContextKind::InvalidArg)
-        && arguments::<FindExecutions>(&[]).iter().any(|filter| filter.get_long() == given.strip_prefix("--"))
-    {
-        let tip = StyledStr::from(format!("`list` has no filters; use `leasehold search {given} …`"));
-        error.remove(ContextKind::SuggestedArg);
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip]));
-    }
-    error
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Program;
+    use crate::Cli;
     use clap::{CommandFactory, FromArgMatches};
 
     /// Returns every command that a page lists, with its words.
@@ -248,22 +209,21 @@ mod tests {
 
     #[test]
     fn every_example_parses_and_stands_on_the_page_of_its_command() {
-        let program = arranged(crate::arguments::program(), Listed::All);
+        let program = arranged(Cli::command(), Listed::All);
         for (words, lines) in EXAMPLES {
             let mut page = listed(&program, "").into_iter().find(|(own, _)| own == words).expect(words).1.clone();
             for line in *lines {
                 assert!(line.starts_with(&format!("leasehold {words}")), "{line}");
                 assert!(page.render_help().to_string().contains(line), "{line}");
-                let words: Vec<_> = split(line).into_iter().map(Into::into).collect();
-                let matches = crate::modes::each::prepared(program.clone(), &words).try_get_matches_from(words);
-                matches.and_then(|matches| Program::from_arg_matches(&matches)).expect(line);
+                let matches = program.clone().try_get_matches_from(split(line));
+                matches.and_then(|matches| Cli::from_arg_matches(&matches)).expect(line);
             }
         }
     }
 
     #[test]
     fn every_command_has_a_sentence_and_every_daily_one_an_example() {
-        for (words, command) in listed(&Program::command(), "") {
+        for (words, command) in listed(&Cli::command(), "") {
             assert!(command.get_about().is_some_and(|about| about.to_string().contains(' ')), "{words}");
             assert_eq!(Group::of(&words) <= Group::Frequent, rank(&words).is_some(), "{words}");
         }
@@ -271,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_page_lists_the_daily_commands_first_and_no_manual_operation() {
-        let program = arranged(Program::command(), Listed::All);
+        let program = arranged(Cli::command(), Listed::All);
         let flow = program.find_subcommand("flow").unwrap();
         for (command, order, manual) in [
             (&program, ["Everyday", "  submit ", "Operating:", "  cluster "], "expire-suspension"),
@@ -285,7 +245,7 @@ mod tests {
 
     #[test]
     fn every_unlisted_command_exists() {
-        let program = Program::command();
+        let program = Cli::command();
         for word in UNLISTED {
             assert!(program.find_subcommand(word).is_some(), "{word}");
         }

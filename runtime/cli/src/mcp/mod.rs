@@ -9,9 +9,7 @@ mod tools;
 
 use crate::connection::Connection;
 use crate::error::CliError;
-use crate::server::Server;
-use crate::watch::Watch;
-use crate::{ClientCommand, dispatch, output};
+use crate::{ClientCommand, output};
 use clap::Args;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, Implementation, ListToolsResult,
@@ -30,7 +28,6 @@ const INSTRUCTIONS: &str = "These tools give you access to a server running Leas
 
 /// Run a Model Context Protocol (MCP) server for AI assistants.
 #[derive(Args, Debug)]
-#[non_exhaustive]
 pub struct McpArgs {
     /// Also offer the tools that submit, replay and cancel executions. Your API key must allow these operations too.
     #[arg(long)]
@@ -42,12 +39,12 @@ pub struct McpArgs {
 impl McpArgs {
     /// Serves until the standard input ends.
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let handler = Handler {
-            server: self.connection.server()?.watched(Watch::silent()),
-            token: self.connection.token.clone(),
-            tools: Tool::all(),
-            allows_changes: self.allow_changes,
-        };
+        let mut connection = self.connection.clone();
+        connection.json = true;
+        // The copies for the tools then share one server.
+        connection.server()?;
+
+        let handler = Handler { connection, tools: Tool::all(), allows_changes: self.allow_changes };
         let streams = (stream(std::io::stdin().as_fd())?, stream(std::io::stdout().as_fd())?);
         match Box::pin(rmcp::serve_server(handler, streams)).await {
             Ok(service) => match service.waiting().await {
@@ -69,8 +66,7 @@ fn failed(cause: impl std::fmt::Display) -> CliError {
 }
 
 struct Handler {
-    server: Server,
-    token: Option<String>,
+    connection: Connection,
     tools: Vec<Tool>,
     allows_changes: bool,
 }
@@ -114,13 +110,17 @@ impl ServerHandler for Handler {
                     "this tool is disabled; the user can enable it with `leasehold mcp --allow-changes`".to_owned(),
                 ));
             }
-            match &mut tool.command(request.arguments.unwrap_or_default())? {
-                ClientCommand::Inspect(args) => inspect::show(&self.server, &args.id).await,
-                other => Box::pin(dispatch(other)).await,
+            let mut command = tool.command(request.arguments.unwrap_or_default())?;
+            command.connection().clone_from(&self.connection);
+            match &mut command {
+                ClientCommand::Inspect(args) => {
+                    inspect::show(&self.connection.server()?, args.ids.id.as_deref().unwrap_or_default()).await
+                }
+                other => other.dispatch().await,
             }
         };
-        let (lines, ended) = output::collected(Box::pin(self.server.clone().shared(Box::pin(work)))).await;
-        let error = ended.err().map(|error| error.about_token(self.token.as_deref()).to_string());
+        let (lines, ended) = output::collected(Box::pin(work)).await;
+        let error = ended.err().map(|error| error.about_token(self.connection.token.as_deref()).to_string());
         let content = vec![ContentBlock::text(answer::text(lines, error.as_deref()))];
         Ok(if error.is_some() { CallToolResult::error(content) } else { CallToolResult::success(content) }.into())
     }

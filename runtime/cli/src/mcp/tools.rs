@@ -1,10 +1,8 @@
 //! The tools: their subcommands, their schemas, and the reading of their arguments.
 
 use crate::error::{CliError, invalid};
-use crate::invocation::mut_leaves;
 use crate::profile::choice::is_read;
 use crate::{Cli, ClientCommand, output};
-use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches};
 use rmcp::model::{JsonObject, ToolAnnotations};
 use serde_json::{Value, json};
@@ -46,8 +44,7 @@ pub(super) struct Tool {
 
 impl Tool {
     pub fn all() -> Vec<Self> {
-        // The variables have chosen the server already.
-        let program = mut_leaves(Cli::command(), "", &|leaf, _| leaf.mut_args(|arg| arg.env(None)));
+        let program = Cli::command();
         TOOLS.iter().map(|(name, words, arguments)| Self::new(&program, name, words, arguments)).collect()
     }
 
@@ -74,7 +71,7 @@ impl Tool {
 
     pub fn describe(&self) -> rmcp::model::Tool {
         let properties = self.arguments.iter().map(|(name, arg)| ((*name).to_owned(), schema(name, arg)));
-        let required = self.arguments.iter().filter(|(_, arg)| arg.is_required_set()).map(|(name, _)| *name);
+        let required = self.arguments.iter().filter(|(_, arg)| is_required(arg)).map(|(name, _)| *name);
         let input = rmcp::model::object(json!({
             "type": "object",
             "properties": properties.collect::<JsonObject>(),
@@ -95,21 +92,17 @@ impl Tool {
             )
         };
         let matches = self.parser.clone().try_get_matches_from(self.line(given)?).map_err(refuse)?;
-        let mut command = ClientCommand::from_arg_matches(&matches).map_err(refuse)?;
-        if let (ClientCommand::Submit(args), Some((_, leaf))) = (&mut command, matches.subcommand()) {
-            args.note_typed(&|id| leaf.value_source(id) == Some(ValueSource::CommandLine));
-        }
-        Ok(command)
+        ClientCommand::from_arg_matches(&matches).map_err(refuse)
     }
 
     /// Spells a call as a command line. Each value follows `=` or `--`, so none can become an option.
     fn line(&self, mut given: JsonObject) -> Result<Vec<String>, CliError> {
-        let mut options: Vec<_> = self.words.split(' ').chain(["--json"]).map(str::to_owned).collect();
+        let mut options: Vec<_> = self.words.split(' ').map(str::to_owned).collect();
         let mut positionals = vec!["--".to_owned()];
         for (name, arg) in &self.arguments {
             let values = match given.remove(*name).unwrap_or_default() {
                 Value::Null if *name == "limit" => vec![LIMIT.into()],
-                Value::Null if arg.is_required_set() => return Err(invalid(name, "this argument is required")),
+                Value::Null if is_required(arg) => return Err(invalid(name, "this argument is required")),
                 Value::Null => Vec::new(),
                 Value::Array(items) if matches!(arg.get_action(), ArgAction::Append) => items,
                 Value::Array(_) | Value::Object(_) if *name != "payload" => {
@@ -144,6 +137,11 @@ fn name_of(arg: &Arg) -> String {
 
 fn value_name(arg: &Arg) -> &str {
     arg.get_value_names().and_then(<[_]>::first).map_or("", clap::builder::Str::as_str)
+}
+
+/// A command may take its ids from `--stdin` instead, but a tool cannot.
+fn is_required(arg: &Arg) -> bool {
+    arg.is_required_set() || name_of(arg) == "id"
 }
 
 fn is_flag(arg: &Arg) -> bool {

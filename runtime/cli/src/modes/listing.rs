@@ -1,90 +1,86 @@
 //! `--output`: prints the items of a list as ids or as lines of JSON.
 
 use crate::error::CliError;
-use crate::invocation::Invocation;
 use crate::output::{self, Line};
 use crate::refusal::ClientError;
-use crate::render;
-use clap::Arg;
+use crate::{ClientCommand, render};
+use clap::{Args, ValueEnum};
 use leasehold_core::ids::ExecutionId;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
-const OUTPUT: &str = "output";
+#[derive(Args, Clone, Copy, Debug)]
+#[group(skip)]
+pub(crate) struct Output {
+    /// The output format: a table, one JSON document, one line of JSON per item, or only the ids.
+    #[arg(long, short, value_name = "FORMAT", ignore_case = true, conflicts_with = "json")]
+    output: Option<Format>,
+}
 
-/// A command that prints a list.
-#[derive(Debug)]
-struct List {
-    words: &'static str,
-    /// The field of its JSON that holds the items.
-    items: &'static str,
+impl Output {
+    /// Returns the way to print a list if `--output` is given.
+    pub fn of(self, list: List) -> Option<Listing> {
+        self.output.map(|format| Listing { list, format })
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Format {
+    Text,
+    Json,
+    Jsonl,
+    Ids,
+}
+
+/// Where the JSON of a command has its list.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct List {
+    /// The field that holds the items.
+    pub items: &'static str,
     /// The field of an item that other commands take.
-    id: &'static str,
+    pub id: &'static str,
+    /// The option that continues the list.
+    pub option: &'static str,
 }
 
-const fn list(words: &'static str, items: &'static str, id: &'static str) -> List {
-    List { words, items, id }
+impl List {
+    /// Returns the usual list, whose items have this id.
+    pub const fn by(id: &'static str) -> Self {
+        Self { items: "items", id, option: "cursor" }
+    }
 }
 
-const LISTS: &[List] = &[
-    list("search", "items", "execution_id"),
-    list("list", "executions", "execution_id"),
-    list("approvals", "items", "execution_id"),
-    list("suspended", "entries", "execution_id"),
-    list("steps", "items", "seq"),
-    list("history", "items", "id"),
-    list("stats", "items", "lane_id"),
-    list("throughput", "items", "lane_id"),
-    list("errors", "items", "id"),
-    list("workers", "items", "worker_instance_id"),
-    list("nodes", "items", "node_id"),
-    list("supervision", "items", "kind"),
-    list("audit", "items", "audit_id"),
-    list("flow show", "members", "execution_id"),
-    list("flow list", "flows", "flow_id"),
-    list("bulk list", "items", "bulk_id"),
-    list("schedule list", "items", "name"),
-    list("budget list", "items", "budget_id"),
-    list("quota list", "items", "quota_policy_id"),
-    list("quota key list", "items", "key"),
-    list("api-key list", "items", "name"),
-];
-
-fn find(words: &str) -> Option<&'static List> {
-    LISTS.iter().find(|list| list.words == words)
+/// A list in the format that was asked for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Listing {
+    list: List,
+    format: Format,
 }
 
-pub(super) fn option(words: &str) -> Option<Arg> {
-    let help = "The output format: a table, one JSON document, one line of JSON per item, or only the ids";
-    let option = Arg::new(OUTPUT).long(OUTPUT).short('o').value_name("FORMAT").conflicts_with("json").help(help);
-    find(words).map(|_| option.value_parser(["text", "json", "jsonl", "ids"]).ignore_case(true))
-}
+/// Runs a command once. For a format with one line for each item, it runs with `--json` and its output is split.
+pub(super) async fn run(command: &mut ClientCommand, listing: Option<Listing>) -> Result<(), CliError> {
+    let Some(listing) = listing.filter(|listing| matches!(listing.format, Format::Jsonl | Format::Ids)) else {
+        return command.dispatch().await;
+    };
 
-fn format(invocation: &Invocation) -> Option<String> {
-    find(&invocation.words).and(invocation.text(OUTPUT)).map(|format| format.to_lowercase())
-}
+    let as_json = std::mem::replace(&mut command.connection().json, true);
+    let (lines, ended) = output::collected(command.dispatch()).await;
+    command.connection().json = as_json;
 
-/// Returns true if a program reads the output, and so the errors.
-pub(super) fn is_json(invocation: &Invocation) -> bool {
-    format(invocation).is_some_and(|format| format.starts_with("json"))
-}
-
-/// A list with one line for each item.
-#[derive(Debug)]
-pub(super) struct Listing {
-    list: &'static List,
-    is_of_ids: bool,
+    let lines = if ended.is_ok() { listing.reshape(lines)? } else { lines };
+    lines.iter().for_each(Line::write);
+    ended
 }
 
 impl Listing {
-    pub fn of(invocation: &Invocation) -> Option<Self> {
-        let format = format(invocation).filter(|format| ["ids", "jsonl"].contains(&format.as_str()))?;
-        Some(Self { list: find(&invocation.words)?, is_of_ids: format == "ids" })
+    /// Returns true if a program reads the output, and so the errors.
+    pub const fn is_json(self) -> bool {
+        matches!(self.format, Format::Json | Format::Jsonl)
     }
 
     /// Turns the output of `--json` into lines.
-    pub fn reshape(&self, lines: Vec<Line>) -> Result<Vec<Line>, CliError> {
+    fn reshape(&self, lines: Vec<Line>) -> Result<Vec<Line>, CliError> {
         let mut shaped = Vec::new();
         for line in lines {
             match line {
@@ -102,13 +98,15 @@ impl Listing {
         let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(answer)?;
         let field = |name| fields.get(name).map_or("null", |raw| raw.get());
         for item in serde_json::from_str::<Vec<&RawValue>>(field(self.list.items))? {
-            // JSON has line breaks only between its tokens.
-            lines.push(Line::Data(if self.is_of_ids { self.id(item)? } else { item.get().replace(['\n', '\r'], " ") }));
+            lines.push(Line::Data(match self.format {
+                Format::Ids => self.id(item)?,
+                // JSON has line breaks only between its tokens.
+                _ => item.get().replace(['\n', '\r'], " "),
+            }));
         }
-        let next: Value =
-            serde_json::from_str(field(if fields.contains_key("next") { "next" } else { "next_cursor" }))?;
-        let option = if self.list.words == "steps" { "after" } else { "cursor" };
-        let rest = match render::continuation(option, &output::plain(&next)) {
+
+        let next: Value = serde_json::from_str(field("next"))?;
+        let rest = match render::continuation(self.list.option, &output::plain(&next)) {
             Some(way) => Some(format!("the list is incomplete; raise --limit, or {way}")),
             None if field("more") == "true" => Some("the list is incomplete; raise --limit".to_owned()),
             None => {
@@ -132,20 +130,27 @@ impl Listing {
 mod tests {
     use super::*;
 
-    fn shaped(words: &str, is_of_ids: bool, answer: &str) -> Vec<Line> {
-        Listing { list: find(words).unwrap(), is_of_ids }.reshape(vec![Line::Data(answer.to_owned())]).unwrap()
+    fn shaped(list: List, format: Format, answer: &str) -> Vec<Line> {
+        Listing { list, format }.reshape(vec![Line::Data(answer.to_owned())]).unwrap()
     }
 
     #[test]
     fn an_item_keeps_its_digits_on_one_line_and_a_cut_list_says_so() {
+        let steps = List { option: "after", ..List::by("seq") };
         let answer = "{\"items\": [{\"seq\": 1,\n\"value\": 1e999}], \"next\": 1}";
         let rest = || Line::Note("the list is incomplete; raise --limit, or continue with --after=1".to_owned());
-        assert_eq!(shaped("steps", false, answer), [Line::Data(r#"{"seq": 1, "value": 1e999}"#.to_owned()), rest()]);
-        assert_eq!(shaped("steps", true, answer), [Line::Data("1".to_owned()), rest()]);
+        assert_eq!(
+            shaped(steps, Format::Jsonl, answer),
+            [Line::Data(r#"{"seq": 1, "value": 1e999}"#.to_owned()), rest()]
+        );
+        assert_eq!(shaped(steps, Format::Ids, answer), [Line::Data("1".to_owned()), rest()]);
     }
 
     #[test]
     fn an_id_stays_on_its_line() {
-        assert_eq!(shaped("quota key list", true, r#"{"items": [{"key": "a\nb"}]}"#), [Line::Data(r"a\nb".to_owned())]);
+        assert_eq!(
+            shaped(List::by("key"), Format::Ids, r#"{"items": [{"key": "a\nb"}]}"#),
+            [Line::Data(r"a\nb".to_owned())]
+        );
     }
 }

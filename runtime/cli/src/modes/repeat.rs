@@ -1,54 +1,50 @@
 //! `--watch`: repeats a command until it is interrupted.
 
-use super::ModalCommand;
+use super::listing::{self, Listing};
 use crate::error::CliError;
-use crate::invocation::Invocation;
 use crate::output::{self, Line};
-use crate::{reconnect, time};
-use clap::{Arg, ArgAction};
+use crate::{ClientCommand, reconnect, time};
+use clap::Args;
 use std::io::{IsTerminal, stdout};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const WATCH: &str = "watch";
-
 const CLEAR: &str = "\x1b[H\x1b[2J";
-
-/// The seconds between two rounds of each command. The slower ones read every partition.
-const PACES: [(&str, u64); 8] = [
-    ("stats", 2),
-    ("search", 2),
-    ("inspect", 2),
-    ("errors", 2),
-    ("throughput", 2),
-    ("flow show", 2),
-    ("approvals", 10),
-    ("workers", 10),
-];
 
 /// A pause is at least this many times as long as the round before it.
 const REST: u32 = 4;
 
-fn seconds(words: &str) -> Option<u64> {
-    PACES.iter().find_map(|(own, seconds)| (*own == words).then_some(*seconds))
+/// The seconds between two rounds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Pace {
+    Fast = 2,
+    /// For a command that reads every partition.
+    Slow = 10,
 }
 
-pub(super) fn option(words: &str) -> Option<Arg> {
-    let help = format!("Refresh the output every {} seconds, until you press Ctrl-C", seconds(words)?);
-    Some(Arg::new(WATCH).long(WATCH).action(ArgAction::SetTrue).help(help))
+#[derive(Args, Clone, Copy, Debug)]
+#[group(skip)]
+pub(crate) struct Repeat {
+    /// Refresh the output every few seconds, until you press Ctrl-C.
+    #[arg(long)]
+    watch: bool,
 }
 
-pub(super) fn pace(invocation: &Invocation) -> Option<Duration> {
-    seconds(&invocation.words).filter(|_| invocation.is_set(WATCH)).map(Duration::from_secs)
+impl Repeat {
+    /// Returns the pace if `--watch` is given.
+    pub fn at(self, pace: Pace) -> Option<Pace> {
+        self.watch.then_some(pace)
+    }
 }
 
 /// Outlasts an outage once the server has answered. The last output then stays.
-pub(super) async fn run(command: &mut ModalCommand, pace: Duration) -> Result<(), CliError> {
+pub(super) async fn run(command: &mut ClientCommand, listing: Option<Listing>, pace: Pace) -> Result<(), CliError> {
+    let pace = Duration::from_secs(pace as u64);
     let as_json = command.connection().json;
     let (mut has_answered, mut is_away) = (false, false);
     loop {
         let began = Instant::now();
-        match command.once().await {
+        match output::collected(Box::pin(listing::run(command, listing))).await {
             (lines, Ok(())) => {
                 if !as_json && stdout().is_terminal() {
                     output::data(&format!("{CLEAR}Every {} s, until Ctrl-C\n", pace.as_secs()));

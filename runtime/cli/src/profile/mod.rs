@@ -8,6 +8,7 @@ pub(crate) use file::folder;
 use crate::error::{CliError, invalid};
 use crate::server::Server;
 use crate::table::Table;
+use crate::variables::variable;
 use crate::{codec, output};
 use clap::{Args, Subcommand};
 use file::{Profile, Profiles};
@@ -113,12 +114,9 @@ impl ProfileArgs {
                     all.current.clone_from(name);
                     Ok(())
                 })?;
-                let is_set = |variable: &&str| std::env::var(variable).is_ok_and(|text| !text.trim().is_empty());
                 let variables = ["LEASEHOLD_URL", "LEASEHOLD_PROFILE", "LEASEHOLD_CONFIG"];
-                if let Some(variable) = variables.into_iter().find(is_set) {
-                    output::note(&format!(
-                        "warning: {variable} is set in this shell, and overrides the default profile"
-                    ));
+                if let Some(name) = variables.into_iter().find(|name| variable(name).is_some()) {
+                    output::warn(&format!("{name} is set in this shell, and overrides the default profile"));
                 }
                 Ok(())
             }

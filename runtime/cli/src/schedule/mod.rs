@@ -7,6 +7,7 @@ mod show;
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
 use crate::fields::When;
+use crate::modes::{List, Modes, Output};
 use crate::server::Server;
 use crate::{output, render};
 use clap::{Args, Subcommand};
@@ -47,6 +48,8 @@ enum Verb {
         /// The maximum number of schedules to list, from 1 to 1,000.
         #[arg(long)]
         limit: Option<u32>,
+        #[command(flatten)]
+        output: Output,
         #[command(flatten)]
         scope: Scope,
     },
@@ -143,6 +146,11 @@ impl ScheduleArgs {
         }
     }
 
+    pub(crate) fn modes(&self) -> Modes {
+        let Verb::List { output, .. } = &self.verb else { return Modes::default() };
+        Modes { pace: None, listing: output.of(List::by("name")) }
+    }
+
     pub(crate) async fn run(&mut self) -> Result<(), CliError> {
         let (server, as_json) = (self.connection().server()?, self.connection().json);
         let engine = &server.engine;
@@ -160,7 +168,7 @@ impl ScheduleArgs {
                 args.again = *again;
                 return backfill(&server, named, args).await;
             }
-            Verb::List { owner, cursor, limit, scope } => {
+            Verb::List { owner, cursor, limit, scope, .. } => {
                 let mut args = ListSchedules::default();
                 (args.namespace, args.owner) = (scope.namespace.clone(), owner.clone());
                 (args.cursor, args.limit) = (cursor.clone(), *limit);

@@ -1,6 +1,7 @@
 //! `leasehold schedule set`: builds a definition from options.
 
 use super::{Named, file};
+use crate::connection::Connection;
 use crate::error::CliError;
 use crate::fields::When;
 use crate::server::Server;
@@ -100,8 +101,7 @@ impl Definition {
         (args.overlap, args.replace_unclaimed, args.catch_up) = (self.overlap, self.replace_unclaimed, self.catch_up);
         (args.catch_up_window_ms, args.jitter_ms) = (self.catch_up_window, self.jitter.unwrap_or(0));
         args.flow = self.flow.as_deref().map(|path| file::read(path, "`flow_kind` and `members`")).transpose()?;
-        args.execution =
-            self.kind.as_deref().map(|kind| self.execution(kind, named.scope.connection.json)).transpose()?;
+        args.execution = self.kind.as_deref().map(|kind| self.execution(kind, &named.scope.connection)).transpose()?;
         if self.starts_at.is_some() || self.ends_at.is_some() {
             let now = server.now().await?;
             [args.starts_at, args.ends_at] =
@@ -110,13 +110,13 @@ impl Definition {
         Ok(args)
     }
 
-    fn execution(&self, kind: &str, is_quiet: bool) -> Result<ScheduledExecution, CliError> {
+    fn execution(&self, kind: &str, connection: &Connection) -> Result<ScheduledExecution, CliError> {
         let mut execution = ScheduledExecution::new(kind);
-        let bytes = payload::read(self.payload.as_deref(), self.payload_file.as_deref())?;
+        let bytes = payload::read(self.payload.as_deref(), self.payload_file.as_deref(), connection)?;
         // As JSON, `show` can print it.
         execution.payload = leasehold_input::text(&bytes).ok().and_then(|text| serde_json::from_str(&text).ok());
         if execution.payload.is_none() && !bytes.is_empty() {
-            if !is_quiet {
+            if !connection.json {
                 payload::warn_if_malformed(&bytes);
                 payload::warn_if_unquoted(self.payload.as_deref());
             }

@@ -69,7 +69,7 @@ pub(super) fn run_id(execution: Option<ExecutionId>, flow: Option<FlowId>) -> St
 /// Prints the server's warnings.
 pub(super) fn warnings(texts: &[String]) {
     for text in texts {
-        output::note(&output::printable(&format!("warning: {text}")));
+        output::warn(text);
     }
 }
 
@@ -77,7 +77,7 @@ pub(super) fn warnings(texts: &[String]) {
 fn warn(schedule: &ScheduleView) {
     warnings(&schedule.warnings);
     let name = quoted(&schedule.name);
-    let note = |text: String| output::note(&output::printable(&format!("warning: {name} {text}")));
+    let note = |text: String| output::warn(&format!("{name} {text}"));
     if schedule.ahead_at.is_some() {
         let (until, namespace) = (utc(schedule.ahead_at), quoted(schedule.namespace.as_str()));
         note(format!(

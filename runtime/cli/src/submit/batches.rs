@@ -1,7 +1,7 @@
 //! Submits the rows of a checked file in batches. Their idempotency keys make every repeat safe.
 
 use super::earlier::Earlier;
-use super::file::{Checked, Row, RowKey, warn};
+use super::file::{Checked, Row, RowKey};
 use super::{SubmitArgs, policy_text};
 use crate::error::{CliError, invalid};
 use crate::refusal::{ClientError, Refusal};
@@ -57,7 +57,7 @@ struct Counts {
 pub(super) async fn submit(
     args: &SubmitArgs,
     server: &Server,
-    mut file: Checked,
+    file: Checked,
     template: CreateExecutionRequest,
 ) -> Result<(), CliError> {
     let template = with_window(template)?;
@@ -65,7 +65,7 @@ pub(super) async fn submit(
     server.ask(server.routes().capabilities()).await?;
 
     let (rows, as_json) = (file.count, args.connection.json);
-    let mut counts = Counts { warnings: std::mem::take(&mut file.remarks.warnings), ..Counts::default() };
+    let mut counts = Counts::default();
     let earlier = Earlier::of(args, server.urls().min().unwrap_or_default()).filter(|_| rows > 0);
     if let Some(earlier) = &earlier {
         counts.warnings.extend(earlier.compare(args, &file)?);
@@ -97,11 +97,11 @@ pub(super) async fn submit(
     }
 
     for warning in warnings.iter().filter(|_| !as_json) {
-        warn(warning);
+        output::warn(warning);
     }
     let shown = json!({
         "rows": rows, "created": created, "existing": existing, "different": different, "key_prefix": file.prefix,
-        "columns": file.remarks.columns, "warnings": warnings,
+        "columns": file.columns, "warnings": warnings,
     });
     output::outcome(&shown, &[&format!("rows: {rows}, created: {created}, submitted before: {existing}")], as_json);
 

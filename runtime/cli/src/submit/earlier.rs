@@ -5,7 +5,7 @@
 use super::SubmitArgs;
 use super::file::{Checked, digest};
 use crate::error::CliError;
-use crate::{output, profile};
+use crate::profile;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ impl Earlier {
     pub fn of(args: &SubmitArgs, url: &str) -> Option<Self> {
         let file = args.rows.file.as_deref().filter(|_| args.idempotency_key.is_none())?;
         let name = file.file_name().filter(|_| file != Path::new("-") && file.is_file())?.to_string_lossy();
-        let target = digest(&[&*name, url, &args.namespace, &args.kind].join("\0"));
+        let target = digest(&[&*name, url, args.namespace(), &args.kind].join("\0"));
         let folder = profile::folder("XDG_STATE_HOME", ".local/state")?.join("files");
         Some(Self { record: folder.join(format!("{target:032x}")), name: name.into_owned() })
     }
@@ -43,14 +43,11 @@ impl Earlier {
              then would run again",
             self.name
         );
-        let question = output::printable(&format!("{risk}. Submit all {} rows?", file.count));
-        if args.rows.yes || (!args.connection.json && output::is_confirmed(&question)) {
-            return Ok(None);
-        }
-        Err(CliError::Failed(format!(
+        let refusal = format!(
             "nothing was submitted, because {risk}; put only the new rows into a file with another name, or pass \
              --yes to submit all rows; {REMEDY}"
-        )))
+        );
+        args.connection.confirm(&format!("{risk}. Submit all {} rows?", file.count), refusal).map(|()| None)
     }
 
     /// Stores how the rows are keyed now. Returns a warning if that fails.

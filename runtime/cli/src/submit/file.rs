@@ -4,13 +4,12 @@
 //! the original cannot slip in between the check and the submit.
 
 use crate::error::{CliError, invalid};
-use crate::rows::{self, Layout, Remarks, unbuffered};
+use crate::rows::{self, Layout, unbuffered};
 use crate::{output, payload, progress};
 use clap::Args;
 use leasehold_core::command::KIND_BYTES_MAX;
 use leasehold_input::{shown, unknown};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -63,9 +62,6 @@ pub(super) struct FileArgs {
     /// Identical rows become separate executions. If you change the columns, every row is submitted again.
     #[arg(long, conflicts_with = "key_field")]
     key_content: bool,
-    /// Do not ask for confirmation, even if the profile is protected or --file has changed.
-    #[arg(long)]
-    pub yes: bool,
     #[command(flatten)]
     layout: Layout,
 }
@@ -84,7 +80,8 @@ pub(super) struct Checked {
     pub count: u64,
     /// The beginning of each idempotency key.
     pub prefix: String,
-    pub remarks: Remarks,
+    /// The names of the columns of CSV.
+    pub columns: Vec<String>,
     pub key: RowKey,
     rows: io::Lines<BufReader<File>>,
 }
@@ -135,10 +132,6 @@ impl Seen {
     }
 }
 
-pub(super) fn warn(warning: &str) {
-    output::note(&output::printable(&format!("warning: {warning}")));
-}
-
 pub(super) fn digest(text: &str) -> u128 {
     shortened(&Sha256::digest(text))
 }
@@ -148,10 +141,11 @@ fn shortened(digest: &[u8]) -> u128 {
 }
 
 impl FileArgs {
-    /// Reads the whole file, if one is given. `name` is the value of `--idempotency-key`.
-    pub fn check(&self, kind: &str, name: Option<&str>) -> Result<Option<Checked>, CliError> {
+    /// Reads the whole file, if one is given. `name` is the value of `--idempotency-key`, and
+    /// `bytes_max` the limit of a payload.
+    pub fn check(&self, kind: &str, name: Option<&str>, bytes_max: usize) -> Result<Option<Checked>, CliError> {
         match &self.file {
-            Some(path) => self.read(path, kind, name).map(Some),
+            Some(path) => self.read(path, kind, name, bytes_max).map(Some),
             // Clap waives `requires` where the required option conflicts with a given one, such as `--payload`.
             None if self.dry_run || self.key() != RowKey::Number || self.layout != Layout::default() => {
                 Err(invalid("--file", "this option is required with --dry-run and the other file options"))
@@ -165,7 +159,7 @@ impl FileArgs {
         self.key_field.clone().map_or(other, RowKey::Field)
     }
 
-    fn read(&self, path: &Path, kind: &str, name: Option<&str>) -> Result<Checked, CliError> {
+    fn read(&self, path: &Path, kind: &str, name: Option<&str>, bytes_max: usize) -> Result<Checked, CliError> {
         if name.is_some_and(|name| name.trim().is_empty()) {
             return Err(invalid("--idempotency-key", "the key must not be empty"));
         }
@@ -179,7 +173,7 @@ impl FileArgs {
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(unbuffered)?);
         let mut seen = Seen::default();
         let mut digest = Sha256::new();
-        let read = self.layout.read(path, &mut *payload::open(path)?, &mut |row| {
+        let read = self.layout.read(path, &mut *payload::open(path)?, bytes_max, &mut |row| {
             let key = seen.add(row, &by)?;
             if seen.count.is_multiple_of(1000) {
                 progress::show(&format!("checked {} rows", seen.count));
@@ -200,14 +194,14 @@ impl FileArgs {
                 .and_then(|()| writeln!(copy))
                 .map_err(|error| unbuffered(error).to_string())
         });
-        let remarks =
+        let columns =
             read.map_err(|fault| CliError::Failed(format!("nothing was submitted: {}: {fault}", path.display())))?;
 
         copy.rewind().map_err(unbuffered)?;
         let file = copy.into_inner().map_err(|error| unbuffered(error.into_error()))?;
         let digest = shortened(&digest.finalize());
         let prefix = if has_digest { format!("{prefix}:{digest:032x}") } else { prefix };
-        Ok(Checked { count: seen.count, prefix, remarks, key: by, rows: BufReader::new(file).lines() })
+        Ok(Checked { count: seen.count, prefix, columns, key: by, rows: BufReader::new(file).lines() })
     }
 }
 
@@ -216,18 +210,15 @@ impl Checked {
     pub fn keying(&self) -> String {
         match &self.key {
             RowKey::Number => self.prefix.clone(),
-            RowKey::Content => format!("{} by the content of {:?}", self.prefix, self.remarks.columns),
+            RowKey::Content => format!("{} by the content of {:?}", self.prefix, self.columns),
             RowKey::Field(name) => format!("{} by the field {name}", self.prefix),
         }
     }
 
-    /// Shows the names of the columns and the warnings, while there is still time to interrupt.
-    pub fn show_remarks(&mut self) {
-        if !self.remarks.columns.is_empty() {
-            output::note(&output::printable(&format!("columns: {}", self.remarks.columns.join(", "))));
-        }
-        for warning in self.remarks.warnings.drain(..) {
-            warn(&warning);
+    /// Shows the names of the columns, while there is still time to interrupt.
+    pub fn show_columns(&self) {
+        if !self.columns.is_empty() {
+            output::note(&output::printable(&format!("columns: {}", self.columns.join(", "))));
         }
     }
 
@@ -236,11 +227,8 @@ impl Checked {
         self.rows.next().map(|line| Ok(serde_json::from_str(&line?)?)).transpose().map_err(unbuffered)
     }
 
-    /// Prints the payloads as JSON Lines. With `--json` the warnings are not shown yet, and become one note.
+    /// Prints the payloads as JSON Lines.
     pub fn print(mut self) -> Result<(), CliError> {
-        if !self.remarks.warnings.is_empty() {
-            output::note(&json!({"warnings": self.remarks.warnings}).to_string());
-        }
         while let Some(row) = self.row()?.filter(|_| !output::is_closed()) {
             output::data(&row.payload);
         }

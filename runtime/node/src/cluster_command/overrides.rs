@@ -1,7 +1,4 @@
-//! Stores an operator's placement overrides.
-//!
-//! A *drain* moves all partitions off a node, a *hold* suspends rebalancing, and a *pin* assigns a partition to the
-//! node with a given label.
+//! Stores an operator's placement overrides: `leasehold cluster drain`, `hold`, `release`, `move` and `unpin`.
 
 use super::access::{Access, in_time};
 use super::view::{Asking, Member, View, spelled};

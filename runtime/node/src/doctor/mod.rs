@@ -34,9 +34,9 @@ const GIVE_UP_COUNTING_AFTER: Duration = Duration::from_secs(3600);
 /// Checks the configuration and the store, and passes the findings to [`doctor::run`], which checks the server.
 pub async fn run(mut args: DoctorArgs) -> ExitCode {
     let mut findings = Vec::new();
-    match Config::load(args.config.as_deref(), std::env::vars_os()) {
+    match Config::load(args.connection.config.as_deref(), std::env::vars_os()) {
         Ok(config) => {
-            let file = args.config.as_deref().unwrap_or(Path::new(DEFAULT_FILE));
+            let file = args.connection.config.as_deref().unwrap_or(Path::new(DEFAULT_FILE));
             let from = if file.exists() { file.display().to_string() } else { "the defaults".to_owned() };
             findings.push(match edge(&config).and_then(|_| crate::log::filter(&config.log.filter)) {
                 Ok(_) => Finding::ok("config", from),
@@ -50,7 +50,7 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
                 StoreKind::Sqlite | StoreKind::Memory => GIVE_UP_AFTER,
             };
             let mut of_store = within(limit, Box::pin(store(&config, args.keys))).await;
-            if args.url.is_some() && !file.exists() && is_missing_default_store(&config) {
+            if !args.connection.url.is_empty() && !file.exists() && is_missing_default_store(&config) {
                 // The server probably has another store. Failures stay, because its file may have been deleted here.
                 for found in of_store.iter_mut().filter(|found| found.verdict == Verdict::Ok) {
                     *found = Finding::ok("store", "not checked; pass --config with the server's store settings");
@@ -62,8 +62,10 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
 
             // The cluster's checks also call the server, so fill in its address first.
             let (url, token) = config.http.address();
-            args.url = args.url.or(Some(url));
-            args.token = args.token.or(token);
+            if args.connection.url.is_empty() {
+                args.connection.url = url;
+            }
+            args.connection.token = args.connection.token.take().or(token);
             if let Some(listen) = config.cluster.listen {
                 findings.push(cluster::listener(&config.cluster, listen));
                 if store_answers {

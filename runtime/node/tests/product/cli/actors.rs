@@ -98,7 +98,7 @@ async fn a_failed_ordered_task_pauses_its_key_until_it_is_retried_or_skipped() {
     let _worker = worker.on("good", async || ()).start().await.unwrap();
     let bad = server.submit(&["bad", "--ordered-by", "acme", "--policy", r#"{"max_retries": 0}"#]).await;
     let good = server.submit(&["good", "--ordered-by", "acme", "--fair-key", "eu"]).await;
-    assert_eq!(server.json(&["policy", &good]).await["policy"]["fair_key"], "eu");
+    assert_eq!(server.json(&["inspect", &good]).await["terms"]["policy"]["fair_key"], "eu");
     server.run(&["wait", &bad]).await.says(1, "refused");
     assert!(server.run(&["actor", "list", "--stuck"]).await.data.contains("ordered/acme"));
     assert!(server.run(&["actor", "show", "ordered/acme"]).await.data.contains("--retry or --skip"));

@@ -1,7 +1,7 @@
 //! Spending under a lease, and repeats.
 
 use crate::cli::Server;
-use leasehold_cli::http_client::HttpClient;
+use crate::cli::http::HttpClient;
 use serde_json::json;
 
 const BUDGET: &str = "6f1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d";
@@ -86,7 +86,7 @@ async fn limits_are_created_attached_shown_and_found_by_name() {
         assert!(server.run(&["explain", &id]).await.data.contains(&format!("{word} {name} is stopped")));
         assert_eq!(server.json(&["search", &format!("--{word}"), name]).await["items"][0]["kind"], "job");
     }
-    assert_eq!(server.json(&["policy", &id]).await["policy"]["after_failure"]["execution_kind"], "alert");
+    assert_eq!(server.json(&["inspect", &id]).await["terms"]["policy"]["after_failure"]["execution_kind"], "alert");
     server.json(&["stats"]).await;
     assert!(server.run(&["findings"]).await.data.contains("The budget tokens/ann is stopped"));
     server.run(&["find", "ann"]).await.says(1, "KIND:KEY");

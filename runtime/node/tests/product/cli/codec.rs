@@ -161,7 +161,7 @@ async fn values_are_shown_decoded_and_an_unreadable_one_fails_the_command() {
     let shown = desk.say(&format!("submit echo --payload {SECRET} --wait --json")).await.json();
     assert_eq!(shown["result_text"], SECRET);
     let id = shown["id"].as_str().unwrap();
-    for line in ["inspect ID", "steps ID", "wait ID", "tail ID", "stream read ID 0"] {
+    for line in ["inspect ID", "steps ID", "wait ID", "tail ID"] {
         let line = line.replace("ID", id);
         assert!(desk.data(&line).await.contains("secret"), "{line}");
         let sealed = desk.server.run(&line.split(' ').collect::<Vec<_>>()).await;

@@ -6,12 +6,12 @@ use crate::cli::{Server, command, run};
 async fn variables_are_read_as_env_files_leave_them() {
     let (open, guarded) = (Server::start().await, Server::with_token("hunter2").await);
     for (server, token) in [(&open, ""), (&open, "\"\""), (&guarded, "hunter2\r"), (&guarded, "'hunter2'")] {
-        let mut list = command(&["list", "--json"]);
-        list.env("LEASEHOLD_URL", format!("\"{}\"\r", server.url()));
-        list.envs([("LEASEHOLD_TOKEN", token), ("LEASEHOLD_CONFIG", ""), ("LEASEHOLD_CA_FILE", "")]);
-        run(list).await.json();
+        let mut search = command(&["search", "--json"]);
+        search.env("LEASEHOLD_URL", format!("\"{}\"\r", server.url()));
+        search.envs([("LEASEHOLD_TOKEN", token), ("LEASEHOLD_CONFIG", ""), ("LEASEHOLD_CA_FILE", "")]);
+        run(search).await.json();
     }
-    let mut help = command(&["list", "--help"]);
+    let mut help = command(&["search", "--help"]);
     help.env("LEASEHOLD_TOKEN", "'hunter2'");
     assert!(!run(help).await.data.contains("hunter2"));
 }
@@ -27,13 +27,13 @@ async fn address_and_token_come_from_the_configuration() {
         command.current_dir(&dir).env("LEASEHOLD_URL", "");
         run(command)
     };
-    beside(&["list", "--json"]).await.json();
+    beside(&["search", "--json"]).await.json();
     run(command(&["flow", "list", "--json", "--config", file.to_str().unwrap()])).await.json();
-    beside(&["list", "--url", &other.url()]).await.says(1, "pass an API key or the server's token");
+    beside(&["search", "--url", &other.url()]).await.says(1, "pass an API key or the server's token");
 
     std::fs::write(&file, "[http]\nlisten = \n").unwrap();
-    beside(&["list"]).await.says(1, "cluster.toml:2");
-    beside(&["list", "--json", "--url", &other.url(), "--token", "hunter2"]).await.json();
+    beside(&["search"]).await.says(1, "cluster.toml:2");
+    beside(&["search", "--json", "--url", &other.url(), "--token", "hunter2"]).await.json();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,7 +41,7 @@ async fn a_frozen_server_is_announced_and_given_up() {
     let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", frozen.local_addr().unwrap());
     let dir = tempfile::tempdir().unwrap();
-    let runs = [&["list"][..], &["doctor"], &["backup", "copy.db"]].map(|args| {
+    let runs = [&["search"][..], &["doctor"], &["backup", "copy.db"]].map(|args| {
         let mut command = command(args);
         command.args(["--url", &url]).current_dir(&dir);
         run(command)

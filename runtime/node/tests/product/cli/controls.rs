@@ -1,7 +1,7 @@
 //! Holds and lanes.
 
 use crate::cli::Server;
-use leasehold_cli::http_client::HttpClient;
+use crate::cli::http::HttpClient;
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]

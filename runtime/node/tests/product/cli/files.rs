@@ -35,7 +35,7 @@ async fn a_fault_or_a_dry_run_submits_nothing() {
     submit(&server, &format!("--url {dead}"), "{}").await.says(1, "cannot be reached");
     server.run(&["submit", "mail", "--payload", "1", "--dry-run"]).await.says(1, "--file");
     assert_eq!(submit(&server, "--dry-run", "to;n\r\na;01\r\n").await.data, "{\"to\":\"a\",\"n\":\"01\"}\n");
-    submit(&server, "--dry-run --json", "Orders\n\nid,to\n1,a").await.says(0, r#"{"warnings":["line 1: `Orders`"#);
+    submit(&server, "--dry-run --json", "Orders\n\nid,to\n1,a").await.says(1, "line 1: this row may be a title");
     submit(&server, "", "id,to\n").await.says(0, "the file has no rows");
     assert!(server.all().await.is_empty());
 }
@@ -91,8 +91,8 @@ async fn shifted_rows_under_a_name_are_refused_before_any_is_created() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_quoted_line_end_has_no_part_in_the_key() {
     let server = Server::start().await;
-    let released = "file:mail:368d287384ad7998792410de72708910";
-    assert_eq!(submit(&server, "--json", "to\n\"a\nb\"").await.json()["key_prefix"], released);
+    let stored = "file:mail:368d287384ad7998792410de72708910";
+    assert_eq!(submit(&server, "--json", "to\n\"a\nb\"").await.json()["key_prefix"], stored);
     submit(&server, "", "to\r\n\"a\r\nb\"").await.says(1, "differs in payload");
     assert_eq!(count(&server).await, 1);
 }

@@ -22,7 +22,7 @@ async fn every_way_to_save_a_file_is_the_same_flow_with_the_same_numbers() {
     let first = submit(&server, &plain, &["--json"]).await.json()["Submitted"].take();
     assert_eq!(server.json(&["wait", first["members"]["a"].as_str().unwrap()]).await["result_text"], PAYLOAD);
     let edited = format!("\u{feff}// nightly\r\n{}", plain.replace('}', ", /* last */\r\n}"));
-    for bytes in [utf16(&edited), utf16(&plain), edited.into_bytes()] {
+    for bytes in [utf16(&edited), edited.into_bytes()] {
         submit(&server, bytes, &["--flow-id", first["flow_id"].as_str().unwrap()]).await.says(0, "already submitted");
     }
 }

@@ -17,12 +17,8 @@ async fn a_payload_that_is_almost_json_is_sent_with_a_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_filter_of_list_names_search() {
+async fn a_malformed_filter_is_named() {
     let server = Server::start().await;
-    server.run(&["list", "--state", "failed"]).await.says(2, "`leasehold search --state");
-    server.run(&["list", "--limit", "5", "--lane=mail"]).await.says(2, "`leasehold search --lane");
-    let typo = server.run(&["list", "--limt", "5"]).await;
-    assert!(typo.notes.contains("--limit") && !typo.notes.contains("search"), "{typo:?}");
     server.run(&["search", "--flow", "x"]).await.says(1, "flow_id: ");
 }
 
@@ -84,7 +80,7 @@ async fn text_output_has_one_form_of_an_id_and_every_command_accepts_it() {
     let server = Server::start().await;
     let told = server.json(&["submit", "k", "--in", "1h"]).await;
     let id = told["id"].as_str().unwrap();
-    let lines = "inspect ID; explain ID; policy ID; priority ID 7; reschedule ID --in 2h; promote ID; list; search; \
+    let lines = "inspect ID; explain ID; priority ID 7; reschedule ID --in 2h; promote ID; search; \
                  cancel ID; replay ID";
     for line in lines.replace("ID", id).split("; ") {
         let ended = server.run(&line.split(' ').collect::<Vec<_>>()).await;
@@ -92,7 +88,7 @@ async fn text_output_has_one_form_of_an_id_and_every_command_accepts_it() {
         assert!(text.contains(id) && !text.contains("{fp:"), "{line}: {text}");
     }
 
-    let lines = "hold ID; release-hold ID; steps ID; history ID; waitpoints ID; tail --no-follow --execution ID";
+    let lines = "hold ID; release-hold ID; steps ID; waitpoints ID; tail --no-follow --execution ID";
     for line in lines.replace("ID", id).split("; ") {
         server.run(&line.split(' ').collect::<Vec<_>>()).await.says(0, "");
     }

@@ -83,13 +83,7 @@ async fn a_body_over_the_servers_limit_is_told_with_the_limit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bad_cursor_or_partition_is_invalid_input() {
     let server = Server::start().await;
-    let elsewhere = "{fp:9}:00000000-0000-0000-0000-000000000001";
-    for args in [
-        &["list", "--cursor", "x"][..],
-        &["list", "--cursor", elsewhere],
-        &["list", "--partition", "0", "--cursor", elsewhere],
-        &["list", "--partition", "8"],
-    ] {
+    for args in [&["search", "--cursor", "x"][..], &["flow", "list", "--partition", "8"]] {
         let refusal = server.refused(args).await;
         assert_eq!(refusal["code"], "invalid_input", "{args:?}: {refusal}");
     }
@@ -105,8 +99,14 @@ async fn wrong_usage_ends_with_2() {
         &["submit", "mail", "--in", "1m", "--at", "0"],
         &["submit", "mail", "--in", "1m", "--delay-ms", "0"],
         &["reschedule", "x"],
-        &["list", "--partition", "some"],
-        &["list", "--limit", "0"],
+        &["reschedule", "--stdin"],
+        &["cancel"],
+        &["hold"],
+        &["hold", "x", "--stdin"],
+        &["inspect", "--stdin", "--watch"],
+        &["stats", "--json", "-o", "ids"],
+        &["flow", "list", "--partition", "some"],
+        &["flow", "list", "--limit", "0"],
         &["priority", "x", "high"],
         &["submit", "mail", "--payload", "x", "--payload-file", "y"],
     ] {
@@ -118,7 +118,7 @@ async fn wrong_usage_ends_with_2() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_at_the_address_is_told_as_such() {
     let (_port, url) = crate::cli::nobody();
-    let ended = run(command(&["list", "--url", &url])).await;
+    let ended = run(command(&["search", "--url", &url])).await;
     assert_eq!(ended.code, Some(1));
     assert!(ended.notes.contains(&format!("{url} cannot be reached")), "{}", ended.notes);
     let ended = run(command(&["submit", "x", "--payload-file", "/none/at/all", "--url", &url])).await;

@@ -16,6 +16,7 @@ mod flow_files;
 mod flows;
 pub mod front;
 mod hints;
+pub mod http;
 mod inputs;
 mod modes;
 mod mounted;
@@ -201,6 +202,6 @@ impl Server {
 
     /// Every execution there is.
     async fn all(&self) -> Vec<Value> {
-        self.json(&["list", "--limit", "1000"]).await["executions"].as_array().unwrap().clone()
+        self.json(&["search", "--limit", "1000"]).await["items"].as_array().unwrap().clone()
     }
 }

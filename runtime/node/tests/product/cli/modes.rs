@@ -14,7 +14,7 @@ async fn the_ids_of_a_search_feed_other_commands() {
     let ids = server.run(&["search", "--kind", "drop", "-o", "ids"]).await.data;
     assert_eq!(ids.lines().filter(|id| id.starts_with("fp")).count(), 2, "{ids}");
     server.run(&["search", "--limit", "1", "-o", "ids"]).await.says(0, "the list is incomplete");
-    let lines = server.run(&["list", "-o", "jsonl"]).await.data;
+    let lines = server.run(&["search", "-o", "jsonl"]).await.data;
     assert_eq!(
         lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect::<Vec<Value>>(),
         server.all().await
@@ -23,12 +23,12 @@ async fn the_ids_of_a_search_feed_other_commands() {
     let each = |args: &[&str]| server.command(args);
     fed(each(&["cancel", "--stdin"]), format!("{ids}EXECUTION\n").as_bytes()).await.says(1, "line 3 has");
     fed(each(&["cancel", "--stdin"]), b"").await.says(0, "no id");
-    server.run(&["cancel", &kept, "--stdin"]).await.says(2, "unexpected argument");
+    server.run(&["cancel", &kept, "--stdin"]).await.says(2, "cannot be used with");
     assert_eq!(server.state(&first).await, "waiting");
 
     let saved = utf16(&format!("\u{feff}{ids}{ids}").replace('\n', "\r\n"));
-    let raised = fed(each(&["priority", "7", "--stdin", "--json"]), &saved).await;
-    assert_eq!((raised.code, raised.data.matches("\"priority\":7").count()), (Some(0), 2), "{raised:?}");
+    let shown = fed(each(&["inspect", "--stdin", "--json"]), &saved).await;
+    assert_eq!((shown.code, shown.data.lines().count()), (Some(0), 2), "{shown:?}");
     fed(each(&["hold", "--stdin"]), ids.as_bytes()).await.says(0, "");
     assert_eq!(server.run(&["search", "--held", "-o", "ids"]).await.data, ids);
 

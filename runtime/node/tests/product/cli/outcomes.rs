@@ -1,6 +1,6 @@
 //! Tests the effect and output of each subcommand.
 
-use crate::cli::{PARTITIONS, Server, command, run};
+use crate::cli::{Server, command, run};
 use leasehold::Payload;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -117,7 +117,7 @@ async fn a_delayed_submission_rests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_list_goes_on_where_the_page_before_ended() {
+async fn a_search_goes_on_where_the_page_before_ended() {
     let server = Server::start().await;
     let mut submitted = BTreeSet::new();
     for _ in 0..12 {
@@ -126,13 +126,13 @@ async fn a_list_goes_on_where_the_page_before_ended() {
     let mut listed = Vec::new();
     let mut cursor: Option<String> = None;
     loop {
-        let mut args = vec!["list", "--limit", "5"];
+        let mut args = vec!["search", "--limit", "5"];
         args.extend(cursor.as_deref().into_iter().flat_map(|cursor| ["--cursor", cursor]));
         let page = server.json(&args).await;
-        let executions = page["executions"].as_array().unwrap();
+        let executions = page["items"].as_array().unwrap();
         assert!(executions.len() <= 5);
         listed.extend(executions.iter().map(|execution| execution["execution_id"].as_str().unwrap().to_owned()));
-        match page["next_cursor"].as_str() {
+        match page["next"].as_str() {
             Some(next) => cursor = Some(next.to_owned()),
             None => break,
         }
@@ -140,15 +140,7 @@ async fn a_list_goes_on_where_the_page_before_ended() {
     assert_eq!(listed.len(), 12, "each once");
     assert_eq!(listed.iter().cloned().collect::<BTreeSet<_>>(), submitted);
 
-    let mut by_partition = Vec::new();
-    for partition in 0..PARTITIONS {
-        let page = server.json(&["list", "--partition", &partition.to_string()]).await;
-        assert_eq!(page["next_cursor"], json!(null));
-        let executions = page["executions"].as_array().unwrap().clone();
-        by_partition.extend(executions.iter().map(|execution| execution["execution_id"].as_str().unwrap().to_owned()));
-    }
-    assert_eq!(by_partition, listed);
-    let people = server.run(&["list", "--limit", "3"]).await;
+    let people = server.run(&["search", "--limit", "3"]).await;
     assert_eq!(people.data.lines().count(), 4, "{}", people.data);
     assert!(people.notes.contains("--cursor"), "{}", people.notes);
 }
@@ -190,11 +182,11 @@ async fn what_stands_against_it_is_told() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_with_a_token_asks_for_it() {
     let server = Server::with_token("hunter2").await;
-    let ended = server.run(&["list"]).await;
+    let ended = server.run(&["search"]).await;
     assert_eq!(ended.code, Some(1));
     assert!(ended.notes.contains("--token"), "{}", ended.notes);
-    assert_eq!(server.run(&["list", "--token", "hunter2"]).await.code, Some(0));
-    let mut by_variable = command(&["list", "--url", &server.url()]);
+    assert_eq!(server.run(&["search", "--token", "hunter2"]).await.code, Some(0));
+    let mut by_variable = command(&["search", "--url", &server.url()]);
     by_variable.env("LEASEHOLD_TOKEN", "hunter2");
     assert_eq!(run(by_variable).await.code, Some(0));
 }
@@ -237,8 +229,8 @@ async fn output_that_cannot_be_written_changes_the_exit_code_unless_its_reader_l
     let full = || Stdio::from(std::fs::File::options().write(true).open("/dev/full").unwrap());
     for (args, out, code, note) in [
         (&["submit", "mail"][..], full(), 4, "the server has accepted {fp:"),
-        (&["list", "--json"], full(), 4, "cannot be written"),
-        (&["list"], Stdio::from(std::io::pipe().map(|(_, writer)| writer).unwrap()), 0, ""),
+        (&["search", "--json"], full(), 4, "cannot be written"),
+        (&["search"], Stdio::from(std::io::pipe().map(|(_, writer)| writer).unwrap()), 0, ""),
     ] {
         let mut command = command(args);
         command.env("LEASEHOLD_URL", server.url()).stdout(out);

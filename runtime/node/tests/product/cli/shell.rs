@@ -1,6 +1,6 @@
-//! Help, completions, man pages and `open`.
+//! Help, completions and man pages.
 
-use crate::cli::{command, nobody, run};
+use crate::cli::{command, run};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_page_of_help_has_twelve_commands_and_names_the_way_to_the_others() {
@@ -16,7 +16,7 @@ async fn the_first_page_of_help_has_twelve_commands_and_names_the_way_to_the_oth
 #[tokio::test(flavor = "multi_thread")]
 async fn the_full_help_leaves_out_the_lesser_commands_which_keep_their_own_help() {
     let full = run(command(&["--help", "--all"])).await.data;
-    for word in ["policy", "list", "kinds", "seed-key", "expire-suspension"] {
+    for word in ["signal", "seed-key", "expire-suspension"] {
         assert!(!full.contains(&format!("\n  {word} ")), "{word}: {full}");
         assert!(run(command(&[word, "--help"])).await.data.contains(&format!("Usage: leasehold {word}")), "{word}");
     }
@@ -42,20 +42,4 @@ async fn completions_and_man_pages_have_the_shared_options_and_no_secret() {
         assert!(text.contains("stdin") && text.contains("profile") && !text.contains("hunter2"));
     }
     assert!(folder.path().join("leasehold-api-key-create.1").exists());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn open_prints_the_page_even_if_no_browser_starts() {
-    const UUID: &str = "00000000-0000-4000-8000-000000000001";
-    let ((_port, url), folder) = (nobody(), tempfile::tempdir().unwrap());
-    let open = |id: &str| {
-        let mut command = command(&["open", id, "--url", &url]);
-        command.env("BROWSER", folder.path().join("missing"));
-        run(command)
-    };
-    let execution = open(&format!("{{fp:7}}:{UUID}")).await;
-    execution.says(0, "cannot be started");
-    assert_eq!(execution.data, format!("{url}/ui/executions/fp7-{UUID}\n"));
-    assert_eq!(open(UUID).await.data, format!("{url}/ui/flows/{UUID}\n"));
-    open("../login").await.says(1, "expected an execution id");
 }

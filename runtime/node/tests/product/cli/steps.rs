@@ -38,7 +38,7 @@ async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
     write.park = Some(serde_json::from_value(json!({"until_length": 5})).unwrap());
     server.node.engine().write_steps(write).await.unwrap();
     assert!(server.run(&["steps", &id]).await.data.ends_with("x add an index\n"));
-    for line in [&["inspect", &id][..], &["list"], &["search", "--waits-for", "waits_for_message"]] {
+    for line in [&["inspect", &id][..], &["search", "--waits-for", "waits_for_message"]] {
         let shown = server.run(line).await.data;
         assert!(
             shown.contains("waiting for a message")
@@ -99,7 +99,7 @@ async fn a_sleep_is_named_with_its_end_and_stays_delayed() {
     let mut write = WriteSteps::new(held.execution_id, held.fence(), 1, 0);
     write.park = Some(serde_json::from_value(json!({"until_length": 5, "wake_at": 4_102_444_800_000_i64})).unwrap());
     server.node.engine().write_steps(write).await.unwrap();
-    for line in [&["inspect", &id][..], &["list"], &["search"]] {
+    for line in [&["inspect", &id][..], &["search"]] {
         let shown = server.run(line).await.data;
         assert_eq!(shown.matches("sleeping until 2100-01-01").count(), 1, "{shown}");
     }

@@ -19,8 +19,8 @@ async fn a_pipe_gets_the_payloads_unchanged_and_the_exit_code_tells_the_end() {
     let ended = server.run(&["tail", &id]).await;
     ended.says(1, "failed: out of words");
     assert_eq!(ended.data, "one two\r\n");
-    assert_eq!(server.json(&["stream", "read", &id, "0", "--from", "5"]).await["frames"][0]["payload"], "one ");
-    assert_eq!(server.json(&["stream", "summary", &id, "0"]).await["summary"]["document"], json!({"words": 2}));
+    let frames = server.run(&["tail", &id, "--json"]).await.data;
+    assert!(frames.contains("one ") && frames.contains("words"), "{frames}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

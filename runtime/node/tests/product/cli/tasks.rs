@@ -49,8 +49,8 @@ async fn a_submit_as_declared_takes_all_that_is_not_typed() {
     let typed = ["--lane=default", "--priority=0", r#"--policy={"max_retries": 1}"#];
     for (more, expected) in [(&[][..], json!(["web", 5, 3])), (&typed, json!(["default", 0, 1]))] {
         let id = server.submit(&[&["fetch", "--as-declared"], more].concat()).await;
-        let (shown, terms) = (server.json(&["inspect", &id]).await, server.json(&["policy", &id]).await);
-        let (execution, retries) = (&shown["execution"], &terms["policy"]["retry_policy"]["max_retries"]);
+        let shown = server.json(&["inspect", &id]).await;
+        let (execution, retries) = (&shown["execution"], &shown["terms"]["policy"]["retry_policy"]["max_retries"]);
         assert_eq!(json!([execution["lane_id"], execution["priority"], retries]), expected);
         assert_eq!(shown["limits"][0]["kind"], "quota");
     }

@@ -1,4 +1,4 @@
-//! `errors`, `throughput`, `find`, `policy`, `history` and `nodes`.
+//! `errors`, and the commands that look into one failure.
 
 use crate::cli::{PATIENCE, Server};
 use leasehold::RemoteWorker;
@@ -28,14 +28,9 @@ async fn equal_failures_are_one_row_whose_command_finds_them() {
     assert_eq!(server.json(&words).await["matched"], 2, "{line}");
     server.run(&["bulk", "cancel", "--tag", "a.customer=7", "--tag", "a.region=eu"]).await.says(2, "multiple times");
     server.run(&["search", "--error", "(?group)1"]).await.says(1, "16 hexadecimal digits");
-    let kinds = server.run(&["kinds"]).await.data;
-    let row: Vec<_> = kinds.lines().nth(1).unwrap().split_whitespace().take(7).collect();
-    assert_eq!(row, ["mail", "default", "default", "2", "0", "2", "0"]);
 
     let found = server.json(&["find", "b"]).await;
     let id = found["id"].as_str().unwrap();
-    assert_eq!(server.json(&["policy", id]).await["idempotency_key"], "b");
-    assert!(server.run(&["history", id]).await.data.contains("outcome=failed"));
-    assert!(server.run(&["throughput"]).await.data.contains("default"));
-    assert!(server.run(&["nodes"]).await.data.contains("serving"));
+    assert_eq!(server.json(&["inspect", id]).await["terms"]["idempotency_key"], "b");
+    assert!(server.run(&["tail", "--execution", id, "--no-follow"]).await.data.contains("outcome=failed"));
 }

@@ -45,9 +45,8 @@ async fn a_signal_resumes_whoever_waits_for_it() {
     let people = server.run(&["waitpoints", &id]).await.data;
     assert!(people.contains("approval") && !people.contains(&token), "{people}");
     assert_eq!(server.json(&["waitpoint-token", &id, &waitpoint]).await["token"], token.as_str());
-    let listed = server.json(&["suspended"]).await;
-    assert_eq!(listed["entries"][0]["execution_id"], id.as_str());
-    assert_eq!(listed["entries"][0]["reason"], "waiting_for_approval");
+    let search = ["search", "--state", "suspended"];
+    assert_eq!(server.json(&search).await["items"][0]["execution_id"], id.as_str());
 
     let wrong = server.refused(&["signal", &id, &waitpoint, "go", "--waitpoint-token", "k1:0"]).await;
     assert_eq!(wrong["code"], "invalid_token");
@@ -57,7 +56,7 @@ async fn a_signal_resumes_whoever_waits_for_it() {
     assert_eq!(server.state(&id).await, "resumable");
     let again = server.run(&signal).await;
     assert!(again.data.starts_with("duplicate  "), "{}", again.data);
-    assert_eq!(server.json(&["suspended"]).await["entries"], json!([]));
+    assert_eq!(server.json(&search).await["items"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

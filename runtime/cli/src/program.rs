@@ -1,0 +1,104 @@
+//! Parses the arguments of the process.
+
+use crate::codec::ProfileCodec;
+use crate::connection::Connection;
+use crate::error::CliError;
+use crate::local::LocalCommand;
+use crate::profile::choice::{self, Intent};
+use crate::variables::Variables;
+use crate::{
+    ClientCommand, ClusterArgs, DashboardArgs, DemoArgs, DemoWorkerArgs, DevArgs, DoctorArgs, MigrateArgs, ServeArgs,
+    help,
+};
+use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+
+/// Run background jobs, workflows and stateful actors that survive crashes.
+#[derive(Debug, Parser)]
+#[command(name = "leasehold", version, arg_required_else_help = true)]
+pub struct Cli {
+    /// Connect to the server saved in this profile; see `leasehold profile`.
+    #[arg(long, value_name = "NAME")]
+    profile: Option<String>,
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// The subcommands of `leasehold`.
+#[derive(Debug, Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a process holds one")]
+pub enum Command {
+    /// Run a server on the configured store.
+    Serve(ServeArgs),
+    /// Watch thousands of executions being submitted, retried, crashed and recovered.
+    Demo(DemoArgs),
+    /// A worker process of the demo.
+    #[command(hide = true)]
+    DemoWorker(DemoWorkerArgs),
+    /// Check the configuration, the store and the server, and suggest fixes.
+    Doctor(DoctorArgs),
+    /// Upgrade the configured store, or move its data to another store.
+    Migrate(MigrateArgs),
+    /// A subcommand that calls a running server.
+    #[command(flatten)]
+    Client(ClientCommand),
+    /// Show the nodes of a cluster, and move its partitions.
+    Cluster(ClusterArgs),
+    /// Run a development or test server, optionally with your worker.
+    Dev(DevArgs),
+    /// Serve the dashboard of a remote server on this machine.
+    Dashboard(DashboardArgs),
+    /// A subcommand that needs no server.
+    #[command(flatten)]
+    Local(LocalCommand),
+}
+
+impl Cli {
+    /// Returns the command of this process, completed from the environment and its profile.
+    ///
+    /// Exits on wrong usage, if the profile cannot be used, or if a person declines to change a protected one.
+    pub fn read() -> Command {
+        let mut arguments: Vec<_> = std::env::args_os().collect();
+        let listed = help::Listed::take(&mut arguments);
+        let matches = help::arranged(Self::command(), listed).get_matches_from(arguments);
+        let Self { profile, mut command } = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+
+        let intent = Intent::of(&matches);
+        match &mut command {
+            Command::Client(command) => connect(command.connection(), profile, &intent, true),
+            Command::Dashboard(args) => connect(&mut args.connection, profile, &intent, true),
+            // The checks read no user data, and must work although a key file is missing.
+            Command::Doctor(args) => connect(&mut args.connection, profile, &intent, false),
+            _ if profile.is_some() => {
+                misuse(&format!("`{}` does not connect to a server, so it does not accept --profile", intent.words));
+            }
+            Command::Serve(ServeArgs { config, .. })
+            | Command::Migrate(MigrateArgs { config, .. })
+            | Command::Cluster(ClusterArgs { config, .. }) => *config = config.take().or(Variables::read().config),
+            _ => {}
+        }
+        command
+    }
+}
+
+/// Chooses the server of a command, or exits. `profile` is the option before the command's words.
+fn connect(connection: &mut Connection, profile: Option<String>, intent: &Intent, needs_codec: bool) {
+    connection.profile = connection.profile.take().or(profile);
+    if connection.profile.is_some() && !connection.url.is_empty() {
+        misuse("--profile and --url cannot be used together");
+    }
+
+    let codec = choice::apply(connection, intent)
+        .and_then(|settings| settings.as_ref().filter(|_| needs_codec).map(ProfileCodec::open).transpose());
+    connection.codec = codec.unwrap_or_else(|error| refuse(&error, connection.json));
+}
+
+/// Exits as clap does for wrong usage.
+fn misuse(message: &str) -> ! {
+    clap::Error::raw(ErrorKind::ArgumentConflict, format!("{message}\n")).exit()
+}
+
+fn refuse(error: &CliError, as_json: bool) -> ! {
+    error.show(as_json);
+    std::process::exit(error.exit_code().into())
+}
