@@ -53,7 +53,7 @@ impl ApproveArgs {
         let by = if caller.groups.is_some() { caller.name } else { self.by.clone() };
 
         let request = DeliverApprovalSignalRequest {
-            waitpoint_id,
+            waitpoint_id: Some(waitpoint_id),
             signal_name: signal_name.to_owned(),
             idempotency_suffix: by.clone(),
             source_identity: by.clone(),

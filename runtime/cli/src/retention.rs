@@ -3,18 +3,18 @@
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::fields::typed;
-use leasehold_contract::{Retention, RetentionPreview, SetRetentionRule};
+use leasehold_contract::{Retention, RetentionPreview, SetRetention};
 use serde_json::Value;
 
 /// Fails if the rule would delete data now, unless a person confirms it.
 pub(crate) async fn confirm(connection: &Connection, fields: &Value) -> Result<(), CliError> {
-    let mut rule: SetRetentionRule = typed(fields)?;
+    let mut rule: SetRetention = typed(fields)?;
     if rule.forever || std::mem::replace(&mut rule.dry_run, true) {
         return Ok(());
     }
 
     let server = connection.server()?;
-    let loss = match server.ask(server.engine.set_retention_rule(rule.clone())).await {
+    let loss = match server.ask(server.engine.set_retention(rule.clone())).await {
         Ok(settings) => settings.would_remove.and_then(loss),
         // A damaged record must not prevent a rule.
         Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "corruption") => {
