@@ -107,7 +107,6 @@ impl EraseArgs {
 pub(crate) async fn run(server: &Server, chosen: &Chosen, dry_run: bool, as_json: bool) -> Result<Report, CliError> {
     let mut report = Report { dry_run, ..Report::default() };
     match chosen {
-        Chosen::Ids(ids, namespace) if ids.is_empty() => report.add(server, &[], namespace.as_ref()).await?,
         Chosen::Ids(ids, namespace) => {
             for ids in ids.chunks(ERASE_IDS_MAX) {
                 report.add(server, ids, namespace.as_ref()).await?;

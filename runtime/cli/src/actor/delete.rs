@@ -141,9 +141,6 @@ impl Delete {
                 return Ok(());
             }
             target.connection.confirm_to("permanently delete the actor and erase its messages")?;
-        } else {
-            // A key that may not erase must be refused while the state is still there.
-            erase::run(server, &Chosen::Ids(Vec::new(), None), true, as_json).await?;
         }
         self.delete(server, target).await?;
         if !as_json {

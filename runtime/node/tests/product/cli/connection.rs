@@ -1,6 +1,10 @@
 //! Finding the server, and giving up on it.
 
 use crate::cli::{Server, command, run};
+use axum::Json;
+use axum::http::StatusCode;
+use axum::routing::get;
+use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn variables_are_read_as_env_files_leave_them() {
@@ -51,4 +55,17 @@ async fn a_frozen_server_is_announced_and_given_up() {
         assert!(format!("{ended:?}").contains("did not respond in time"), "{ended:?}");
     }
     assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_of_an_earlier_release_is_named_as_the_cause() {
+    let version = json!({"major": 0, "minor": 5, "patch": 0});
+    let capabilities = Json(json!({"identity": {"family": "memory", "version": version}, "supports": {}}));
+    let no_route = (StatusCode::NOT_FOUND, Json(json!({"error": "no route", "code": "route_not_found"})));
+    let mock = axum::Router::new().route("/v1/capabilities", get(capabilities)).fallback(no_route);
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, mock).into_future());
+
+    run(command(&["search", "--url", &url])).await.says(1, "upgrade the server first");
 }

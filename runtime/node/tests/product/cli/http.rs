@@ -1,8 +1,9 @@
 //! Sends untyped JSON to any path of a server.
 
-use leasehold_client::{Client, Request, Response, StatusCode, encoded};
+use leasehold_client::{Authority, Client, Request, Response, StatusCode, encoded};
 use leasehold_core::ids::ExecutionId;
 use serde_json::Value;
+use std::path::Path;
 
 #[derive(Clone, Debug)]
 pub struct HttpClient(Client);
@@ -41,6 +42,12 @@ impl Failure {
 impl HttpClient {
     pub fn new(url: &str, token: Option<&str>) -> Result<Self, Failure> {
         Ok(Self(Client::new(url, token)?))
+    }
+
+    /// Trusts the authorities in this file, if one is given, instead of the system's.
+    pub fn trusting(self, ca_file: Option<&Path>) -> Result<Self, Failure> {
+        let Some(ca_file) = ca_file else { return Ok(self) };
+        Ok(Self(self.0.trusting(&Authority::from_file(ca_file)?)?))
     }
 
     pub fn url(&self) -> &str {

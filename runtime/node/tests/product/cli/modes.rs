@@ -41,6 +41,19 @@ async fn the_ids_of_a_search_feed_other_commands() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_ids_of_flows_feed_a_command_of_their_group() {
+    let server = Server::start().await;
+    let file = br#"{"kind": "deploy", "members": [{"name": "build", "kind": "build"}]}"#;
+    let id = fed(server.command(&["flow", "submit", "-"]), file).await.data;
+    assert_eq!(server.run(&["flow", "list", "-o", "ids"]).await.data, id);
+
+    let cancelled = fed(server.command(&["flow", "cancel", "--stdin"]), id.as_bytes()).await;
+    assert!(cancelled.code == Some(0) && cancelled.data.starts_with("cancelled"), "{cancelled:?}");
+    let refused = server.run(&["flow", "show", "x", "-o", "JSON"]).await;
+    assert_eq!(refused.refusal()["code"], "invalid_input");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn without_a_server_the_other_ids_are_not_tried() {
     let (_port, nobody) = nobody();
     let ids: Vec<_> = (10..30).map(|partition| UNKNOWN.replace("fp1", &format!("fp{partition}"))).collect();
