@@ -20,7 +20,7 @@ async fn a_pipe_gets_the_payloads_unchanged_and_the_exit_code_tells_the_end() {
     ended.says(1, "failed: out of words");
     assert_eq!(ended.data, "one two\r\n");
     let frames = server.run(&["tail", &id, "--json"]).await.data;
-    assert!(frames.contains("one ") && frames.contains("words"), "{frames}");
+    assert!(frames.contains("one ") && frames.contains(r#"words\":2"#), "{frames}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

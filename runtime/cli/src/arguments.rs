@@ -3,55 +3,11 @@
 use crate::codec::ProfileCodec;
 use crate::connection::Connection;
 use crate::error::CliError;
-use crate::local::LocalCommand;
 use crate::profile::choice::{self, Intent};
 use crate::variables::Variables;
-use crate::{
-    ClientCommand, ClusterArgs, DashboardArgs, DemoArgs, DemoWorkerArgs, DevArgs, DoctorArgs, MigrateArgs, ServeArgs,
-    help,
-};
+use crate::{Cli, ClusterArgs, Command, MigrateArgs, ServeArgs, help};
 use clap::error::ErrorKind;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-
-/// Run background jobs, workflows and stateful actors that survive crashes.
-#[derive(Debug, Parser)]
-#[command(name = "leasehold", version, arg_required_else_help = true)]
-pub struct Cli {
-    /// Connect to the server saved in this profile; see `leasehold profile`.
-    #[arg(long, value_name = "NAME")]
-    profile: Option<String>,
-    #[command(subcommand)]
-    command: Command,
-}
-
-/// The subcommands of `leasehold`.
-#[derive(Debug, Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "a process holds one")]
-pub enum Command {
-    /// Run a server on the configured store.
-    Serve(ServeArgs),
-    /// Watch thousands of executions being submitted, retried, crashed and recovered.
-    Demo(DemoArgs),
-    /// A worker process of the demo.
-    #[command(hide = true)]
-    DemoWorker(DemoWorkerArgs),
-    /// Check the configuration, the store and the server, and suggest fixes.
-    Doctor(DoctorArgs),
-    /// Upgrade the configured store, or move its data to another store.
-    Migrate(MigrateArgs),
-    /// A subcommand that calls a running server.
-    #[command(flatten)]
-    Client(ClientCommand),
-    /// Show the nodes of a cluster, and move its partitions.
-    Cluster(ClusterArgs),
-    /// Run a development or test server, optionally with your worker.
-    Dev(DevArgs),
-    /// Serve the dashboard of a remote server on this machine.
-    Dashboard(DashboardArgs),
-    /// A subcommand that needs no server.
-    #[command(flatten)]
-    Local(LocalCommand),
-}
+use clap::{CommandFactory, FromArgMatches};
 
 impl Cli {
     /// Returns the command of this process, completed from the environment and its profile.
