@@ -155,7 +155,7 @@ fn a_line_end_may_lie_across_two_buffers_of_the_parser() {
 
 #[test]
 fn an_endless_quote_is_refused() {
-    let text = b"a,b\n1,\"".chain(std::io::repeat(b'\n'));
+    let text = b"a,b\n1,\"".as_slice().chain(std::io::repeat(b'\n'));
     assert!(read("-", text).unwrap_err().starts_with("line 2: a quote is not closed"));
 }
 
