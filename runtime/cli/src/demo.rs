@@ -4,11 +4,10 @@ use clap::Args;
 use std::fmt;
 use std::path::PathBuf;
 
-/// Watch thousands of executions being submitted, retried, crashed and
-/// recovered.
+/// Watch a shop fulfil thousands of orders while its worker and its server are killed.
 #[derive(Args, Clone, Debug)]
 pub struct DemoArgs {
-    /// The number of executions to run. The minimum is 100, so that every kind of task appears.
+    /// The number of orders to place, at least 100.
     #[arg(long, default_value_t = 3000, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
     pub executions: u32,
     /// Create the database at this path and keep it afterwards. By default the demo uses a temporary file.
@@ -31,7 +30,7 @@ pub struct DemoArgs {
     pub json: bool,
 }
 
-/// A worker process of the demo.
+/// A child process of the demo.
 #[derive(Args, Clone)]
 pub struct DemoWorkerArgs {
     /// The demo's server.

@@ -113,9 +113,9 @@ pub struct Cli {
 pub enum Command {
     /// Run a server on the configured store.
     Serve(ServeArgs),
-    /// Watch thousands of executions being submitted, retried, crashed and recovered.
+    /// Watch a shop fulfil thousands of orders while its worker and its server are killed.
     Demo(DemoArgs),
-    /// A worker process of the demo.
+    /// A child process of the demo.
     #[command(hide = true)]
     DemoWorker(DemoWorkerArgs),
     /// Check the configuration, the store and the server, and suggest fixes.

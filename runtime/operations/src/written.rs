@@ -132,7 +132,7 @@ macro_rules! operations {
                 list_pending_waitpoints: GET "/v1/executions/{execution_id}/pending-waitpoints" [
                     needs(Read, Execution), cli("waitpoints"),
                     summary("List the open waitpoints of an execution.")];
-                list_suspended: GET "/v1/suspended" [needs(Read, Server), cli("suspended"),
+                list_suspended: GET "/v1/suspended" [needs(Read, Server),
                     summary("List the suspended executions of one partition.")];
                 close_waitpoint: POST "/v1/executions/{execution_id}/waitpoints/{waitpoint_id}/close" [
                     needs(Work, Lease), repeatable, cli("close-waitpoint"),
@@ -235,7 +235,7 @@ macro_rules! operations {
                 read_total_attempt_count: GET "/v1/executions/{execution_id}/total-attempt-count" [
                     needs(Read, Execution),
                     summary("Count the attempts of an execution.")];
-                list_executions: GET "/v1/executions" [needs(Read, Server), cli("list"),
+                list_executions: GET "/v1/executions" [needs(Read, Server),
                     summary("List the ids of the executions in one partition.")];
                 list_lanes: GET "/v1/lanes" [needs(Read, Lane),
                     summary("List the lanes.")];

@@ -13,10 +13,9 @@ const HOPS_MAX: u8 = 8;
 
 /// Imports that close a circle on purpose, as importer and imported file or folder.
 const KEPT: &[(&str, &str)] = &[
-    // Each of these three is one mechanism spread over several files.
+    // Each of these two is one mechanism spread over several files.
     ("backends/memory/src/inbox.rs", "backends/memory/src/data.rs"),
     ("backends/sqlite/src/write/rows.rs", "backends/sqlite/src/write/"),
-    ("runtime/node/src/demo/check.rs", "runtime/node/src/demo/audit.rs"),
     // One line gives a kind its byte and its type, and the type makes its keys from that kind.
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/record/"),
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/access/"),

@@ -1,6 +1,6 @@
 //! Keeps the statistics of the last hour by namespace, kind and lane. A *step* here is an interval of five minutes.
 //!
-//! They answer `leasehold kinds` from memory. The number of rows in each step is bounded, because callers choose the
+//! They answer `list_kinds` from memory. The number of rows in each step is bounded, because callers choose the
 //! kinds and lanes.
 
 use super::labels::Labels;

@@ -81,7 +81,7 @@ impl<'a> Csv<'a> {
             return Err(at(first.line, &format!("this row may be a title; {remedy}")));
         }
 
-        let has_header = self.has_header(first).map_err(|fault| at(first.line, &fault))?;
+        let has_header = self.has_header(first, &rows[1..]).map_err(|fault| at(first.line, &fault))?;
         self.name(if columns.is_empty() { &first.cells } else { columns }).map_err(|fault| at(first.line, &fault))?;
         if has_header {
             self.header = rows.remove(0).cells;
@@ -97,12 +97,12 @@ impl<'a> Csv<'a> {
     }
 
     /// Returns true if the first row is the header. Refuses one that contradicts the default.
-    fn has_header(&self, first: &Record) -> Result<bool, String> {
+    fn has_header(&self, first: &Record, others: &[Record]) -> Result<bool, String> {
         let columns = &self.layout.columns;
         match self.layout.header {
             Some(false) if columns.is_empty() => Err("--header=false needs --columns".to_owned()),
             Some(given) => Ok(given),
-            None if columns.is_empty() => first.filled().find(|cell| header::is_value(cell)).map_or(Ok(true), |cell| {
+            None if columns.is_empty() => header::value_in(first, others).map_or(Ok(true), |cell| {
                 let remedy = "pass --header if this line is the header, or name the columns with --columns";
                 Err(format!("`{}` looks like a value, not a column name; {remedy}; {TITLE}", shown(cell)))
             }),

@@ -35,12 +35,12 @@ macro_rules! rows_of_search {
                     GET "/v1/search/by-key" [needs(Read, Filter), cli("find")];
                 /// Show the policy of an execution, its budgets and its quota, and the retries that it has used.
                 call read_execution_policy(ReadExecutionPolicy) -> ExecutionTerms:
-                    GET "/v1/executions/{execution_id}/policy" [needs(Read, Execution), cli("policy")];
+                    GET "/v1/executions/{execution_id}/policy" [needs(Read, Execution)];
                 /// List the events of one execution, oldest first.
                 ///
                 /// A page reads at most 10,000 entries of the log. It may be short although more follow.
                 call list_execution_events(ListExecutionEvents) -> ExecutionEvents:
-                    GET "/v1/executions/{execution_id}/events" [needs(Read, Execution), cli("history")];
+                    GET "/v1/executions/{execution_id}/events" [needs(Read, Execution)];
             }
         }
     };

@@ -23,7 +23,7 @@ macro_rules! rows_of_stats {
                 ///
                 /// A restart empties the counts.
                 call read_throughput(ReadThroughput) -> ThroughputSeries:
-                    GET "/v1/stats/throughput" [needs(Read, Filter), cli("throughput")];
+                    GET "/v1/stats/throughput" [needs(Read, Filter)];
                 /// List recent failures, grouped by error.
                 ///
                 /// A node keeps 200 groups for a day. A restart empties them.
@@ -33,7 +33,7 @@ macro_rules! rows_of_stats {
                 ///
                 /// A restart empties the counts.
                 call list_kinds(ListKinds) -> KindPage: GET "/v1/stats/kinds" [
-                    needs(Read, Filter), cli("kinds")
+                    needs(Read, Filter)
                 ];
                 /// List the problems that need attention, each with its fix.
                 ///
@@ -42,7 +42,7 @@ macro_rules! rows_of_stats {
                     GET "/v1/findings" [needs(Read, Filter), everyday, cli("findings")];
                 /// Show the nodes with their states and their partitions, as the answering node knows them.
                 call describe_cluster(DescribeCluster) -> ClusterDescription:
-                    GET "/v1/cluster" [needs(Read, Server), cli("nodes")];
+                    GET "/v1/cluster" [needs(Read, Server)];
                 /// Show the supervision tree of all nodes, grouped by kind, with restarts and the last failure.
                 call describe_supervision(DescribeSupervision) -> SupervisionTree:
                     GET "/v1/supervision" [needs(Read, Server), cli("supervision")];

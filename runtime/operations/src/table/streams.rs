@@ -24,7 +24,7 @@ macro_rules! rows_of_streams {
             /// An unknown stream is empty and open.
             call read_stream(ReadStream) -> StreamFrames:
                 GET "/v1/executions/{execution_id}/attempts/{attempt_index}/stream" [
-                    needs(Payloads, Execution), cli("stream read")
+                    needs(Payloads, Execution)
                 ];
             /// Wait for an attempt's next frames, or for the attempt to end.
             call tail_stream(TailStream) -> StreamFrames:
@@ -34,7 +34,7 @@ macro_rules! rows_of_streams {
             /// Show the summary that an attempt has built from patches.
             call read_summary(ReadSummary) -> SummaryRead:
                 GET "/v1/executions/{execution_id}/attempts/{attempt_index}/stream/summary" [
-                    needs(Payloads, Execution), cli("stream summary")
+                    needs(Payloads, Execution)
                 ];
             /// Follow the frames of all attempts of an execution, and then its result.
             feed follow_execution(FollowExecution) -> FollowFeed:

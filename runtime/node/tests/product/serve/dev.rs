@@ -1,7 +1,7 @@
 //! `leasehold dev`: the command that it runs, and the clock of `--test`.
 
+use crate::cli::http::HttpClient;
 use crate::serve::{Log, PATIENCE, Running, command, refused, signal};
-use leasehold_cli::http_client::HttpClient;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Stdio;

@@ -71,7 +71,7 @@ async fn a_backup_under_load_holds_everything_acknowledged_and_its_work_goes_on(
         assert_ne!(claimed["tasks"], json!([]), "missing: {open:?}");
         for task in claimed["tasks"].as_array().unwrap() {
             let id = task["execution_id"].as_str().unwrap();
-            let path = leasehold_cli::http_client::execution_path(id.parse().unwrap(), "/complete");
+            let path = crate::cli::http::execution_path(id.parse().unwrap(), "/complete");
             copy.client.post(&path, &json!({"handle": task["handle"]})).await.unwrap();
             open.remove(id);
         }

@@ -1,7 +1,7 @@
 //! `/metrics` and `leasehold stats` of the binary.
 
+use crate::cli::http::HttpClient;
 use crate::serve::{Running, serve};
-use leasehold_cli::http_client::HttpClient;
 use leasehold_services::Kind;
 
 #[tokio::test]

@@ -8,9 +8,9 @@ mod process;
 mod revocation;
 mod tls;
 
+use crate::cli::http::HttpClient;
 use crate::embed::older_sqlite;
 use leasehold::ids::ExecutionId;
-use leasehold_cli::http_client::HttpClient;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Stdio;
@@ -116,7 +116,7 @@ impl Running {
 
     async fn assert_states(&self, ids: &[ExecutionId], state: &str) {
         for id in ids {
-            let path = leasehold_cli::http_client::execution_path(*id, "/state");
+            let path = crate::cli::http::execution_path(*id, "/state");
             assert_eq!(self.client.get(&path).await.unwrap().json().unwrap(), json!(state), "{id}");
         }
     }
@@ -149,7 +149,7 @@ async fn it_serves_until_told_to_stop_and_goes_on_where_it_was() {
     assert_eq!(server.end("-TERM").await, Some(0));
 
     let server = Running::start(serve(dir.path()), None).await;
-    let path = leasehold_cli::http_client::execution_path(id, "/state");
+    let path = crate::cli::http::execution_path(id, "/state");
     assert_eq!(server.client.get(&path).await.unwrap().json().unwrap(), json!("waiting"));
     assert_eq!(server.end("-INT").await, Some(0));
 }
@@ -158,7 +158,7 @@ async fn it_serves_until_told_to_stop_and_goes_on_where_it_was() {
 async fn it_stops_although_a_caller_waits() {
     let dir = tempfile::tempdir().unwrap();
     let server = Running::start(serve(dir.path()), None).await;
-    let wait = leasehold_cli::http_client::execution_path(server.submit().await.unwrap(), "/wait?timeout_ms=60000");
+    let wait = crate::cli::http::execution_path(server.submit().await.unwrap(), "/wait?timeout_ms=60000");
     let mut stream = TcpStream::connect(server.client.url().trim_start_matches("http://")).await.unwrap();
     // The server reads both requests at once, and begins the second before it looks for a stop.
     // So the first response signals the wait.

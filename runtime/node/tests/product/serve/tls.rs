@@ -1,8 +1,8 @@
 //! HTTPS on the server's own port.
 
+use crate::cli::http::HttpClient;
 use crate::serve::access::{exchange, send};
 use crate::serve::{PATIENCE, Running, command, outcome, serve};
-use leasehold_cli::http_client::HttpClient;
 use leasehold_services::Authority;
 use serde_json::json;
 use std::path::Path;

@@ -1,8 +1,8 @@
 //! Runs `examples/service` as real processes: alone on SQLite, and as a cluster on PostgreSQL.
 
+use crate::cli::http::HttpClient;
 use crate::stores::PATIENCE;
 use futures::future::join_all;
-use leasehold_cli::http_client::HttpClient;
 use leasehold_services::{Postgres, PostgresConfig};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! Two nodes on one server store: what one holds the other refuses for the
 //! time being, and takes when its owner is gone.
 
+use crate::cli::http::HttpClient;
 use crate::stores::Configured;
-use leasehold_cli::http_client::HttpClient;
 use leasehold_services::{Postgres, PostgresConfig, Redis, RedisConfig};
 use serde_json::{Value, json};
 use std::process::Stdio;
@@ -34,7 +34,7 @@ impl Running {
     }
 
     async fn state(&self, id: &str) -> Value {
-        let path = leasehold_cli::http_client::execution_path(id.parse().unwrap(), "/state");
+        let path = crate::cli::http::execution_path(id.parse().unwrap(), "/state");
         self.client.get(&path).await.unwrap().json().unwrap()
     }
 }

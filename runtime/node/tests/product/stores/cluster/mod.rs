@@ -6,8 +6,8 @@ mod mistakes;
 mod serving;
 mod switch;
 
+use crate::cli::http::HttpClient;
 use crate::stores::{Configured, PATIENCE};
-use leasehold_cli::http_client::HttpClient;
 use leasehold_services::{Postgres, PostgresConfig, Redis, RedisConfig};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
