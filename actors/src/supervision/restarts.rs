@@ -1,5 +1,6 @@
 //! The restart policy of all supervisors: the first restart is immediate, and later ones back off exponentially.
 
+use leasehold_backend::Backoff;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -7,8 +8,8 @@ use std::time::Duration;
 const RESTARTS_MAX: usize = 10;
 const WINDOW: Duration = Duration::from_mins(1);
 
-/// The pause before the second restart.
-const FIRST_PAUSE: Duration = Duration::from_millis(10);
+/// The pauses from the second restart on. The restart limit keeps them below the longest.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(10), WINDOW);
 
 /// The recent failures of one child.
 #[derive(Debug, Default)]
@@ -27,7 +28,7 @@ impl Restarts {
 
         let earlier = self.failures.len();
         self.failures.push_back(now);
-        earlier.checked_sub(1).map_or(Duration::ZERO, |doublings| FIRST_PAUSE * (1 << doublings))
+        earlier.checked_sub(1).map_or(Duration::ZERO, |pauses| PAUSES.pause(pauses as u32))
     }
 
     /// Returns true if the last failure exceeded the restart limit.

@@ -33,7 +33,7 @@ use crate::env::store_error::engine_error;
 use crate::write::commit_queue::{Client, CommitOutcome, CommitQueue, FailureCause};
 use crate::write::gather::Gather;
 use crate::write::slot::size_of;
-use leasehold_backend::{Acknowledged, Batch, Part, PartOutcome, Prerequisite, StoreError};
+use leasehold_backend::{Acknowledged, Backoff, Batch, Part, PartOutcome, Prerequisite, StoreError};
 use leasehold_core::error::{ContentionKind, EngineError};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -47,8 +47,8 @@ const BUSY_TRIES: u32 = 8;
 /// Retries stop after the command deadline divided by this number, because other batches are waiting.
 const RETRY_DEADLINE_DIVISOR: u32 = 6;
 
-/// The first pause after a busy store; doubled each time.
-const BUSY_PAUSE: Duration = Duration::from_millis(5);
+/// The pauses between those attempts.
+const BUSY_PAUSES: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
 
 /// One committer of a node.
 pub struct Committer {
@@ -240,7 +240,7 @@ impl Committer {
             }
             return None;
         }
-        self.env.clock.sleep(BUSY_PAUSE * 2_u32.pow(tries - 1)).await;
+        self.env.clock.sleep(BUSY_PAUSES.pause(tries - 1)).await;
         Some(Round { jobs, tries: tries + 1 })
     }
 
@@ -264,8 +264,7 @@ impl Committer {
         // The new epoch is at least the current time in milliseconds.
         let floor = u64::try_from(self.env.time.now().0).unwrap_or(0);
 
-        let mut pause = BUSY_PAUSE;
-        for _ in 0..BUSY_TRIES {
+        for earlier in 0..BUSY_TRIES {
             let taken = self.env.backend.take_partitions(self.node, self.nonce, &partitions, floor).await;
             let answer = match taken {
                 Ok(taken) => self.env.backend.landed_as(self.index, &batch).await.map(|landed| (taken, landed)),
@@ -301,8 +300,7 @@ impl Committer {
                 }
                 Err(error) => {
                     self.env.store_health.note(&error);
-                    self.env.clock.sleep(pause).await;
-                    pause *= 2;
+                    self.env.clock.sleep(BUSY_PAUSES.pause(earlier)).await;
                 }
             }
         }

@@ -48,9 +48,6 @@ pub mod upgrade;
 pub mod urgency;
 
 pub use audit::{AUDIT_PAGE, AuditCursor, AuditPage, Flaw, FlawKind};
-// Earlier releases exported the type under this name, so it must stay available.
-#[doc(hidden)]
-pub use audit::AuditCursor as AuditPlace;
 pub use batch::{
     Acknowledged, Batch, Commits, Expected, Part, PartOutcome, Prerequisite, Replication, replaces_execution,
 };
@@ -61,7 +58,7 @@ pub use joint::{HeadLimits, HeadPages, JointReads, Wanted};
 pub use kept::{kept_bounds, kept_name, kept_record, kept_row};
 #[doc(hidden)]
 pub use leasehold_platform::background;
-pub use leasehold_platform::{Clock, Entropy, ManualClock, SeededEntropy, Sleep, SystemClock, SystemEntropy};
+pub use leasehold_platform::{Backoff, Clock, Entropy, ManualClock, SeededEntropy, Sleep, SystemClock, SystemEntropy};
 pub use membership::{Member, Membership, Owner, Roster, Setting};
 #[doc(hidden)]
 pub use read_gate::ReadGate;

@@ -24,7 +24,7 @@
 use crate::connection::within;
 use crate::dialer::Dialer;
 use crate::stats::Counters;
-use leasehold_backend::{Clock, Hinter, Hints, SystemClock};
+use leasehold_backend::{Backoff, Clock, Hinter, Hints, SystemClock};
 use sqlx::postgres::{PgListener, PgPoolOptions};
 use sqlx::{AssertSqlSafe, Executor};
 use std::sync::Arc;
@@ -36,11 +36,8 @@ use tokio::task::AbortHandle;
 /// Time for which further announcements are merged after one was sent.
 const MERGE_FOR: Duration = Duration::from_millis(10);
 
-/// The first pause before a connection is made again; doubled each time.
-const BACKOFF: Duration = Duration::from_millis(100);
-
-/// The longest such pause.
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// The pauses before a connection is made again.
+const RECONNECT: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// Interval between liveness probes of a silent connection.
 const PROBE_EVERY: Duration = Duration::from_secs(20);
@@ -123,17 +120,17 @@ impl Drop for Watch {
 /// Listens and reconnects, until the task is aborted or a pooler is detected.
 async fn keep_listening(context: ListenerContext, shared: Arc<Shared>) {
     shared.wanted.notified().await;
-    let mut pause = BACKOFF;
+    let mut backoff = RECONNECT;
     while !context.dialer.has_pooler() {
         let mut was_listening = false;
         let Err(error) = listen(&context, &shared, &mut was_listening).await;
         if was_listening {
             tracing::warn!(%error, "lost the LISTEN connection to PostgreSQL; reconnecting");
-            pause = BACKOFF;
+            backoff.reset();
         } else {
+            let pause = backoff.next_pause();
             tracing::debug!(%error, ?pause, "could not LISTEN for inbox notifications; retrying");
             context.clock.sleep(pause).await;
-            pause = (pause * 2).min(BACKOFF_MAX);
         }
     }
 }

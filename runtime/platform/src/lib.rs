@@ -7,8 +7,10 @@
 
 #[doc(hidden)]
 pub mod background;
+mod backoff;
 mod clock;
 mod entropy;
 
+pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, Sleep, SystemClock};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};

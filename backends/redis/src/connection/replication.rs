@@ -16,14 +16,13 @@ use super::shard::Shard;
 use super::{Answer, Connections, Primary, error_of};
 use crate::errors;
 use crate::values::text;
-use leasehold_backend::{Clock, Replication, StoreError, StoreResult};
+use leasehold_backend::{Backoff, Clock, Replication, StoreError, StoreResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-/// The first and the longest pause between two polls of a round.
-const PAUSE_MIN: Duration = Duration::from_millis(1);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// The pauses between the polls of a round.
+const POLL_PAUSES: Backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(100));
 
 impl Connections {
     /// Waits for the replicas of the primary that serves a slot.
@@ -64,7 +63,7 @@ impl Connections {
     async fn round(&self, primary: &Primary, replicas: &mut Replicas) -> Round {
         let clock = &primary.replicas.clock;
         let mut first_offset = None;
-        let mut pause = PAUSE_MIN;
+        let mut backoff = POLL_PAUSES;
         loop {
             // Each poll reads the shard again, because the Cluster may have marked a replica as failed.
             let (current, shard) = match self.read_shard(primary).await? {
@@ -98,8 +97,7 @@ impl Connections {
                 return Ok((replication, shard.slots));
             }
 
-            clock.sleep(pause).await;
-            pause = PAUSE_MAX.min(pause * 2);
+            clock.sleep(backoff.next_pause()).await;
         }
     }
 
