@@ -36,7 +36,6 @@ use crate::watch;
 use leasehold_backend::StoreError;
 use leasehold_core::command::CreateExecution;
 use leasehold_core::error::{BackendErrorKind, EngineError};
-use leasehold_core::format::Format;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::inbox;
@@ -49,13 +48,6 @@ const INSERT: &str = "WITH given AS (SELECT ?::integer AS partition, ?::uuid AS 
         SELECT partition, execution, create_bytes FROM given \
         WHERE partition < (SELECT flow_partitions FROM @meta) RETURNING 1) \
     SELECT (SELECT count(*) FROM inserted), (SELECT flow_partitions::bigint FROM @meta)";
-
-/// Returns a row if the store has format 5 or a later one. Each format upgrade writes its format into the source of the
-/// function `refuse_older_program`, and every role may read that in the catalogue. An application's role may not read
-/// the table of migrations.
-const HAS_FORMAT_5: &str = "SELECT 1 FROM pg_proc AS p JOIN pg_namespace AS n ON n.oid = p.pronamespace \
-    WHERE n.nspname = $1 AND p.proname = 'refuse_older_program' \
-    AND substring(p.prosrc FROM 'format ([0-9]+)')::integer >= 5";
 
 /// Creates an execution in the application's transaction, so that it exists only if that transaction commits. This
 /// inserts one row. `schema` is the store's schema.
@@ -73,21 +65,6 @@ pub async fn create(
     create: &CreateExecution,
 ) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;
-
-    // Some options need format 5. An older node would ignore those fields of the policy, or drop the entry after the
-    // application has committed it.
-    if create.first_format() >= Format::FIVE
-        && sqlx::query(HAS_FORMAT_5)
-            .bind(schema)
-            .persistent(false)
-            .fetch_optional(&mut *connection)
-            .await
-            .map_err(failed)?
-            .is_none()
-    {
-        // This always fails, with the usual error for a feature that needs a newer format.
-        Format::FOUR.require(Format::FIVE, "inbox::create")?;
-    }
 
     let id = create.execution_id;
     let texts = Texts::of(schema).map_err(|error| EngineError::invalid_input(error.to_string()))?;

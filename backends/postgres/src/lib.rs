@@ -62,7 +62,6 @@ mod prepare;
 mod read;
 mod refusal;
 mod restart_detector;
-mod restore;
 mod row;
 mod schema;
 mod session;
@@ -72,15 +71,16 @@ mod takeover;
 mod texts;
 mod timeouts;
 mod transfer;
+mod trigger_repair;
 mod triggers;
 mod upgrade;
 mod watch;
 mod write;
 
 pub use options::PostgresOptions;
-pub use restore::restore_triggers;
 pub use stats::{RecordedCommit, Stats};
 pub use timeouts::Timeouts;
+pub use trigger_repair::restore_triggers;
 
 use binds::Binds;
 use connection::Purpose;

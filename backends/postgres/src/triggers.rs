@@ -17,7 +17,7 @@ use leasehold_backend::{Obstacle, StoreResult};
 /// Creates and deletes a node's rows in `heads`, and copies its fence to them.
 pub(crate) const KEEP_HEADS: &str = "keep_heads";
 
-/// Rejects the nodes of older releases. Its message names the format, which `inbox::create` reads.
+/// Rejects the nodes of older releases. Its message names the format, which the SDKs of 0.6.0 read before a submit.
 pub(crate) const REFUSE_OLDER: &str = "this_store_needs_a_newer_program";
 
 /// Counts the enabled triggers of a name whose function matches a pattern. `A` means that a trigger always fires. `O`

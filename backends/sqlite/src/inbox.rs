@@ -19,7 +19,6 @@
 use crate::errors::{self, Failure};
 use leasehold_core::command::CreateExecution;
 use leasehold_core::error::{BackendErrorKind, EngineError};
-use leasehold_core::format::Format;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::inbox;
@@ -29,9 +28,6 @@ use sqlx::sqlite::SqliteConnection;
 /// Inserts into the inbox, if the store has the partition.
 const INSERT: &str = "INSERT INTO inbox (partition, execution, create_bytes) \
     SELECT ?1, ?2, ?3 FROM meta WHERE ?1 < flow_partitions";
-
-/// Returns a row if the store has format 5 or a later one. Format 5 came with schema version 8.
-const HAS_FORMAT_5: &str = "SELECT 1 FROM pragma_user_version WHERE user_version >= 8";
 
 /// Reads the number of partitions.
 const PARTITIONS: &str = "SELECT flow_partitions FROM meta";
@@ -49,15 +45,6 @@ const PARTITIONS: &str = "SELECT flow_partitions FROM meta";
 /// `resource_exhausted`, and affect the transaction like any other failed statement.
 pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;
-    // Some options need format 5. An older node would ignore those fields of the policy, or drop the entry after the
-    // application has committed it.
-    if create.first_format() >= Format::FIVE
-        && sqlx::query(HAS_FORMAT_5).fetch_optional(&mut *connection).await.map_err(|error| failed(&error))?.is_none()
-    {
-        // This always fails, with the usual error for a feature that needs a newer format.
-        Format::FOUR.require(Format::FIVE, "inbox::create")?;
-    }
-
     // The node runs the checkpoints. One of an older SQLite can corrupt the file while the node writes to it.
     sqlx::query("PRAGMA wal_autocheckpoint = 0").execute(&mut *connection).await.map_err(|error| failed(&error))?;
 

@@ -45,9 +45,6 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// The name and the bytes of a stored record.
 pub type Row = (Vec<u8>, Vec<u8>);
 
-/// The name that [`UpgradeBatch`] had in earlier releases, which stays for compatibility.
-pub type Turn = UpgradeBatch;
-
 /// One batch of records to convert.
 #[derive(Default)]
 pub struct UpgradeBatch {

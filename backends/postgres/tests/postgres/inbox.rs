@@ -127,17 +127,3 @@ async fn an_application_needs_no_more_than_the_documented_rights() {
     assert_eq!(engine.inbox().await, [id]);
     connection.execute("SELECT * FROM executions").await.unwrap_err();
 }
-
-#[tokio::test]
-async fn a_message_is_refused_before_format_5() {
-    let place = TestSchema::fresh();
-    let engine = engine(&place).await;
-    let mut connection = place.raw().await;
-    let mut create = create_command(engine.id(0));
-    create.policy_json = Some(r#"{"mailbox":{"key":"a"}}"#.into());
-    inbox::create(&mut connection, &place.schema, &create).await.unwrap();
-    connection.execute("DROP FUNCTION refuse_older_program CASCADE").await.unwrap();
-    connection.execute(include_str!("../../migrations/0010_format_4.sql")).await.unwrap();
-    assert_eq!(inbox::create(&mut connection, &place.schema, &create).await.unwrap_err().code(), "unavailable");
-    inbox::create(&mut connection, &place.schema, &create_command(engine.id(0))).await.unwrap();
-}

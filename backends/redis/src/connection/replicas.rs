@@ -1,8 +1,8 @@
 //! Tracks how far each replica of a Cluster's primary has got, and for how long it has been behind.
 //!
 //! A node waits for the replicas before it passes a commit's effects on to another partition, because a failover could
-//! still lose that commit. A replica that stays behind must not block this for ever, so it becomes *overdue*. One such
-//! wait, which several callers can share, is a *round*.
+//! still lose that commit (see `replication.rs`). A replica that stays behind must not block this for ever, so after
+//! [`LAG_MAX`] nobody waits for it.
 
 use super::link::Link;
 use crate::values::{field, text};
@@ -13,7 +13,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// A replica that is behind for this long is *overdue*: nobody waits for it until it has caught up.
+/// A replica that is behind for this long is overdue.
 pub(super) const LAG_MAX: Duration = Duration::from_secs(60);
 
 /// The interval at which an overdue replica is polled.
@@ -39,9 +39,24 @@ impl Position {
 /// The connection to one replica, and what is known of its lag.
 pub(super) struct Replica {
     link: Link,
-    /// The offset that it has failed to reach, and since when.
-    behind: Option<(u64, Duration)>,
+    lag: Lag,
     polled_at: Duration,
+}
+
+/// What the earlier polls of a replica have shown.
+#[derive(Clone, Copy)]
+enum Lag {
+    None,
+    /// It has not reached the offset `missed`, which was wanted at the time `since`.
+    Behind {
+        missed: u64,
+        since: Duration,
+    },
+    /// It has been behind for [`LAG_MAX`]. It stays overdue until it reaches `missed`, the offset that the last poll
+    /// wanted.
+    Overdue {
+        missed: u64,
+    },
 }
 
 /// The result of polling a replica.
@@ -54,14 +69,18 @@ pub(super) enum Progress {
 
 impl Replica {
     pub const fn new(link: Link) -> Self {
-        Self { link, behind: None, polled_at: Duration::ZERO }
+        Self { link, lag: Lag::None, polled_at: Duration::ZERO }
     }
 
     /// Polls the replica, and compares its position with `wanted`. An overdue replica is polled only occasionally.
     pub async fn progress(&mut self, wanted: &Position, now: Duration) -> Progress {
-        // The replica counts as behind from now on, until a poll shows that it has caught up.
-        let (missed, since) = *self.behind.get_or_insert((wanted.offset, now));
-        let is_overdue = now >= since + LAG_MAX;
+        self.lag = match self.lag {
+            // The replica counts as behind until a poll shows that it has caught up.
+            Lag::None => Lag::Behind { missed: wanted.offset, since: now },
+            Lag::Behind { missed, since } if now >= since + LAG_MAX => Lag::Overdue { missed },
+            unchanged => unchanged,
+        };
+        let is_overdue = matches!(self.lag, Lag::Overdue { .. });
         if is_overdue && now < self.polled_at + RECHECK_EVERY {
             return Progress::Overdue;
         }
@@ -70,20 +89,18 @@ impl Replica {
         let timeout = if is_overdue { RECHECK_TIMEOUT } else { LAG_MAX };
         // An unreachable replica is behind, because the Cluster may still promote it.
         let position = tokio::time::timeout(timeout, self.position()).await.ok().flatten();
-        let reached = position.filter(|position| position.stream == wanted.stream).map(|position| position.offset);
+        let has_reached =
+            |offset| position.as_ref().is_some_and(|at| at.stream == wanted.stream && at.offset >= offset);
 
-        if reached >= Some(wanted.offset) {
-            self.behind = None;
-            Progress::CaughtUp
-        } else if is_overdue && reached < Some(missed) {
-            // It stays overdue until it has reached the offset that was wanted at the previous poll.
-            self.behind = Some((wanted.offset, since));
-            Progress::Overdue
-        } else {
-            // An overdue replica that has reached the offset it had missed is waited for again, with a new minute.
-            self.behind.take_if(|_| is_overdue);
-            Progress::Behind
-        }
+        let (lag, progress) = match self.lag {
+            _ if has_reached(wanted.offset) => (Lag::None, Progress::CaughtUp),
+            // It keeps up with the polls, so it is waited for again, with a new `LAG_MAX`.
+            Lag::Overdue { missed } if has_reached(missed) => (Lag::None, Progress::Behind),
+            Lag::Overdue { .. } => (Lag::Overdue { missed: wanted.offset }, Progress::Overdue),
+            behind => (behind, Progress::Behind),
+        };
+        self.lag = lag;
+        progress
     }
 
     async fn position(&self) -> Option<Position> {

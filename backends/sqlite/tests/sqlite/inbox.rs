@@ -97,16 +97,3 @@ async fn a_store_of_the_first_version_gets_its_inbox() {
     assert_eq!(after.inbox().await, []);
     assert_eq!(after.store.list_executions(Partition::flow(1), None, 10).await.unwrap().len(), 1);
 }
-
-#[tokio::test]
-async fn a_message_is_refused_before_format_5() {
-    let folder = tempdir().unwrap();
-    let engine = engine(&folder).await;
-    let mut connection = application(&folder).await;
-    let mut create = create_command(engine.id(0));
-    create.policy_json = Some(r#"{"mailbox":{"key":"a"}}"#.into());
-    inbox::create(&mut connection, &create).await.unwrap();
-    connection.execute("PRAGMA user_version = 7").await.unwrap();
-    assert_eq!(inbox::create(&mut connection, &create).await.unwrap_err().code(), "unavailable");
-    inbox::create(&mut connection, &create_command(engine.id(0))).await.unwrap();
-}
