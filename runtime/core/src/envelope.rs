@@ -53,16 +53,10 @@ pub(crate) use {fingerprint::Form, members::differs_only_beside};
 /// The prefix of the progress message with which a worker reports that its codec cannot read or store a value. The
 /// prefix alone means that the fault is over.
 ///
-/// SDKs of earlier versions write this prefix. The server also uses it to pass a request's `cause` through the method
-/// `progress`, whose stable signature has no argument for that.
+/// The server uses it to pass a request's `cause` through the method `progress`, which has no argument for that.
 pub const WAITS: &str = "it waits for its worker's codec: ";
 
 /// Returns the reason of an error for display, with a placeholder instead of an encrypted one.
 pub fn readable(reason: &str) -> &str {
     if parse(reason.as_bytes()).is_some_and(|(codec, _)| codec != "plain") { "(encrypted reason)" } else { reason }
-}
-
-/// Returns a progress message as a 0.3.0 server reads it, where an empty one ends the wait for a codec.
-pub fn for_older_node(message: String) -> String {
-    if message == WAITS { String::new() } else { message }
 }

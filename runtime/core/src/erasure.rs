@@ -194,13 +194,13 @@ impl StoredStep {
     }
 
     /// Returns the erased record. It keeps what the parent knows about a child in another partition.
-    fn blanked(&self, owner: ExecutionId) -> Result<Option<Record>, EngineError> {
+    fn blanked(&self, owner: ExecutionId) -> Result<Record, EngineError> {
         // The blanked entry has no value, so it fits into one record.
-        let first = Self::records(owner, self.shown_blank(), self.before).pop();
-        match first.as_ref().and_then(Record::named::<Self>).zip(self.posted()?) {
-            Some((step, posted)) => Ok(Some(Arc::new(step.with_posted(&posted)?).into_record())),
-            None => Ok(first),
+        let (mut step, _) = Self::split(owner, self.shown_blank(), self.before);
+        if let Some(posted) = self.posted()? {
+            step = step.with_posted(&posted)?;
         }
+        Ok(Arc::new(step).into_record())
     }
 }
 
@@ -213,7 +213,7 @@ impl Record {
     pub fn erased(&self, owner: ExecutionId) -> Result<Option<Self>, EngineError> {
         Ok(match self {
             Self::Attempt(attempt) => Some(Self::Attempt(Arc::new(attempt.blanked()))),
-            Self::Named(NamedRecord::StepEntry(step)) => step.blanked(owner)?,
+            Self::Named(NamedRecord::StepEntry(step)) => Some(step.blanked(owner)?),
             Self::Wait(WaitRecord::Signal(signal)) => {
                 let signal = Signal { payload: None, correlation_id: None, ..Signal::clone(signal) };
                 Some(Self::Wait(WaitRecord::Signal(Arc::new(signal))))

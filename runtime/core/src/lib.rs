@@ -9,7 +9,7 @@
 //! was decided and know no rule of their own.
 //!
 //! The modules form four layers. Each uses only itself and those before it, which `cargo xtask tidy` checks.
-//! A module may re-export an item of a later layer, so that the path under which it was released stays valid.
+//! A module may re-export an item of a later layer.
 //!
 //! | Layer | Contents |
 //! |---|---|
@@ -25,8 +25,6 @@ pub mod calendar;
 pub mod capability;
 mod encoding;
 pub mod error;
-#[doc(hidden)]
-pub mod format;
 pub mod handle;
 pub mod ids;
 pub mod partition;

@@ -7,9 +7,6 @@ mod mask;
 
 pub use group::Group;
 pub use mask::headline;
-// The name under which this type was released. It stays so that applications still compile.
-#[doc(hidden)]
-pub use SearchCursor as Place;
 
 use crate::envelope::readable;
 use crate::error::EngineError;

@@ -9,11 +9,10 @@
 
 use crate::decision::{BlobWrite, Change, ChangeSet};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::{ExecutionId, LaneId};
 use crate::partition::PartitionConfig;
 use crate::record::flow::FlowKey;
-use crate::record::{Blob, BlobKey, Execution, Idempotency, IdempotencyKey, Lane, Named, Record, RecordKey};
+use crate::record::{Blob, BlobKey, Execution, Idempotency, IdempotencyKey, Kinded, Lane, Record, RecordKey};
 use foldhash::fast::RandomState;
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
@@ -78,7 +77,6 @@ const FEW: usize = 16;
 /// An overlay over a [`Source`] for the time of one command.
 pub struct View<'a> {
     source: &'a dyn Source,
-    format: Format,
     set: ChangeSet,
     /// The index of each key's change, once there are more than a few.
     position: HashMap<RecordKey, usize, RandomState>,
@@ -91,27 +89,16 @@ pub struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    /// An overlay without changes, on a store of the newest format.
-    pub fn new(source: &'a dyn Source) -> Self {
-        Self::in_format(source, Format::NEWEST)
-    }
-
     /// An overlay without changes.
-    pub(crate) fn in_format(source: &'a dyn Source, format: Format) -> Self {
+    pub fn new(source: &'a dyn Source) -> Self {
         Self {
             source,
-            format,
             set: ChangeSet::default(),
             position: HashMap::default(),
             touched: Vec::new(),
             known: HashSet::default(),
             missing: Vec::new(),
         }
-    }
-
-    /// Returns the store's current format. A rule checks it so as not to write what an older format cannot hold.
-    pub const fn format(&self) -> Format {
-        self.format
     }
 
     /// Returns the partition counts of the store.
@@ -297,13 +284,13 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Returns a record of a kind that implements [`Named`].
-    pub fn named<T: Named>(&mut self, key: &RecordKey) -> Option<Arc<T>> {
+    /// Returns a record of a kind that implements [`Kinded`].
+    pub fn named<T: Kinded>(&mut self, key: &RecordKey) -> Option<Arc<T>> {
         self.get(key)?.named()
     }
 
-    /// Stages a record of a kind that implements [`Named`]. Its earlier version must be in memory.
-    pub fn put_named(&mut self, record: impl Named) {
+    /// Stages a record of a kind that implements [`Kinded`]. Its earlier version must be in memory.
+    pub fn put_named(&mut self, record: impl Kinded) {
         self.put(Arc::new(record).into_record());
     }
 

@@ -17,23 +17,11 @@ const KEPT: &[(&str, &str)] = &[
     ("backends/memory/src/inbox.rs", "backends/memory/src/data.rs"),
     ("backends/sqlite/src/write/rows.rs", "backends/sqlite/src/write/"),
     ("runtime/node/src/demo/check.rs", "runtime/node/src/demo/audit.rs"),
-    // One line gives a kind its byte and its type, and the type makes its keys from that kind.
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/record/"),
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/access/"),
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/retention/"),
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/stream/"),
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/steps/stored.rs"),
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/log/start.rs"),
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/catalogue/records.rs"),
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/mailbox/records.rs"),
-    // The same line gives the type its stored form.
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/codec.rs"),
-    ("runtime/core/src/record/kinds.rs", "runtime/core/src/wire/stored.rs"),
-    // The engine holds its kinds of live actors, and their methods call the engine. A kind holds its mailboxes, and a
-    // mailbox its envelopes. Both point back, so that a message needs no lookup.
-    ("actors/src/apps/live/kind.rs", "actors/src/apps/live/"),
-    ("actors/src/apps/live/kind.rs", "actors/src/engine/mod.rs"),
-    ("actors/src/apps/live/mailbox.rs", "actors/src/apps/live/"),
+    // The engine holds its kinds of live actors, and their methods call the engine.
+    ("actors/src/engine/parts.rs", "actors/src/apps/live/kinds.rs"),
+    // A kind holds its mailboxes, and a mailbox its envelopes. Both point back, so that a message needs no lookup.
+    ("actors/src/apps/live/mailbox.rs", "actors/src/apps/live/kind.rs"),
+    ("actors/src/apps/live/mailbox.rs", "actors/src/apps/live/envelope.rs"),
     // An actor's hooks take its context, which is generic over the actor.
     ("runtime/sdk/src/live/actor.rs", "runtime/sdk/src/live/context.rs"),
     // Users match on the edge or the execution that a conflict is about, so the error keeps their types.

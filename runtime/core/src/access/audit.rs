@@ -4,12 +4,11 @@
 //! it. Entries are deleted after 90 days, or when there are too many.
 
 use super::{ApiKeyId, ApiKeySecret};
-use crate::record::{Extension, Extensions, Kinded, Named, Record, RecordKey, RecordKind, Tag};
+use crate::record::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::text::{KIND_BYTES_MAX, fitted};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// The time for which an entry is kept: 90 days.
@@ -125,10 +124,10 @@ impl AuditEntry {
     }
 
     /// Returns an empty record with the key of an entry, so that the entry can be deleted without loading it.
-    pub(crate) fn hollow(id: AuditId) -> Record {
+    pub(crate) fn hollow(id: AuditId) -> Self {
         let at = TimestampMs(0);
         let call = AuditCall::new("", "");
-        Arc::new(Self { id, at, call, end: None, extensions: Extensions::default() }).into_record()
+        Self { id, at, call, end: None, extensions: Extensions::default() }
     }
 
     /// Returns the entry as the event log reports it.
@@ -143,7 +142,7 @@ impl Named for AuditEntry {
         Self::key_of(self.id)
     }
 
-    fn stand_in(&self) -> Option<Record> {
+    fn stand_in(&self) -> Option<Self> {
         Some(Self::hollow(self.id))
     }
 }

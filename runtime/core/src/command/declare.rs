@@ -1,15 +1,15 @@
 //! The macro that generates `Command`, `Reply` and their dispatch from the list of commands in `mod.rs`.
 //!
-//! Each row gives the argument type, the outcome type, the operation's name and the oldest store format that supports
-//! it. Rows under `executions` implement `ExecutionRule`, and rows under `partitions` implement `PartitionRule`.
+//! Each row gives the argument type, the outcome type and the operation's name. Rows under `executions`
+//! implement `ExecutionRule`, and rows under `partitions` implement `PartitionRule`.
 //!
 //! Each command then needs only its rule and one row, and the dispatch cannot get out of step with the list. A
 //! command's *subject* is the execution, flow or partition that determines where it is routed.
 
 macro_rules! commands {
     (
-        executions { $($name:ident => $outcome:ty, $wire:literal, $since:ident;)+ }
-        partitions { $($other:ident => $result:ty, $row:literal, $other_since:ident;)* }
+        executions { $($name:ident => $outcome:ty, $wire:literal;)+ }
+        partitions { $($other:ident => $result:ty, $row:literal;)* }
     ) => {
         /// Every operation, with its arguments.
         #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -44,20 +44,6 @@ macro_rules! commands {
                     $(Self::$other(_) => const { named($row) },)*
                     Self::Flow(command) => command.row(),
                     Self::Keyring(command) => named(command.name()),
-                }
-            }
-
-            /// The first format of each variant, by its stored name.
-            const FORMATS: &'static [(&'static str, Format)] =
-                &[$((stringify!($name), Format::$since),)+ $((stringify!($other), Format::$other_since),)*];
-
-            /// Returns the first format of its variant, whatever the arguments are.
-            const fn variant_format(&self) -> Format {
-                match self {
-                    $(Self::$name(_) => Format::$since,)+
-                    $(Self::$other(_) => Format::$other_since,)*
-                    Self::Flow(command) => command.variant_format(),
-                    Self::Keyring(_) => Format::THREE,
                 }
             }
 

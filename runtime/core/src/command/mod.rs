@@ -1,6 +1,6 @@
 //! Defines the engine's commands. Each is a pure function from stored records to changes and an outcome.
 //!
-//! Every command runs through [`decide`] or one of its variants. A command reads records and stages changes through a
+//! Every command runs through [`decide`] or [`decide_within`]. A command reads records and stages changes through a
 //! `View`, and may fail with a `Rejection`. It never awaits, reads a clock or generates a random number. If it
 //! needs a record that is not in memory, the caller loads that record and runs the command again.
 //!
@@ -30,7 +30,6 @@ mod declare;
 mod execution_rule;
 mod finish;
 pub mod flow;
-mod format_check;
 pub(crate) mod forwarded;
 mod grants;
 mod leases;
@@ -152,9 +151,6 @@ pub use timers::deferred::{Defer, Ran, RunDeferred};
 pub use timers::promote_delayed::{PromoteDelayed, PromoteOutcome};
 #[doc(hidden)]
 pub use timers::rebase::{Rebase, Rebased};
-// The released name, which is also the name of the variant that nodes send to each other.
-#[doc(hidden)]
-pub use timers::apply_due_timers::ApplyDueTimers as Settle;
 pub use verdict::{Decision, Verdict};
 pub use waits::close_waitpoint::{CloseWaitpoint, CloseWaitpointOutcome, GiveUp};
 pub use waits::create_waitpoint::{CreateWaitpoint, PendingWaitpoint};
@@ -174,7 +170,6 @@ pub use waits::waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
 use crate::catalogue::{DeclareTasks, TaskDeclined, TasksDeclared};
 use crate::decision::{ChangeSet, Context};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::partition::Partition;
 use crate::record::limits::{Budget, Quota};
 use crate::record::{Effect, RecordKey, Storable, SuspendOutcome, WaitKey};
@@ -194,152 +189,152 @@ use limits::{RecountTotal, SetTotal, TendTotal};
 use partition_rule::PartitionRule;
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
 
-// Each row lists the command, its outcome, its operation's name, and the first store format that supports it. Several
-// commands may share one operation, so the two names can differ. Each command is documented at its type.
+// Each row lists the command, its outcome and its operation's name. Several commands may share one operation, so
+// the two names can differ. Each command is documented at its type.
 commands! {
     executions {
-        CreateExecution => CreateOutcome, "create_execution", THREE;
-        IssueClaimGrant => GrantIssued, "issue_claim_grant", THREE;
-        ClaimExecution => ClaimedExecution, "claim_execution", THREE;
-        ClaimResumedExecution => ClaimedExecution, "claim_resumed_execution", THREE;
-        Claim => ClaimOutcome, "claim", THREE;
-        IssueGrantAndClaim => ClaimedExecution, "issue_grant_and_claim", THREE;
-        RenewLease => Renewed, "renew_lease", THREE;
-        UpdateProgress => ProgressUpdated, "progress", THREE;
-        AppendFrame => AppendFrameOutcome, "append_frame", THREE;
-        CompleteExecution => Completed, "complete_execution", THREE;
-        FailExecution => FailOutcome, "fail_execution", THREE;
-        CancelExecution => Cancelled, "cancel_execution", THREE;
-        Delay => Delayed, "delay", THREE;
-        GiveBack => GivenBack, "give_back", FOUR;
-        AwaitHandler => TaskDeclined, "decline_task", FIVE;
-        WaitChildren => Delayed, "wait_children", THREE;
-        RevokeLease => RevokeOutcome, "revoke_lease", THREE;
-        MarkLeaseExpired => MarkExpiredOutcome, "mark_lease_expired_if_due", THREE;
-        IssueReclaimGrant => IssueReclaimOutcome, "issue_reclaim_grant", THREE;
-        ReclaimExecution => ReclaimOutcome, "reclaim_execution", THREE;
-        BlockExecution => BlockOutcome, "block_execution_for_admission", THREE;
-        UnblockExecution => Unblocked, "unblock_execution", THREE;
-        HoldExecution => HoldOutcome, "hold_execution", THREE;
-        ReleaseHold => ReleaseOutcome, "release_hold", THREE;
-        ExpireExecution => ExpireOutcome, "expire_execution", THREE;
-        PromoteDelayed => PromoteOutcome, "promote_delayed", THREE;
-        RescheduleExecution => Rescheduled, "reschedule_execution", THREE;
-        ChangePriority => Changed, "change_priority", THREE;
-        ReplayExecution => Replayed, "replay_execution", THREE;
-        SetExecutionTag => TagSet, "set_execution_tag", THREE;
-        Settle => SettleOutcome, "settle", THREE;
-        StoreRenewal => RenewalStored, "store_renewal", THREE;
-        Rebase => Rebased, "rebase", THREE;
-        Admit => AdmitOutcome, "admit", THREE;
-        CreateWaitpoint => PendingWaitpoint, "create_waitpoint", THREE;
-        Suspend => Box<SuspendOutcome>, "suspend", THREE;
-        DeliverSignal => SignalOutcome, "deliver_signal", THREE;
-        DeliverApprovalSignal => SignalOutcome, "deliver_approval_signal", THREE;
-        ResumeExecution => Resumed, "resume_execution", THREE;
-        CloseWaitpoint => CloseWaitpointOutcome, "close_waitpoint", THREE;
-        ExpireSuspension => ExpireSuspensionOutcome, "expire_suspension", THREE;
-        AppendSteps => StepsWritten, "write_steps", FOUR;
-        SendMessage => MessageSent, "send_message", FOUR;
-        ReplaySteps => Replayed, "replay_steps", FOUR;
-        ReplayKeepingSteps => Replayed, "replay_keeping_steps", FIVE;
-        FinishMessages => MessagesFinished, "finish_messages", FIVE;
+        CreateExecution => CreateOutcome, "create_execution";
+        IssueClaimGrant => GrantIssued, "issue_claim_grant";
+        ClaimExecution => ClaimedExecution, "claim_execution";
+        ClaimResumedExecution => ClaimedExecution, "claim_resumed_execution";
+        Claim => ClaimOutcome, "claim";
+        IssueGrantAndClaim => ClaimedExecution, "issue_grant_and_claim";
+        RenewLease => Renewed, "renew_lease";
+        UpdateProgress => ProgressUpdated, "progress";
+        AppendFrame => AppendFrameOutcome, "append_frame";
+        CompleteExecution => Completed, "complete_execution";
+        FailExecution => FailOutcome, "fail_execution";
+        CancelExecution => Cancelled, "cancel_execution";
+        Delay => Delayed, "delay";
+        GiveBack => GivenBack, "give_back";
+        AwaitHandler => TaskDeclined, "decline_task";
+        WaitChildren => Delayed, "wait_children";
+        RevokeLease => RevokeOutcome, "revoke_lease";
+        MarkLeaseExpired => MarkExpiredOutcome, "mark_lease_expired_if_due";
+        IssueReclaimGrant => IssueReclaimOutcome, "issue_reclaim_grant";
+        ReclaimExecution => ReclaimOutcome, "reclaim_execution";
+        BlockExecution => BlockOutcome, "block_execution_for_admission";
+        UnblockExecution => Unblocked, "unblock_execution";
+        HoldExecution => HoldOutcome, "hold_execution";
+        ReleaseHold => ReleaseOutcome, "release_hold";
+        ExpireExecution => ExpireOutcome, "expire_execution";
+        PromoteDelayed => PromoteOutcome, "promote_delayed";
+        RescheduleExecution => Rescheduled, "reschedule_execution";
+        ChangePriority => Changed, "change_priority";
+        ReplayExecution => Replayed, "replay_execution";
+        SetExecutionTag => TagSet, "set_execution_tag";
+        ApplyDueTimers => SettleOutcome, "settle";
+        StoreRenewal => RenewalStored, "store_renewal";
+        Rebase => Rebased, "rebase";
+        Admit => AdmitOutcome, "admit";
+        CreateWaitpoint => PendingWaitpoint, "create_waitpoint";
+        Suspend => Box<SuspendOutcome>, "suspend";
+        DeliverSignal => SignalOutcome, "deliver_signal";
+        DeliverApprovalSignal => SignalOutcome, "deliver_approval_signal";
+        ResumeExecution => Resumed, "resume_execution";
+        CloseWaitpoint => CloseWaitpointOutcome, "close_waitpoint";
+        ExpireSuspension => ExpireSuspensionOutcome, "expire_suspension";
+        AppendSteps => StepsWritten, "write_steps";
+        SendMessage => MessageSent, "send_message";
+        ReplaySteps => Replayed, "replay_steps";
+        ReplayKeepingSteps => Replayed, "replay_keeping_steps";
+        FinishMessages => MessagesFinished, "finish_messages";
     }
     partitions {
-        DefineBudget => limits::LimitOutcome, "create_budget", THREE;
-        AdjustBudget => Box<Budget>, "update_budget", THREE;
-        ResetUsage => Box<Budget>, "reset_budget", THREE;
-        DefineQuota => limits::LimitOutcome, "create_quota_policy", THREE;
-        AdjustQuota => Box<Quota>, "update_quota_policy", THREE;
-        SetTotal => bool, "update_quota_policy_with_total", SIX;
-        TendTotal => (), "tend_limit", SIX;
-        RecountTotal => Option<bool>, "tend_limit", SIX;
-        AdjustKey => Box<Quota>, "adjust_quota_key", FOUR;
-        DeleteLimit => limits::LimitOutcome, "delete_budget", THREE;
-        SpendBudget => limits::Spent, "report_usage", THREE;
-        CountAmounts => Box<limits::Counted>, "report_usage", FOUR;
-        TieLease => (), "apply_effects", FOUR;
-        EndReservations => (), "apply_effects", FOUR;
-        StopLimit => (), "stop_limit", FOUR;
-        NameLimit => (), "name_limit", FIVE;
-        SetResetCalendar => bool, "update_budget_with_calendar", FOUR;
-        CheckBudget => Option<limits::Refusal>, "ask_limit", THREE;
-        TakeSlots => Vec<limits::AdmissionResult>, "ask_limit", THREE;
-        TakeKeySlots => Vec<limits::AdmissionResult>, "ask_limit", FIVE;
-        TakeGuard => limits::AdmissionOutcome, "check_admission", THREE;
-        Admitted => Box<Reply>, "claim_admitted", THREE;
-        HoldBack => (), "ask_limit", THREE;
-        ApplyEffects => (), "apply_effects", THREE;
-        StopLease => (), "apply_effects", THREE;
-        FreeSlot => (), "apply_effects", FOUR;
-        WakeWaiters => u64, "tend_limit", THREE;
-        AuditSlots => Vec<Effect>, "tend_limit", THREE;
-        ExpireRecords => (), "tend_limit", THREE;
-        TendLimit => (), "tend_limit", THREE;
-        RecountLimit => Option<bool>, "tend_limit", THREE;
-        RecountFlow => bool, "recount_flow", THREE;
-        ActInBulk => bool, "act_in_bulk", THREE;
-        KeepBulk => Vec<std::sync::Arc<crate::record::bulk::BulkJob>>, "keep_bulk", THREE;
-        StoreCutOff => crate::time::TimestampMs, "keep_cut_off", SIX;
-        ForgetCutOff => (), "keep_cut_off", SIX;
-        CancelInGroup => bool, "cancel_in_group", SIX;
-        SettleDelivery => bool, "settle_delivery", FOUR;
-        GrantGrace => (), "grant_grace", SIX;
-        AdvanceJournal => (), "advance_journal", FOUR;
-        RecoverChild => (), "advance_journal", SEVEN;
-        StartHook => (), "start_hook", FIVE;
-        SendMessages => Vec<Result<CreateOutcome, EngineError>>, "send_to_actor", FIVE;
-        ReadMailbox => ActorRecords, "read_actor", FIVE;
-        EditActor => crate::mailbox::ActorSnapshot, "put_actor", FIVE;
-        RemoveActor => (), "delete_actor", FIVE;
-        StopMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "pause_mailbox", FIVE;
-        StartMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "resume_mailbox", FIVE;
-        FireReminder => (), "tend_mailbox", FIVE;
-        LookAtMailbox => (), "tend_mailbox", FIVE;
-        RemoveReminder => bool, "forget_reminder", SIX;
-        EndUnrun => (), "tend_mailbox", SIX;
-        NoteLoss => (), "note_loss", SIX;
-        ForgetLoss => (), "note_loss", SIX;
-        IndexTags => (), "index_tags", SEVEN;
-        RepairTagEntry => bool, "index_tags", SEVEN;
-        Age => bool, "age", THREE;
-        SetLaneState => LaneOrdered, "set_lane_state", THREE;
-        ApplyLaneOrder => bool, "apply_lane_order", THREE;
-        SettleLaneOrder => bool, "settle_lane_order", THREE;
-        OrderShares => std::sync::Arc<crate::record::LaneOrder>, "set_lane_shares", FIVE;
-        GiveRound => (), "give_round", FIVE;
-        EnlistWorker => RegisterOutcome, "register_worker", THREE;
-        HeartbeatWorker => HeartbeatOutcome, "heartbeat_worker", THREE;
-        MarkWorkerDead => MarkDeadOutcome, "mark_worker_dead", THREE;
-        SweepWorkers => usize, "sweep_workers", THREE;
-        DeclareTasks => TasksDeclared, "declare_tasks", FIVE;
-        ExpireDeclaration => (), "expire_declaration", FIVE;
-        StoreSchedule => schedules::ScheduleKept, "put_schedule", FOUR;
-        ChangeSchedule => schedules::ScheduleKept, "change_schedule", FOUR;
-        FireSchedule => schedules::ScheduleFired, "fire_schedule", FOUR;
-        TriggerRun => (crate::schedule::ScheduleOutcome, Option<crate::schedule::RunId>), "trigger_schedule", FOUR;
-        BackfillRuns => Option<schedules::RunsBackfilled>, "backfill_schedule", FOUR;
-        DeclareSet => schedules::SetDeclared, "declare_schedules", FOUR;
-        ChangeRetention => std::sync::Arc<crate::retention::RetentionRules>, "set_retention", THREE;
-        KeepFlow => std::sync::Arc<crate::record::flow::FlowSummary>, "set_flow_retention", THREE;
-        RemoveExecutions => Swept, "remove_executions", THREE;
-        PurgeExecution => (), "purge_execution", THREE;
-        Erase => EraseStage, "erase_step", SIX;
-        EraseReasons => (), "erase_step", SIX;
-        RemoveFlow => FlowSwept, "remove_flow", THREE;
-        DismissReminders => (), "dismiss_reminders", THREE;
-        SaveSweep => (), "save_sweep", THREE;
-        TrimLog => bool, "trim_log", THREE;
-        Defer => (), "defer", FOUR;
-        RunDeferred => Ran, "run_deferred", FOUR;
-        ReceivePosts => usize, "receive_posts", FIVE;
-        StoreApiKey => (), "create_api_key", FOUR;
-        ChangeApiKey => Option<std::sync::Arc<crate::access::ApiKey>>, "change_api_key", FOUR;
-        SeedSigningSecret => crate::access::SigningSecret, "seed_signing_secret", FOUR;
-        EndLogin => (), "change_api_key", FIVE;
-        BeginAudit => crate::access::AuditId, "begin_audit", FOUR;
-        EndAudit => (), "end_audit", FOUR;
-        TrimAudit => (), "trim_audit", FOUR;
+        DefineBudget => limits::LimitOutcome, "create_budget";
+        AdjustBudget => Box<Budget>, "update_budget";
+        ResetUsage => Box<Budget>, "reset_budget";
+        DefineQuota => limits::LimitOutcome, "create_quota_policy";
+        AdjustQuota => Box<Quota>, "update_quota_policy";
+        SetTotal => bool, "update_quota_policy_with_total";
+        TendTotal => (), "tend_limit";
+        RecountTotal => Option<bool>, "tend_limit";
+        AdjustKey => Box<Quota>, "adjust_quota_key";
+        DeleteLimit => limits::LimitOutcome, "delete_budget";
+        SpendBudget => limits::Spent, "report_usage";
+        CountAmounts => Box<limits::Counted>, "report_usage";
+        TieLease => (), "apply_effects";
+        EndReservations => (), "apply_effects";
+        StopLimit => (), "stop_limit";
+        NameLimit => (), "name_limit";
+        SetResetCalendar => bool, "update_budget_with_calendar";
+        CheckBudget => Option<limits::Refusal>, "ask_limit";
+        TakeSlots => Vec<limits::AdmissionResult>, "ask_limit";
+        TakeKeySlots => Vec<limits::AdmissionResult>, "ask_limit";
+        TakeGuard => limits::AdmissionOutcome, "check_admission";
+        Admitted => Box<Reply>, "claim_admitted";
+        HoldBack => (), "ask_limit";
+        ApplyEffects => (), "apply_effects";
+        StopLease => (), "apply_effects";
+        FreeSlot => (), "apply_effects";
+        WakeWaiters => u64, "tend_limit";
+        AuditSlots => Vec<Effect>, "tend_limit";
+        ExpireRecords => (), "tend_limit";
+        TendLimit => (), "tend_limit";
+        RecountLimit => Option<bool>, "tend_limit";
+        RecountFlow => bool, "recount_flow";
+        ActInBulk => bool, "act_in_bulk";
+        KeepBulk => Vec<std::sync::Arc<crate::record::bulk::BulkJob>>, "keep_bulk";
+        StoreCutOff => crate::time::TimestampMs, "keep_cut_off";
+        ForgetCutOff => (), "keep_cut_off";
+        CancelInGroup => bool, "cancel_in_group";
+        SettleDelivery => bool, "settle_delivery";
+        GrantGrace => (), "grant_grace";
+        AdvanceJournal => (), "advance_journal";
+        RecoverChild => (), "advance_journal";
+        StartHook => (), "start_hook";
+        SendMessages => Vec<Result<CreateOutcome, EngineError>>, "send_to_actor";
+        ReadMailbox => ActorRecords, "read_actor";
+        EditActor => crate::mailbox::ActorSnapshot, "put_actor";
+        RemoveActor => (), "delete_actor";
+        StopMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "pause_mailbox";
+        StartMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "resume_mailbox";
+        FireReminder => (), "tend_mailbox";
+        LookAtMailbox => (), "tend_mailbox";
+        RemoveReminder => bool, "forget_reminder";
+        EndUnrun => (), "tend_mailbox";
+        NoteLoss => (), "note_loss";
+        ForgetLoss => (), "note_loss";
+        IndexTags => (), "index_tags";
+        RepairTagEntry => bool, "index_tags";
+        Age => bool, "age";
+        SetLaneState => LaneOrdered, "set_lane_state";
+        ApplyLaneOrder => bool, "apply_lane_order";
+        SettleLaneOrder => bool, "settle_lane_order";
+        OrderShares => std::sync::Arc<crate::record::LaneOrder>, "set_lane_shares";
+        GiveRound => (), "give_round";
+        EnlistWorker => RegisterOutcome, "register_worker";
+        HeartbeatWorker => HeartbeatOutcome, "heartbeat_worker";
+        MarkWorkerDead => MarkDeadOutcome, "mark_worker_dead";
+        SweepWorkers => usize, "sweep_workers";
+        DeclareTasks => TasksDeclared, "declare_tasks";
+        ExpireDeclaration => (), "expire_declaration";
+        StoreSchedule => schedules::ScheduleKept, "put_schedule";
+        ChangeSchedule => schedules::ScheduleKept, "change_schedule";
+        FireSchedule => schedules::ScheduleFired, "fire_schedule";
+        TriggerRun => (crate::schedule::ScheduleOutcome, Option<crate::schedule::RunId>), "trigger_schedule";
+        BackfillRuns => Option<schedules::RunsBackfilled>, "backfill_schedule";
+        DeclareSet => schedules::SetDeclared, "declare_schedules";
+        ChangeRetention => std::sync::Arc<crate::retention::RetentionRules>, "set_retention";
+        KeepFlow => std::sync::Arc<crate::record::flow::FlowSummary>, "set_flow_retention";
+        RemoveExecutions => Swept, "remove_executions";
+        PurgeExecution => (), "purge_execution";
+        Erase => EraseStage, "erase_step";
+        EraseReasons => (), "erase_step";
+        RemoveFlow => FlowSwept, "remove_flow";
+        DismissReminders => (), "dismiss_reminders";
+        SaveSweep => (), "save_sweep";
+        TrimLog => bool, "trim_log";
+        Defer => (), "defer";
+        RunDeferred => Ran, "run_deferred";
+        ReceivePosts => usize, "receive_posts";
+        StoreApiKey => (), "create_api_key";
+        ChangeApiKey => Option<std::sync::Arc<crate::access::ApiKey>>, "change_api_key";
+        SeedSigningSecret => crate::access::SigningSecret, "seed_signing_secret";
+        EndLogin => (), "change_api_key";
+        BeginAudit => crate::access::AuditId, "begin_audit";
+        EndAudit => (), "end_audit";
+        TrimAudit => (), "trim_audit";
     }
 }
 
@@ -380,7 +375,7 @@ impl Command {
     }
 }
 
-/// Decides a command over the records in `source`, for a store of the newest format.
+/// Decides a command over the records in `source`.
 ///
 /// A rejection discards the staged changes, unless it asks to keep them. The decision includes the consequences of the
 /// changes. For example, an execution that ends also closes its waits and updates the counts of its flow.
@@ -390,15 +385,7 @@ pub fn decide(command: &Command, source: &dyn Source, context: &Context) -> Verd
 
 /// Like [`decide`], with custom caps on the size of one decision. `Limits` is unrelated to budgets and quotas.
 pub fn decide_within(command: &Command, source: &dyn Source, context: &Context, limits: Limits) -> Verdict {
-    decide_in(Format::NEWEST, command, source, context, limits)
-}
-
-/// [`decide_within`], for a store of the given format. What that format cannot hold is refused with `unavailable`.
-pub fn decide_in(format: Format, command: &Command, source: &dyn Source, context: &Context, limits: Limits) -> Verdict {
-    if let Err(error) = command.check_format(format) {
-        return Verdict::Decided(Decision { changes: ChangeSet::default(), outcome: Err(error), touched: Vec::new() });
-    }
-    match (command, run(command, FlowView::new(source, format), &On { context, limits })) {
+    match (command, run(command, FlowView::new(source), &On { context, limits })) {
         (Command::RunDeferred(deferred), Verdict::Decided(decision)) => Verdict::Decided(deferred.conclude(decision)),
         (_, verdict) => verdict,
     }
@@ -416,11 +403,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
         Err(Halt::Refused(rejection)) => rejection.keeps_changes,
         Err(Halt::Missing) => false,
     };
-    let followed = if keeps_changes {
-        follow(&mut view, command, context).and_then(|()| Ok(format_check::check_changes(command, &view.view)?))
-    } else {
-        Ok(())
-    };
+    let followed = if keeps_changes { follow(&mut view, command, context) } else { Ok(()) };
     if keeps_changes {
         controls::notices::follow(&mut view.view, command, result.as_ref().ok(), context.now);
     }

@@ -8,12 +8,10 @@
 //!
 //! The lane, retry policy, timeout, budgets and quota are fixed. Adoption updates the deadlines, `group`, `fair_key`,
 //! retention, `after_failure` and the mailbox's `on_failure`. A changed `after_failure` also replaces a child without
-//! stored steps, unless the child is an actor message or has `ordered_by` or `spread`. Removing `after_failure` from an
-//! adopted child needs store format 7.
+//! stored steps, unless the child is an actor message or has `ordered_by` or `spread`.
 
 use super::options::Policy;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::hook::StoredHook;
 use crate::ids::LaneId;
 use crate::mailbox::{Message, digest};
@@ -64,7 +62,7 @@ impl Policy {
     }
 
     /// Gives an adopted child the options of `wanted`, the execution that its new spawn would have created.
-    pub(crate) fn update_adopted(child: &mut Execution, wanted: &Execution, format: Format) -> Result<(), EngineError> {
+    pub(crate) fn update_adopted(child: &mut Execution, wanted: &Execution) -> Result<(), EngineError> {
         let Self {
             after_failure,
             fair_key,
@@ -89,9 +87,7 @@ impl Policy {
 
         match after_failure {
             Some(hook) => child.set_extension(&hook.stored())?,
-            None if format >= Format::SEVEN => child.remove_extension::<StoredHook>(),
-            // When version 0.4.0 erases an execution, it finds the earlier hooks only while this option is set.
-            None => {}
+            None => child.remove_extension::<StoredHook>(),
         }
         match fair_key {
             Some(key) => child.set_extension(&FairKey(key))?,

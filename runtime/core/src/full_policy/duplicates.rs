@@ -6,7 +6,6 @@
 //! in `command/create/duplicates.rs`.
 
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::policy::Members;
 use crate::record::{Extension, IdempotencyKey, Tag};
 use crate::time::TimestampMs;
@@ -106,18 +105,6 @@ impl Duplicates {
 
     pub(crate) fn debounces(self) -> bool {
         self.on_duplicate == Some(Mode::Debounce)
-    }
-
-    /// Returns the oldest store format in which every node obeys these options.
-    pub(super) fn first_format(self) -> Format {
-        let Self { on_duplicate, debounce_max_ms: _, debounce_waits, keep_key, submit_token } = self;
-        if submit_token.is_some() || debounce_waits == Some(true) || keep_key == Some(true) {
-            Format::FIVE
-        } else if on_duplicate.is_some_and(|mode| mode != Mode::Keep) {
-            Format::FOUR
-        } else {
-            Format::THREE
-        }
     }
 
     /// Returns the key under which the submit token is stored, or `None` without a token.

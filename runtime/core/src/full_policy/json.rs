@@ -32,7 +32,7 @@ impl Policy {
     }
 
     /// Parses all options that are not part of `ExecutionPolicy`.
-    pub(super) fn parse_without_base(members: &Members<'_>) -> Result<Self, EngineError> {
+    fn parse_without_base(members: &Members<'_>) -> Result<Self, EngineError> {
         Ok(Self {
             mailbox: MailboxPolicy::from_members(members)?,
             // Only a spawn rejects a value that is not a boolean. Any other create ignores the option.

@@ -1,13 +1,11 @@
-//! Writes a policy to an execution's record, reads it back, and says which store format it needs.
+//! Writes a policy to an execution's record, and reads it back.
 //!
 //! The options are spread over the record: `ExecutionPolicy` holds the oldest, and `Extras` and its extensions
-//! (optional fields) hold the rest. A node of an older release would ignore a newer option, so each option needs a
-//! minimum format.
+//! (optional fields) hold the rest.
 
 use super::duplicates::{Duplicates, KeepsKey};
 use super::options::Policy;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::mailbox::MailboxPolicy;
 use crate::policy::Members;
 use crate::record::group::Membership;
@@ -90,47 +88,6 @@ impl Policy {
         }
         extras.set_start_deadline(*start_within_ms, *start_by)?;
         Ok(extras)
-    }
-
-    /// Returns the first format in which every node obeys all options of a policy.
-    ///
-    /// A malformed policy needs no newer format, so that its create can find a duplicate or report the mistake.
-    pub fn first_format_of(json: &[u8]) -> Format {
-        Self::parse_without_base(&Members::of(json)).map_or(Format::THREE, |policy| policy.first_format())
-    }
-
-    /// Returns the oldest format in which every node obeys all of these options.
-    fn first_format(&self) -> Format {
-        let Self {
-            after_failure,
-            quota_key,
-            fair_key,
-            group,
-            start_within_ms,
-            start_by,
-            mailbox,
-            spread,
-            duplicates,
-            // Every supported format has these.
-            base: _,
-            quota_policy_id: _,
-            retention_ms: _,
-            trace_context: _,
-            // These only accompany `group` and `on_duplicate`.
-            group_since: _,
-            confined: _,
-        } = self;
-
-        let needed = if group.is_some() || start_within_ms.is_some() || start_by.is_some() {
-            Format::SIX
-        } else if after_failure.is_some() || fair_key.is_some() || mailbox.is_some() || *spread {
-            Format::FIVE
-        } else if quota_key.is_some() {
-            Format::FOUR
-        } else {
-            Format::THREE
-        };
-        needed.max(duplicates.first_format())
     }
 }
 

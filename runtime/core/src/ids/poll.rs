@@ -14,9 +14,6 @@
 //! * Part 0 marks a retry, which must have at least as many credits as the first try. It returns the tasks of all
 //!   earlier tries with renewed leases, or claims new tasks if there are none. If its response is lost, send it again.
 //! * A node uses a higher part for each claim at another node, so that it can give that claim back separately.
-//!
-//! Servers before 0.4.0 treat parts 0 and 1 as different polls, so the SDKs omit `request_id` for those servers. `GET
-//! /v1/capabilities` returns the server's version.
 
 use super::RequestId;
 use uuid::Uuid;

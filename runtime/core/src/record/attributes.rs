@@ -1,17 +1,13 @@
 //! Defines the attributes that tell the stores, the cache and retention how to treat each kind of *kept* record, a
-//! record that a store holds as opaque bytes. A new kind thus needs only a line in `kinds.rs`, and no code in any of
+//! record that a store holds as opaque bytes. A new kind thus needs only a line in `any.rs`, and no code in any of
 //! those.
 
 use super::Execution;
-use crate::format::Format;
 
-/// The attributes of one kind of record. The table in `kinds.rs` sets them.
+/// The attributes of one kind of record. The table in `any.rs` sets them.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Attributes {
-    /// The first store format that may hold this kind.
-    pub since: Format,
     /// True if stores can scan the records of this kind. On Redis that costs an index entry for each record.
     pub listed: bool,
     /// Set if its keys begin with an execution's uuid, so that retention deletes it with that execution.
@@ -27,11 +23,9 @@ pub struct Attributes {
     pub grows: bool,
 }
 
-/// Returns the default attributes of a kind that exists from this store format on.
-pub(super) const fn since(format: u32) -> Attributes {
-    let since = Format::new(format);
-    Attributes { since, listed: false, under_execution: None, uncached: false, cold: false, grows: false }
-}
+/// The attributes of a kind that is cached, and is read only by its key.
+pub(super) const PLAIN: Attributes =
+    Attributes { listed: false, under_execution: None, uncached: false, cold: false, grows: false };
 
 impl Attributes {
     pub(super) const fn listed(self) -> Self {

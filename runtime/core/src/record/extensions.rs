@@ -1,12 +1,11 @@
-//! Lets a stored record gain optional fields without breaking older nodes.
+//! Lets a stored record gain optional fields, so that the records that a store already has need no migration.
 //!
 //! `Extensions` maps a number, the *tag*, to the encoded value of one field. These tags are unrelated to a user's tags
-//! on an execution. A node that does not know a tag keeps its bytes and writes them back. But it would not act on the
-//! value, so each tag has a first store format, and `command/format_check.rs` rejects it before that.
+//! on an execution. A node that does not know a tag keeps its bytes, but does not act on the value. So a new tag needs
+//! a new store format, which locks such nodes out.
 
 use crate::encoding;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::tail::Tail;
 use std::collections::BTreeMap;
 
@@ -16,107 +15,188 @@ pub trait Extension: bincode::Encode + bincode::Decode<()> {
     const TAG: u16;
 }
 
-/// Generates `Tag` and `first_format` from rows of a name, its number and its first store format.
-macro_rules! tags {
-    ($($name:ident = $number:literal since $format:ident,)*) => {
-        /// All stored tags. Two of one number do not compile.
-        #[repr(u16)]
-        pub(crate) enum Tag {
-            $($name = $number,)*
-        }
+/// The tags, grouped by the record that has them. The compiler rejects a number that is used twice.
+///
+/// Each tag belongs to the one type that names it in [`Extension::TAG`], and that type documents the value.
+#[repr(u16)]
+pub(crate) enum Tag {
+    // An execution: its lease and its attempts.
+    /// The lease's task was delivered to a retried poll.
+    HandedOut = 1,
+    /// The lease runs an attempt again that was cut off.
+    Rerun = 3,
+    /// The extra time that a lease got after an outage.
+    Grace = 191,
+    /// A lease that expired in an outage, and does not count as a reclaim.
+    ExcusedLapse = 192,
+    /// The attempt times out at its worker's next call.
+    TimeoutOnCall = 232,
+    /// The time that the attempt has been excused for slow calls.
+    UsedAllowance = 233,
+    /// The error that the worker's codec has reported.
+    CodecFault = 190,
+    /// Workers have declined it for lack of a handler.
+    Unhandled = 100,
 
-        /// Returns the first format that may hold a tag. An unknown one needs the newest.
-        const fn first_format(tag: u16) -> Format {
-            match tag {
-                $($number => Format::$format,)*
-                _ => Format::NEWEST,
-            }
-        }
-    };
-}
+    // An execution: its options and its place in the queue.
+    /// A delay or a hold that applies again when its current wait ends.
+    Beneath = 30,
+    /// The option `keep_key`.
+    KeepsKey = 66,
+    /// The open executions that had its idempotency key before it.
+    EarlierHolders = 199,
+    /// The time of the first submit that it has debounced.
+    DebouncedSince = 215,
+    /// The execution that must settle before it starts.
+    Predecessor = 64,
+    /// What waits until it has settled.
+    AwaitingEnd = 65,
+    /// The time by which it must start.
+    StartDeadline = 231,
+    /// The options `start_within_ms` and `start_by`.
+    StartOptions = 240,
+    /// The option `group`.
+    Membership = 230,
+    /// The option `after_failure`.
+    StoredHook = 185,
+    /// That hook has started.
+    HookStarted = 186,
+    /// The option `fair_key`.
+    FairKey = 140,
+    /// Its place in a fair lane.
+    FairRound = 142,
+    /// The time from which its age in the queue counts.
+    RanksFrom = 141,
+    /// The erasure of its personal data has begun.
+    Erasure = 200,
+    /// The tag index has its entries.
+    TagsIndexed = 290,
 
-// Each tag belongs to one type that implements `Extension`, which documents the value. Never add a tag to a format that
-// has been released, because the nodes of that release would not act on it.
-tags! {
-    HandedOut = 1 since FOUR,
-    Lingering = 2 since FOUR,
-    Rerun = 3 since FOUR,
-    Contenders = 10 since FOUR,
-    Closure = 20 since FOUR,
-    Refused = 21 since FOUR,
-    Queue = 22 since FOUR,
-    Owner = 23 since FOUR,
-    Period = 24 since FOUR,
-    StopOrder = 25 since FOUR,
-    Ties = 26 since FOUR,
-    Beneath = 30 since FOUR,
-    IncompleteFlows = 31 since FOUR,
-    KeptFailures = 32 since FOUR,
-    AppendDigest = 50 since FOUR,
-    DurableBytes = 51 since FOUR,
-    Journal = 60 since FOUR,
-    Parent = 61 since FOUR,
-    Linger = 62 since FIVE,
-    Marks = 63 since FIVE,
-    Predecessor = 64 since FIVE,
-    AwaitingEnd = 65 since FIVE,
-    KeepsKey = 66 since FIVE,
-    ResetCalendar = 75 since FOUR,
-    Keyed = 80 since FOUR,
-    QuotaKey = 81 since FOUR,
-    OwnTerms = 82 since FOUR,
-    AwaitingKey = 83 since FOUR,
-    Unhandled = 100 since FIVE,
-    Holes = 110 since FIVE,
-    RestsSince = 111 since FIVE,
-    DroppedInARow = 112 since FIVE,
-    ReplaceUnclaimed = 113 since FIVE,
-    Message = 120 since FIVE,
-    KeepsSteps = 121 since FIVE,
-    Posted = 130 since FIVE,
-    BlocksMailbox = 131 since FIVE,
-    PostedSpawn = 132 since FIVE,
-    FairKey = 140 since FIVE,
-    RanksFrom = 141 since FIVE,
-    FairRound = 142 since FIVE,
-    Fairness = 143 since FIVE,
-    OwesRounds = 144 since FIVE,
-    KeyTerms = 150 since FIVE,
-    AuditDetail = 151 since FIVE,
-    Pages = 170 since FIVE,
-    StoredHook = 185 since FIVE,
-    HookStarted = 186 since FIVE,
-    LimitName = 187 since FIVE,
-    CodecFault = 190 since SIX,
-    Grace = 191 since SIX,
-    ExcusedLapse = 192 since SIX,
-    MessageTime = 193 since SIX,
-    Yields = 194 since SIX,
-    RepeatOf = 195 since SIX,
-    DeclaredActor = 196 since SIX,
-    StateChangedAt = 197 since SIX,
-    FinishStarted = 198 since SIX,
-    EarlierHolders = 199 since SIX,
-    Erasure = 200 since SIX,
-    Told = 201 since SIX,
-    Total = 202 since SIX,
-    TotalPart = 203 since SIX,
-    DebouncedSince = 215 since SEVEN,
-    Membership = 230 since SIX,
-    StartDeadline = 231 since SIX,
-    TimeoutOnCall = 232 since SEVEN,
-    UsedAllowance = 233 since SEVEN,
-    PostponedWaits = 234 since SEVEN,
-    OutdatedWaits = 235 since SEVEN,
-    StartOptions = 240 since SEVEN,
-    Seed = 250 since SEVEN,
-    Occurrences = 251 since SEVEN,
-    ReminderOrigins = 252 since SEVEN,
-    ErasedUndos = 253 since SEVEN,
-    Arrival = 270 since SEVEN,
-    ReplayProgress = 271 since SEVEN,
-    ToldBy = 272 since SEVEN,
-    TagsIndexed = 290 since SEVEN,
+    // An execution: its limits.
+    /// It keeps its quota slot, because its handler may still run.
+    Lingering = 2,
+    /// The budgets in which its lease has reservations.
+    Ties = 26,
+    /// The option `quota_key`.
+    Keyed = 80,
+
+    // An execution: its steps, children and waits.
+    /// The length and the counters of its journal.
+    Journal = 60,
+    /// The further counters of its journal.
+    Marks = 63,
+    /// An ended lease whose handler may still write steps.
+    Linger = 62,
+    /// The link to its parent.
+    Parent = 61,
+    /// It reaches its parent only by posts.
+    Posted = 130,
+    /// The hash from which the idempotency keys of its steps derive.
+    Seed = 250,
+    /// How often it has used each name for a child or an undo.
+    Occurrences = 251,
+    /// Its failed undos that have been erased.
+    ErasedUndos = 253,
+    /// Its interrupted waits, while another one runs.
+    PostponedWaits = 234,
+    /// Its waits that began before it discarded a step's outcome.
+    OutdatedWaits = 235,
+
+    // An execution that is a message in a mailbox.
+    /// The link to its mailbox.
+    Message = 120,
+    /// Its replay reuses steps, although the actor's state has changed.
+    KeepsSteps = 121,
+    /// It is a child for which a message waits.
+    BlocksMailbox = 131,
+    /// The time that its method sees as `now`.
+    MessageTime = 193,
+    /// How often it has given way in a deadlock.
+    Yields = 194,
+    /// The earlier message whose outcome it gets.
+    RepeatOf = 195,
+    /// The executions that it has started.
+    Told = 201,
+    /// The message that has started it.
+    ToldBy = 272,
+    /// Its number in the order of arrival. The mailbox has the last number.
+    Arrival = 270,
+
+    // A budget, its ledgers and its reservations.
+    /// The capacity that a closed budget needs to open again.
+    Closure = 20,
+    /// The amounts that did not count since the last reset.
+    Refused = 21,
+    /// The pace at which it wakes waiting executions.
+    Queue = 22,
+    /// The number of the period between two resets.
+    Period = 24,
+    /// The times at which it resets.
+    ResetCalendar = 75,
+    /// Started executions continue while it is used up.
+    FinishStarted = 198,
+    /// The execution that holds a reservation.
+    Owner = 23,
+
+    // A budget or a quota.
+    /// An operator has stopped it.
+    StopOrder = 25,
+    /// Its name.
+    LimitName = 187,
+
+    // A quota.
+    /// Its waiting executions, counted by priority.
+    Contenders = 10,
+    /// The key and the policy to which it belongs.
+    QuotaKey = 81,
+    /// The limits of one key that override those of its policy.
+    OwnTerms = 82,
+    /// The time until which a key's record stays for new waiters.
+    AwaitingKey = 83,
+    /// The partitions in which a policy has a page of slots.
+    Pages = 170,
+    /// A policy's limit over all its keys.
+    Total = 202,
+    /// The part of one key in that total.
+    TotalPart = 203,
+
+    // A schedule.
+    /// The periods whose runs it does not owe.
+    Holes = 110,
+    /// The time at which it was paused or retired.
+    RestsSince = 111,
+    /// The runs that it has dropped while the last one was open.
+    DroppedInARow = 112,
+    /// The next run cancels one that has not started.
+    ReplaceUnclaimed = 113,
+
+    // Other records.
+    /// `StoredStep`: what a parent knows of a child in another partition.
+    PostedSpawn = 132,
+    /// `Mailbox`: the messages that have set its reminders.
+    ReminderOrigins = 252,
+    /// `ActorState`: the time of its last change.
+    StateChangedAt = 197,
+    /// `DeclaredTask`: the actor whose method it is.
+    DeclaredActor = 196,
+    /// `StreamHead`: the digest of the last numbered append.
+    AppendDigest = 50,
+    /// `StreamHead`: the total size of its durable frames.
+    DurableBytes = 51,
+    /// `LaneOrder`: the settings of a fair lane.
+    Fairness = 143,
+    /// `LaneOrder`: queued executions still lack their place in the fair lane.
+    OwesRounds = 144,
+    /// `BulkJob`: the flows with a missing member that it does not replay.
+    IncompleteFlows = 31,
+    /// `BulkJob`: the last message that it has replayed.
+    ReplayProgress = 271,
+    /// `RetentionRules`: the least time for which failures stay.
+    KeptFailures = 32,
+    /// `ApiKey`: its further settings.
+    KeyTerms = 150,
+    /// `AuditEntry`: the change that the call asks for.
+    AuditDetail = 151,
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.
@@ -165,11 +245,6 @@ impl Extensions {
     /// Returns true if no tag is set.
     pub fn is_empty(&self) -> bool {
         self.0.get().is_none()
-    }
-
-    /// Returns the first format that may hold all its tags.
-    pub fn first_format(&self) -> Format {
-        self.0.get().and_then(|tags| tags.keys().copied().map(first_format).max()).unwrap_or(Format::THREE)
     }
 
     /// Estimates the bytes that the fields take in memory.

@@ -5,10 +5,11 @@
 //!
 //! Executions, attempts, idempotency keys and lanes have their own columns or indexes in each store. All other records
 //! are *kept* records, which a store holds as opaque bytes under sortable names, so a new kind needs no SQL or Lua.
-//! `kinds.rs` lists them, and rules read and write most of them through the trait [`Named`].
+//! `kind.rs` lists them, and rules read and write most of them through the trait [`Named`].
 //!
-//! A stored record cannot gain fields, because older nodes must still decode it. New data goes into its [`Extensions`].
+//! The encoding has no field names, so a stored record cannot gain fields. New data goes into its [`Extensions`].
 
+mod any;
 mod attempt;
 mod attributes;
 pub mod bulk;
@@ -23,7 +24,7 @@ pub mod group;
 mod idempotency;
 mod intent;
 mod kept;
-mod kinds;
+mod kind;
 mod lane;
 mod lane_order;
 mod lane_shares;
@@ -31,6 +32,7 @@ mod lease;
 pub mod limits;
 mod loss;
 mod named;
+mod names;
 mod post;
 pub(crate) mod schedule;
 mod seed;
@@ -47,6 +49,7 @@ mod wait;
 mod waitpoint;
 mod worker;
 
+pub use any::{Kinded, NamedRecord, Record};
 pub use attempt::{Attempt, AttemptKey, Lineage};
 pub use attributes::Attributes;
 pub use execution::{
@@ -61,14 +64,7 @@ pub use grant::{Grant, GrantPurpose};
 pub use idempotency::{Idempotency, IdempotencyKey};
 #[doc(hidden)]
 pub use intent::{Effect, Intent};
-pub use kept::{RecordRange, ordered};
-pub use kinds::{NamedRecord, RecordKind};
-// The name under which this type was released. It stays so that applications still compile.
-#[doc(hidden)]
-pub use kinds::RecordKind as KeptKind;
-// The name under which this type was released. It stays so that applications still compile.
-#[doc(hidden)]
-pub use kept::RecordRange as KeptRange;
+pub use kind::RecordKind;
 pub use lane::Lane;
 pub(crate) use lane_order::OwesRounds;
 #[doc(hidden)]
@@ -79,7 +75,8 @@ pub use lane_shares::{FairRound, Fairness, LaneShares};
 pub use lease::{Holder, Lease, renewal_advice_ms};
 #[doc(hidden)]
 pub use loss::{Loss, LossCause, Lost};
-pub use named::{Kinded, Named, NamedKey};
+pub use named::{Named, NamedKey};
+pub use names::{RecordRange, ordered};
 pub(crate) use post::{Hop, PostBody, Replay};
 #[doc(hidden)]
 pub use post::{Post, PostMark, PostPosition};
@@ -103,8 +100,7 @@ pub use waitpoint::{Waitpoint, WaitpointOwner, WaitpointState};
 pub use worker::Registration;
 
 use crate::ids::LaneId;
-use flow::{FlowKey, FlowRecord};
-use std::sync::Arc;
+use flow::FlowKey;
 use uuid::Uuid;
 
 /// Results up to this many bytes live inside the execution's record.
@@ -169,84 +165,6 @@ impl RecordKey {
             Self::Wait(key) => key.kind(),
             Self::Flow(key) => key.kind(),
             Self::Named(_) => "named",
-        }
-    }
-}
-
-/// A record of any kind.
-#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-pub enum Record {
-    /// An execution.
-    Execution(Arc<Execution>),
-    /// An earlier attempt. The current one is part of its execution's record.
-    Attempt(Arc<Attempt>),
-    /// The record of a create's idempotency key.
-    Idempotency(Arc<Idempotency>),
-    /// A lane.
-    Lane(Arc<Lane>),
-    /// A record of suspensions, waitpoints or signals.
-    Wait(WaitRecord),
-    /// A record of a flow.
-    Flow(FlowRecord),
-    /// A record of any other kind.
-    Named(NamedRecord),
-}
-
-impl Record {
-    /// The key of the record.
-    pub fn key(&self) -> RecordKey {
-        match self {
-            Self::Execution(execution) => RecordKey::Execution(execution.id.uuid()),
-            Self::Attempt(attempt) => RecordKey::Attempt(attempt.key()),
-            Self::Idempotency(idempotency) => RecordKey::Idempotency(idempotency.key.clone()),
-            Self::Lane(lane) => RecordKey::Lane(lane.lane_id.clone()),
-            Self::Wait(record) => RecordKey::Wait(record.key()),
-            Self::Flow(record) => RecordKey::Flow(record.key()),
-            Self::Named(record) => record.key(),
-        }
-    }
-
-    /// Returns its extensions, if its kind has any. `command/format_check.rs` checks only the kinds listed here.
-    pub fn extensions(&self) -> Option<&Extensions> {
-        match self {
-            Self::Execution(execution) => execution.extras.get().map(|extras| &extras.extensions),
-            Self::Named(NamedRecord::Budget(budget)) => Some(&budget.extensions),
-            Self::Named(NamedRecord::BudgetReservation(reservation)) => Some(&reservation.extensions),
-            Self::Named(NamedRecord::BulkJob(job)) => Some(&job.extensions),
-            Self::Named(NamedRecord::BudgetLedger(ledger)) => Some(&ledger.extensions),
-            Self::Named(NamedRecord::LaneOrder(order)) => Some(&order.extensions),
-            Self::Named(NamedRecord::LaneShares(shares)) => Some(&shares.extensions),
-            Self::Named(NamedRecord::Quota(quota)) => Some(&quota.extensions),
-            Self::Named(NamedRecord::RetentionRules(rules)) => Some(&rules.extensions),
-            Self::Named(NamedRecord::Schedule(schedule)) => Some(&schedule.extensions),
-            Self::Named(NamedRecord::ScheduleSet(set)) => Some(&set.extensions),
-            Self::Named(NamedRecord::DeclaredTask(task)) => Some(&task.extensions),
-            Self::Named(NamedRecord::PostMark(mark)) => Some(&mark.extensions),
-            Self::Named(NamedRecord::ApiKey(key)) => Some(&key.extensions),
-            Self::Named(NamedRecord::AuditEntry(entry)) => Some(&entry.extensions),
-            Self::Named(NamedRecord::StreamHead(head)) => Some(&head.extensions),
-            Self::Named(NamedRecord::Mailbox(mailbox)) => Some(&mailbox.extensions),
-            Self::Named(NamedRecord::MailboxPage(page)) => Some(&page.extensions),
-            Self::Named(NamedRecord::StuckMailbox(stuck)) => Some(&stuck.extensions),
-            Self::Named(NamedRecord::ActorState(state)) => Some(&state.extensions),
-            _ => None,
-        }
-    }
-
-    /// Returns the record without its large content, for a deletion, which needs only the key.
-    #[must_use]
-    pub fn stand_in(self) -> Self {
-        match &self {
-            Self::Named(record) => record.stand_in().unwrap_or(self),
-            _ => self,
-        }
-    }
-
-    /// The execution, if the record is one.
-    pub const fn as_execution(&self) -> Option<&Arc<Execution>> {
-        match self {
-            Self::Execution(execution) => Some(execution),
-            _ => None,
         }
     }
 }

@@ -1,23 +1,11 @@
-//! Defines the traits of *named* records, whose key is simply a byte string that each record builds from its own
+//! Defines the trait of *named* records, whose key is simply a byte string that each record builds from its own
 //! fields. A store keeps them as opaque bytes under that name, so a new kind needs no code in any store.
 
-use super::{Record, RecordKey, RecordKind};
+use super::{RecordKey, RecordKind};
 use std::sync::Arc;
 
-/// Connects a record's type with its `RecordKind`. The table in `kinds.rs` implements it.
-pub trait Kinded: Sized {
-    /// Its kind.
-    const KEPT: RecordKind;
-
-    /// Wraps it as a record of any kind.
-    fn into_record(self: Arc<Self>) -> Record;
-
-    /// Returns the record if it is of this kind.
-    fn within(record: &Record) -> Option<&Arc<Self>>;
-}
-
 /// A record that makes its key from its own fields.
-pub trait Named: Kinded {
+pub trait Named: Sized {
     /// Returns its key, made by [`RecordKind::key`].
     fn key(&self) -> RecordKey;
 
@@ -28,7 +16,7 @@ pub trait Named: Kinded {
     }
 
     /// Returns a record of the same key without content, for a deletion. A kind that can be large overrides this.
-    fn stand_in(&self) -> Option<Record> {
+    fn stand_in(&self) -> Option<Self> {
         None
     }
 }
@@ -49,12 +37,5 @@ impl RecordKind {
     /// A name that opens with a uuid is in the range [`under`](Self::under) it.
     pub fn key(self, parts: &[&[u8]]) -> RecordKey {
         RecordKey::Named(NamedKey { kind: self, name: parts.concat().into() })
-    }
-}
-
-impl Record {
-    /// Returns the record if it is a `T`.
-    pub fn named<T: Named>(&self) -> Option<Arc<T>> {
-        T::within(self).cloned()
     }
 }

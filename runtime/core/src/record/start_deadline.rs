@@ -4,13 +4,12 @@
 //! A caller gives a fixed time (`start_by`), or a duration (`start_within_ms`) that counts from when the execution is
 //! *due*: its creation, or the end of its delay or of its wait for dependencies. If it gives both, the earlier applies.
 //!
-//! Both values are extensions (optional fields) of the execution. [`StartDeadline`] holds the current deadline. From
-//! format 7 on, [`StartOptions`] also keeps what the caller asked for, so that the deadline can move when the
-//! execution's due time does. Without it, the deadline computed at creation stays.
+//! Both values are extensions (optional fields) of the execution. [`StartDeadline`] holds the current deadline.
+//! [`StartOptions`] keeps what the caller asked for, so that the deadline can move when the execution's due time does.
+//! An execution from before format 7 lacks it, and keeps the deadline that was computed at its creation.
 
 use super::{Execution, Extension, Extras, Tag};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::steps::NEVER;
 use crate::time::TimestampMs;
 
@@ -70,13 +69,11 @@ impl Extras {
 impl Execution {
     /// Computes the start deadline of a new execution from the options that `set_start_deadline` has noted.
     /// `start_within_ms` counts from the end of the execution's delay, or else from its creation.
-    pub(crate) fn date_start_deadline(&mut self, format: Format) -> Result<(), EngineError> {
+    pub(crate) fn date_start_deadline(&mut self) -> Result<(), EngineError> {
         let Some(StartDeadline { within_ms, at }) = self.extension()? else { return Ok(()) };
         let options = StartOptions { within_ms, by: at };
 
-        if format >= Format::SEVEN {
-            self.set_extension(&options)?;
-        }
+        self.set_extension(&options)?;
         self.set_extension(&options.deadline(Some(self.delay_until.unwrap_or(self.spec.created_at))))
     }
 

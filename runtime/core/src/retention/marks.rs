@@ -8,8 +8,8 @@
 
 use super::flow::FlowRemoval;
 use crate::ids::{ExecutionId, FlowId};
-use crate::record::flow::{FlowRecord, FlowSummary};
-use crate::record::{AT_ONCE, Execution, IdempotencyKey, Named, Record, RecordKey, RecordKind, ordered};
+use crate::record::flow::FlowSummary;
+use crate::record::{AT_ONCE, Execution, IdempotencyKey, Named, RecordKey, RecordKind, ordered};
 use crate::time::TimestampMs;
 
 /// The latest finish time of anything that retention has deleted from a partition. Work from before that time may have
@@ -96,27 +96,6 @@ impl CleanupMarker {
     /// Returns a cleanup marker that is due.
     pub const fn at_once(of: Reminded) -> Self {
         Self { due_at: AT_ONCE, of }
-    }
-
-    /// Returns the cleanup marker that must be stored together with this record, if it needs one.
-    pub fn derived(record: &Record) -> Option<Self> {
-        match record {
-            Record::Execution(execution) if execution.is_being_removed() => {
-                Some(Self::at_once(Reminded::Remains(execution.id)))
-            }
-            Record::Execution(execution) => {
-                // An actor's completed message is deleted early, unless it has its own retention period.
-                let brief_until = execution.brief_until().filter(|_| execution.own_retention_ms().is_none());
-                Some(Self { due_at: execution.kept_until().max(brief_until)?, of: Reminded::Execution(execution.id) })
-            }
-            Record::Flow(FlowRecord::Summary(summary)) if summary.removal().is_some() => {
-                Some(Self::at_once(Reminded::FlowRemains(summary.flow_id)))
-            }
-            Record::Flow(FlowRecord::Summary(summary)) => {
-                Some(Self { due_at: summary.kept_until()?, of: Reminded::Flow(summary.flow_id) })
-            }
-            _ => None,
-        }
     }
 }
 

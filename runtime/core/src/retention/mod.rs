@@ -17,7 +17,4 @@ pub use ended_counts::EndedCounts;
 pub use flow::{FlowRemoval, FlowRetention};
 pub use marks::{CleanupMarker, Horizon, Reminded, RemovedFlow};
 pub use progress::{Cutoffs, SweepCursor, SweepProgress};
-// The name under which this type was released. It stays so that applications still compile.
-#[doc(hidden)]
-pub use progress::SweepCursor as Place;
 pub use rules::{Keep, KeptFailures, LANE_RULES_MAX, RetentionRules};

@@ -54,7 +54,8 @@ pub use value::{Binary, JsonText};
 /// The capability that a worker needs to run an execution once any worker has written to its journal.
 pub const STEPS_CAPABILITY: &str = "leasehold.steps";
 
-/// The capability that a worker needs once the journal has an entry that a worker of version 0.2.0 would misread.
+/// The capability that a worker needs once the journal has an entry that the first version of the steps protocol lacks.
+/// Executions store it among their requirements.
 pub const STEPS_2_CAPABILITY: &str = "leasehold.steps.2";
 
 /// The category of the error that a worker stores for a child or a step which the server has refused.

@@ -7,7 +7,7 @@ use super::head::Sums;
 use super::{Binary, EntryKind, JsonText, PostedSpawn, StepEntry};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
-use crate::record::{Extensions, Kinded, Named, Record, RecordKey, RecordKind};
+use crate::record::{Extensions, Named, RecordKey, RecordKind};
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -57,8 +57,8 @@ impl StoredStep {
         self.entry.child_id
     }
 
-    /// Returns the records of an entry: its `StoredStep` first, and then any further parts.
-    pub(crate) fn records(execution_id: ExecutionId, mut entry: StepEntry, before: Sums) -> Vec<Record> {
+    /// Splits an entry into its `StoredStep` and the further parts of a large value.
+    pub(crate) fn split(execution_id: ExecutionId, mut entry: StepEntry, before: Sums) -> (Self, Vec<StepBytes>) {
         let seq = entry.seq;
         let mut rest = Bytes::new();
         if let Some(value) = value_of(&mut entry) {
@@ -68,10 +68,13 @@ impl StoredStep {
             *value = Bytes::copy_from_slice(&rest.split_to(rest.len().min(PART_BYTES)));
         }
         let first = Self { execution_id, entry, rest: rest.len() as u32, before, extensions: Extensions::default() };
-        let parts = (0..).zip(rest.chunks(PART_BYTES)).map(|(part, bytes)| {
-            Arc::new(StepBytes { execution_id, seq, part, bytes: Binary(rest.slice_ref(bytes)) }).into_record()
+        let parts = (0..).zip(rest.chunks(PART_BYTES)).map(|(part, bytes)| StepBytes {
+            execution_id,
+            seq,
+            part,
+            bytes: Binary(rest.slice_ref(bytes)),
         });
-        std::iter::once(Arc::new(first).into_record()).chain(parts).collect()
+        (first, parts.collect())
     }
 
     /// Returns the key of an entry. Keys sort by `seq`.
@@ -108,7 +111,7 @@ impl StoredStep {
 
     /// Returns records without content that have the keys of the further parts, so that those can be deleted without a
     /// load.
-    pub(crate) fn hollow_parts(&self) -> impl Iterator<Item = Record> {
+    pub(crate) fn hollow_parts(&self) -> impl Iterator<Item = StepBytes> {
         (0..self.rest.div_ceil(PART_BYTES as u32)).map(|part| StepBytes::hollow(self.execution_id, self.seq(), part))
     }
 
@@ -147,16 +150,16 @@ impl Named for StoredStep {
         size_of::<Self>() + self.entry.size()
     }
 
-    fn stand_in(&self) -> Option<Record> {
+    fn stand_in(&self) -> Option<Self> {
         let entry = StepEntry { seq: self.seq(), ..StepEntry::default() };
-        Self::records(self.execution_id, entry, Sums::default()).pop()
+        Some(Self::split(self.execution_id, entry, Sums::default()).0)
     }
 }
 
 impl StepBytes {
     /// Returns a part without content, which stands for the real one in a deletion.
-    fn hollow(execution_id: ExecutionId, seq: u64, part: u32) -> Record {
-        Arc::new(Self { execution_id, seq, part, bytes: Binary(Bytes::new()) }).into_record()
+    fn hollow(execution_id: ExecutionId, seq: u64, part: u32) -> Self {
+        Self { execution_id, seq, part, bytes: Binary(Bytes::new()) }
     }
 }
 
@@ -173,7 +176,7 @@ impl Named for StepBytes {
         200 + self.bytes.0.len()
     }
 
-    fn stand_in(&self) -> Option<Record> {
+    fn stand_in(&self) -> Option<Self> {
         Some(Self::hollow(self.execution_id, self.seq, self.part))
     }
 }

@@ -7,13 +7,12 @@
 use super::cursor::FrameId;
 use crate::error::EngineError;
 use crate::ids::{AttemptIndex, ExecutionId};
-use crate::record::{Kinded, Named, Record, RecordKey, RecordKind};
+use crate::record::{Named, RecordKey, RecordKind};
 use crate::state::wire_enum;
 use crate::time::TimestampMs;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// The largest payload of a frame.
@@ -209,8 +208,8 @@ impl Named for StoredFrame {
         200 + self.payload.len() + self.frame_type.len() + self.correlation_id.as_ref().map_or(0, String::len)
     }
 
-    fn stand_in(&self) -> Option<Record> {
-        Some(self.hollow())
+    fn stand_in(&self) -> Option<Self> {
+        Some(Self::empty(self.stream, self.mode, self.place))
     }
 }
 
@@ -219,11 +218,6 @@ impl StoredFrame {
     pub(crate) fn empty(stream: StreamId, mode: StreamMode, place: u64) -> Self {
         let (id, frame_type, payload) = Default::default();
         Self { stream, mode, place, id, frame_type, correlation_id: None, summary_version: None, ttl_ms: None, payload }
-    }
-
-    /// Returns a record of the same key without content. It stands for the frame in a deletion.
-    pub fn hollow(&self) -> Record {
-        Arc::new(Self::empty(self.stream, self.mode, self.place)).into_record()
     }
 
     /// Returns the frame as readers see it. `fenced` is true if its attempt was cut off, so that the output is partial.

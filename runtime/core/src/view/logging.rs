@@ -15,12 +15,6 @@ impl View<'_> {
         self.entry(execution_id, at).facts.push(fact);
     }
 
-    /// The released name of [`Self::emit`].
-    #[doc(hidden)]
-    pub fn tell(&mut self, execution_id: ExecutionId, at: TimestampMs, fact: Fact) {
-        self.emit(execution_id, at, fact);
-    }
-
     /// Logs a notice about an execution that is in memory.
     pub fn notify_of(&mut self, execution_id: ExecutionId, at: TimestampMs, notice: Notice) {
         self.entry(execution_id, at).notices.push(notice);

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use leasehold_core::codec::{RECORD_BYTES_MAX, RECORD_VERSION, Stored, decode, encode};
 use leasehold_core::command::{IssueGrantAndClaim, PromoteDelayed, REASON_BYTES_MAX, SetExecutionTag, UpdateProgress};
 use leasehold_core::error::EngineError;
-use leasehold_core::format::Format;
 use leasehold_core::ids::{AttemptId, LeaseId, Namespace, WorkerId};
 use leasehold_core::log::LogEntry;
 use leasehold_core::policy::POLICY_BYTES_MAX;
+use leasehold_core::record::tag_index::TagEntry;
 use leasehold_core::record::{Attempt, AttemptTimeout, Execution, Idempotency, IdempotencyKey, Lane, Record};
 use leasehold_core::tags::{MAX_TAG_KEY_BYTES, MAX_TAG_VALUE_BYTES, MAX_TAGS};
 use std::fmt::{Debug, Write};
@@ -19,8 +19,6 @@ use uuid::Uuid;
 /// An execution with nearly every field in use: a running retry.
 fn rich() -> Execution {
     let mut world = World::new();
-    // From format 7 on, a tagged execution also gets the extension that marks it as indexed.
-    world.format = Format::SIX;
     let id = world.create_with(|args| {
         args.policy_json = Some(Bytes::from_static(
             br#"{"retry_policy":{"max_retries":3,"backoff":{"type":"fixed","delay_ms":10}},
@@ -46,7 +44,8 @@ fn rich() -> Execution {
             world.run(PromoteDelayed { execution_id: id }).unwrap();
         }
     }
-    let mut execution = (*world.execution(id)).clone();
+    // The golden bytes lack the extension that marks an execution as indexed.
+    let mut execution = TagEntry::unmarked(&world.execution(id));
     execution.attempt_timeout = Some(AttemptTimeout::At(world.now.plus(86_400_000)));
     execution
 }

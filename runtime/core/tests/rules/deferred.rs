@@ -8,7 +8,6 @@ use leasehold_core::command::limits::{Admitted, ApplyEffects, ResetUsage};
 use leasehold_core::command::{
     Command, CompleteExecution, Defer, HoldExecution, Operation, Ran, RunDeferred, SetExecutionTag, Subject,
 };
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::log::Notice;
 use leasehold_core::partition::Partition;
@@ -150,39 +149,4 @@ fn a_command_may_set_its_own_timer_again() {
     w.fire(&timer).unwrap().unwrap();
     w.fire(&again).unwrap().unwrap();
     assert_eq!((w.has(&again), w.execution(id).tags.len()), (false, 1));
-}
-
-#[test]
-fn format_6_stores_its_own_commands_and_no_later_one() {
-    #[derive(serde::Serialize)]
-    struct Later<const ON_FLOW: bool>;
-
-    impl<const ON_FLOW: bool> Storable for Later<ON_FLOW> {
-        const VARIANT: &'static str = if ON_FLOW { "Flow" } else { "Later" };
-        const INNER: Option<&'static str> = if ON_FLOW { Some("Later") } else { None };
-
-        fn subject(&self) -> Subject {
-            Subject::Partition(HOME)
-        }
-    }
-
-    let mut w = World::new();
-    w.format = Format::SIX;
-    let execution_id = w.create();
-    let ways = |command: StoredCommand| {
-        [Defer::new(HOME).set(Timer::new(TimestampMs(1), b"name", command.clone())), Defer::new(HOME).send(command)]
-    };
-    let on_flow = SetFlowTag { flow_id: Uuid::nil().into(), key: "test.label".into(), value: "a".into() };
-    for defer in [stored(&label(execution_id, "a")), stored(&on_flow)].into_iter().flat_map(ways) {
-        w.run(defer).unwrap();
-    }
-    for defer in [stored(&Later::<false>), stored(&Later::<true>)].into_iter().flat_map(ways) {
-        let command = defer.into_command();
-        refused(command.check_format(Format::SIX), "unavailable");
-        command.check_format(Format::SEVEN).unwrap();
-        let error = refused(w.run(Admitted { execution_id, ticket: None, command }), "unavailable");
-        assert!(w.last.is_empty() && error.to_string().contains("needs format 7"), "{error}");
-    }
-    let apply = ApplyEffects { home: HOME, effects: vec![Effect::Command(stored(&Later::<false>))] };
-    refused(apply.into_command().check_format(Format::SIX), "unavailable");
 }

@@ -1,4 +1,4 @@
-//! Tags that this program does not know, and the format gate.
+//! Tags that this program does not know.
 
 use crate::fixture::{World, refused};
 use crate::situation::{complete_args, fail_args};
@@ -8,11 +8,10 @@ use leasehold_core::command::limits::{
     AdjustBudget, AdjustQuota, DefineBudget, DefineQuota, DeleteLimit, SpendBudget, Spending, UsageOutcome,
 };
 use leasehold_core::command::{ChangePriority, ChangeRetention, Operation, ReplayExecution, RuleChange};
-use leasehold_core::format::Format;
-use leasehold_core::ids::{BudgetId, QuotaPolicyId};
+use leasehold_core::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{About, Amounts, Budget, BudgetTerms, LimitId, Quota, QuotaTerms, Reservation};
-use leasehold_core::record::{Extension, Extensions, Named, Record, RecordKey, RecordKind};
+use leasehold_core::record::{Extension, Extensions, Kinded, NamedRecord, Record, RecordKey};
 use leasehold_core::retention::{Keep, RetentionRules};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -30,7 +29,7 @@ impl Extension for Later {
 }
 
 #[derive(Debug, PartialEq, bincode::Encode, bincode::Decode)]
-struct Count<const TAG: u16>(u8);
+pub struct Count<const TAG: u16>(u8);
 
 impl<const TAG: u16> Extension for Count<TAG> {
     const TAG: u16 = TAG;
@@ -46,7 +45,30 @@ fn bytes_of(record: &Record) -> Vec<u8> {
     record.kept_bytes().unwrap_or_else(|| encode(&**record.as_execution().unwrap())).unwrap()
 }
 
+fn extensions_of(record: &Record) -> Extensions {
+    match record {
+        Record::Execution(execution) => execution.extras.get().unwrap().extensions.clone(),
+        Record::Named(NamedRecord::Budget(budget)) => budget.extensions.clone(),
+        Record::Named(NamedRecord::BudgetReservation(reservation)) => reservation.extensions.clone(),
+        Record::Named(NamedRecord::Quota(quota)) => quota.extensions.clone(),
+        Record::Named(NamedRecord::RetentionRules(rules)) => rules.extensions.clone(),
+        other => panic!("no test tags {other:?}"),
+    }
+}
+
+/// The tags that records from before format 7 lack.
+pub type StartOptions = Count<240>;
+pub type Seed = Count<250>;
+pub type ReminderOrigins = Count<252>;
+
 impl World {
+    /// Removes a tag from an execution, as if an earlier format had stored it.
+    pub fn remove_tag<T: Extension>(&mut self, id: ExecutionId) {
+        let mut execution = (*self.execution(id)).clone();
+        execution.extras.change(|extras| extras.extensions.remove::<T>());
+        self.records.insert(RecordKey::Execution(id.uuid()), Record::Execution(Arc::new(execution)));
+    }
+
     /// Passes a record through its stored bytes.
     fn reload(&mut self, key: &RecordKey) -> Record {
         let bytes = bytes_of(&self.records[key]);
@@ -59,26 +81,20 @@ impl World {
     }
 
     /// Tags a kept record, and checks that the tag is all that its bytes gain.
-    fn tag<T: Named + Clone>(&mut self, key: &RecordKey, field: fn(&mut T) -> &mut Extensions) {
+    fn tag<T: Kinded + Clone>(&mut self, key: &RecordKey, field: fn(&mut T) -> &mut Extensions) {
         let mut record = Arc::unwrap_or_clone(self.records[key].named::<T>().unwrap());
         *field(&mut record) = unknown();
         let before = self.records.insert(key.clone(), Arc::new(record).into_record()).unwrap();
         assert_eq!(hex(&bytes_of(&self.reload(key))), hex(&bytes_of(&before)) + "e101fb60ea05046b657074");
     }
 
-    /// Checks that format 6 refuses a command that writes the tagged record, and that the newest keeps the tag.
-    fn keeps_tag(&mut self, key: &RecordKey, operation: impl Operation + Clone) {
+    /// Checks that a command which writes the tagged record keeps the tag.
+    fn keeps_tag(&mut self, key: &RecordKey, operation: impl Operation) {
         let before = self.reload(key);
-        let mut world = self.clone();
-        world.format = Format::SIX;
-        let older = world.decide(&operation.clone().into_command());
-        assert!(older.changes.is_empty());
-        refused(older.outcome, "unavailable");
-
         self.run(operation).unwrap();
         let after = self.reload(key);
         assert_ne!(after, before, "the command changes the record");
-        assert_eq!(after.extensions(), Some(&unknown()));
+        assert_eq!(extensions_of(&after), unknown());
     }
 }
 
@@ -147,7 +163,7 @@ fn a_reservation_keeps_an_unknown_tag_until_it_is_settled() {
     w.run(spend(Spending::Reserve(None))).unwrap();
     w.tag::<Reservation>(&key, |reservation| &mut reservation.extensions);
     assert_eq!(w.run(spend(Spending::Reserve(None))).unwrap().0, UsageOutcome::AlreadyApplied);
-    assert_eq!(w.reload(&key).extensions(), Some(&unknown()));
+    assert_eq!(extensions_of(&w.reload(&key)), unknown());
     assert_eq!(w.run(spend(Spending::Settle)).unwrap().0, UsageOutcome::Ok);
     let budget = w.records[&limit.key()].named::<Budget>().unwrap();
     assert_eq!((w.records.get(&key), budget.taken("tokens")), (None, 3));
@@ -172,24 +188,4 @@ fn the_rules_of_retention_keep_an_unknown_tag() {
         &key,
         ChangeRetention { born_format: 3, change: RuleChange::Executions(Keep::FOREVER), keep_failed_ms: None },
     );
-}
-
-#[test]
-fn the_kinds_of_format_3_are_these() {
-    let old = RecordKind::NAMED.iter().filter(|kind| kind.attributes().since <= Format::THREE);
-    let bytes: Vec<_> = old.map(|kind| kind.byte()).collect();
-    assert_eq!(bytes, [48, 49, 50, 51, 56, 64, 65, 80, 81, 82, 88, 89, 90, 96, 97, 98, 99, 100, 101, 102, 103, 104]);
-}
-
-#[test]
-fn a_record_needs_the_format_of_its_newest_tag() {
-    let mut extensions = Extensions::default();
-    assert_eq!(extensions.first_format(), Format::THREE);
-    extensions.set(&Count::<83>(1)).unwrap();
-    assert_eq!(extensions.first_format(), Format::FOUR);
-    extensions.set(&Count::<187>(1)).unwrap();
-    assert_eq!(extensions.first_format(), Format::FIVE);
-    // Formats 4 to 6 have left this number free.
-    extensions.set(&Count::<4>(1)).unwrap();
-    assert_eq!(extensions.first_format(), Format::SEVEN);
 }

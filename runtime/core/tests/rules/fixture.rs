@@ -12,12 +12,12 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::flow::Limits;
 use leasehold_core::command::{
     ClaimExecution, ClaimResumedExecution, ClaimedExecution, Command, CommandSource, CreateExecution, CreateOutcome,
-    FenceTriple, IssueClaimGrant, IssueReclaimGrant, Operation, ReclaimExecution, ReclaimOutcome, Verdict, decide_in,
+    FenceTriple, IssueClaimGrant, IssueReclaimGrant, Operation, ReclaimExecution, ReclaimOutcome, Verdict,
+    decide_within,
 };
 use leasehold_core::decision::{ChangeSet, Context, Decision};
 use leasehold_core::error::EngineError;
 use leasehold_core::event::{Fact, LeaseFact};
-use leasehold_core::format::Format;
 use leasehold_core::ids::{
     AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseId, Namespace, WorkerId, WorkerInstanceId,
 };
@@ -58,8 +58,6 @@ pub struct World {
     pub limits: Limits,
     /// The partitions of the store.
     pub partitions: PartitionConfig,
-    /// The format of the store.
-    pub format: Format,
     /// True if every record counts as loaded, for tests of size.
     pub hot: bool,
     /// The changes that the last command wrote.
@@ -109,7 +107,6 @@ impl World {
             promised_until: None,
             limits: Limits::DEFAULT,
             partitions: PartitionConfig::default(),
-            format: Format::NEWEST,
             hot: false,
             last: ChangeSet::default(),
             asked: Vec::new(),
@@ -149,7 +146,7 @@ impl World {
         let mut memory = Memory { world: self, loaded };
         let mut asked = Vec::new();
         let decision = loop {
-            match decide_in(self.format, command, &memory, &context, self.limits) {
+            match decide_within(command, &memory, &context, self.limits) {
                 Verdict::Decided(decision) => break decision,
                 Verdict::Needs(needs) => {
                     assert!(!needs.is_empty(), "a command that asks, asks for something: {command:?}");

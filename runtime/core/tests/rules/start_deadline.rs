@@ -4,7 +4,6 @@ use crate::fixture::{START, World};
 use crate::flow::fixture::PARTITION;
 use leasehold_core::command::RescheduleExecution;
 use leasehold_core::command::flow::AddExecutionToFlow;
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
@@ -99,13 +98,10 @@ fn an_adopted_child_counts_from_the_delay_that_it_keeps() {
 }
 
 #[test]
-fn format_6_stores_only_a_date_which_stays_after_the_upgrade() {
+fn a_date_that_format_6_stored_without_its_options_stays() {
     let mut world = World::new();
-    world.format = Format::SIX;
     let id = create(&mut world, 1000, &json!({"start_within_ms": 2000}));
-    let dated = create(&mut world, 1000, &json!({"start_by": START.plus(3000)}));
-    assert_eq!(world.execution(id).extras, world.execution(dated).extras);
+    world.remove_tag::<crate::extensions::StartOptions>(id);
 
-    world.format = Format::NEWEST;
     assert_eq!(reschedule(&mut world, id, Some(START.plus(HOUR_MS))), Some(START.plus(3000)));
 }

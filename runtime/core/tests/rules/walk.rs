@@ -222,7 +222,7 @@ impl Walk {
             }
         }
         engine::learn(&mut self.model, &decision.changes);
-        if let Command::Settle(settle) = command {
+        if let Command::ApplyDueTimers(settle) = command {
             let left = self.world.find_waits(settle.execution_id).and_then(|waits| waits.due_at());
             assert!(left.is_none_or(|at| at > self.world.now), "{left:?} is still due");
         }

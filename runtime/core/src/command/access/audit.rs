@@ -57,7 +57,7 @@ impl PartitionRule for BeginAudit {
         // A full log drops its oldest entry. Deleting needs only the key, so a placeholder saves loading the entry.
         if range.last - range.removed > AUDIT_ENTRIES_MAX {
             range.removed += 1;
-            view.delete_unread(AuditEntry::hollow(AuditId(range.removed)));
+            view.delete_unread(Arc::new(AuditEntry::hollow(AuditId(range.removed))).into_record());
         }
 
         view.notify(at, Notice::AuditBegan(entry.notice()));

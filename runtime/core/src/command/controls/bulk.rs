@@ -115,7 +115,7 @@ pub struct BulkTurn {
     /// The flows of those targets that their replay leaves incomplete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incomplete: Option<Vec<FlowId>>,
-    /// The last message that a replay has taken as a target. It needs format 7.
+    /// The last message that a replay has taken as a target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_message: Option<MessageOrder>,
 }

@@ -10,7 +10,6 @@ use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject};
 use crate::decision::Change;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::partition::Partition;
 use crate::record::tag_index::{TagEntry, TagProgress, TagsIndexed};
@@ -21,10 +20,6 @@ use std::sync::Arc;
 
 /// Stages the entries that follow from a decision. It must run after every rule that changes executions.
 pub(crate) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
-    if view.format() < Format::SEVEN {
-        return Ok(());
-    }
-
     let changes: Vec<_> = view.staged().filter(|change| may_change_entries(change)).cloned().collect();
     for change in &changes {
         let [old, new] = versions(change);

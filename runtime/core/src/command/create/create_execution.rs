@@ -14,7 +14,6 @@ use crate::command::finish::groups;
 use crate::command::{ExecutionRule, mailbox, steps, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
-use crate::format::Format;
 use crate::full_policy::Policy;
 use crate::full_policy::duplicates::{Duplicates, KeepsKey};
 use crate::ids::{ExecutionId, LaneId, Namespace};
@@ -161,12 +160,6 @@ impl CreateExecution {
         Duplicates::from_members(&self.members()).is_ok_and(Duplicates::changes_holder)
     }
 
-    /// Returns the oldest store format that supports every option of the policy. It does not validate the policy.
-    #[doc(hidden)]
-    pub fn first_format(&self) -> Format {
-        Policy::first_format_of(self.policy_json.as_deref().unwrap_or_default())
-    }
-
     /// Returns true if the requested policy equals that of an existing execution. An invalid policy never does.
     ///
     /// # Errors
@@ -275,15 +268,10 @@ impl CreateExecution {
     /// Returns the execution that it would create.
     #[doc(hidden)]
     pub fn preview(&self, now: TimestampMs) -> Result<Execution, EngineError> {
-        self.preview_in(Format::NEWEST, now)
-    }
-
-    /// Like [`Self::preview`], but in the store's current format, for a rule that stores a part of the result.
-    pub(crate) fn preview_in(&self, format: Format, now: TimestampMs) -> Result<Execution, EngineError> {
         let policy = self.policy(&self.members())?;
         let extras = policy.extras()?;
         let mut execution = self.execution(policy.base, extras, policy.duplicates.latest(now), now)?;
-        execution.date_start_deadline(format)?;
+        execution.date_start_deadline()?;
         self.apply_mailbox(&mut execution, policy.mailbox, policy.duplicates, None)?;
         Ok(execution)
     }
@@ -387,7 +375,7 @@ impl CreateExecution {
         since.map_or(Ok(()), |since| extras.extensions.set(&DebouncedSince(since)))?;
         let mut execution = self.execution(policy.base, extras, duplicates.latest(since.unwrap_or(now)), now)?;
         // Compute the time by which the execution must start, if its policy limits that.
-        execution.date_start_deadline(view.format())?;
+        execution.date_start_deadline()?;
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
         self.apply_mailbox(&mut execution, policy.mailbox, duplicates, key.as_ref().map(|_| key_until))?;
         // New work must survive an earlier cancellation of its group.

@@ -22,7 +22,6 @@
 //! again.
 
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::partition::fnv1a64;
 use crate::record::{Execution, Extension, Tag};
 use crate::steps::{EntryKind, NewEntry, StepEntry, StoredStep};
@@ -36,11 +35,6 @@ const NAMES_MAX: usize = 1024;
 
 /// The most entries that a replay reads to find the names that it forgets.
 const ENTRIES_READ_MAX: u64 = 256;
-
-/// Returns true if the store's format has seeds.
-pub(crate) fn has_seeds(view: &View<'_>) -> bool {
-    view.format() >= Format::SEVEN
-}
 
 /// Distinguishes a piece of work from all others with the same creator, role and name.
 #[derive(Clone, Copy)]
@@ -95,22 +89,14 @@ fn take_next(next: &mut u64) -> Occurrence {
 }
 
 impl Occurrences {
-    /// Applies `change` to an execution's stored occurrences. Before format 7, does nothing and returns `None`.
-    pub fn update<T>(
-        view: &View<'_>,
-        execution: &mut Execution,
-        change: impl FnOnce(&mut Self) -> T,
-    ) -> Result<Option<T>, EngineError> {
-        if !has_seeds(view) {
-            return Ok(None);
-        }
-
+    /// Applies `change` to an execution's stored occurrences.
+    pub fn update<T>(execution: &mut Execution, change: impl FnOnce(&mut Self) -> T) -> Result<T, EngineError> {
         let mut occurrences = execution.extension::<Self>()?.unwrap_or_default();
         let result = change(&mut occurrences);
         if occurrences != Self::default() {
             execution.set_extension(&occurrences)?;
         }
-        Ok(Some(result))
+        Ok(result)
     }
 
     /// Starts counting a name that has been used and can be used again. Returns `None` if `names` is full.
@@ -180,13 +166,12 @@ impl Occurrences {
     }
 }
 
-/// Notes the end of a child that was cancelled with its parent. A worker of 0.2.0 replaces it without naming it.
+/// Notes the end of a child that was cancelled with its parent. A worker may replace it without naming it.
 pub(crate) fn note_cancelled_child(view: &mut View<'_>, parent: &mut Execution, spawn: u64) -> Result<(), EngineError> {
-    if has_seeds(view)
-        && let Some(spawn) = view.named::<StoredStep>(&StoredStep::key_of(parent.id, spawn))
+    if let Some(spawn) = view.named::<StoredStep>(&StoredStep::key_of(parent.id, spawn))
         && let Some(name) = &spawn.entry.name
     {
-        Occurrences::update(view, parent, |all| _ = all.track(name))?;
+        Occurrences::update(parent, |all| _ = all.track(name))?;
     }
     Ok(())
 }
@@ -197,20 +182,16 @@ pub(crate) fn note_forgotten_range(
     execution: &mut Execution,
     seqs: RangeInclusive<u64>,
 ) -> Result<(), EngineError> {
-    if !has_seeds(view) {
-        return Ok(());
-    }
     if seqs.end().saturating_sub(*seqs.start()) >= ENTRIES_READ_MAX {
-        return Occurrences::update(view, execution, |all| all.is_incomplete = true).map(drop);
+        return Occurrences::update(execution, |all| all.is_incomplete = true);
     }
 
     // If an entry is not in memory, the rule runs again after one load for all of them.
     let steps: Vec<_> =
         seqs.filter_map(|seq| view.named::<StoredStep>(&StoredStep::key_of(execution.id, seq))).collect();
-    Occurrences::update(view, execution, |all| {
+    Occurrences::update(execution, |all| {
         for step in &steps {
             all.note_forgotten_step(&step.entry);
         }
-    })?;
-    Ok(())
+    })
 }

@@ -5,9 +5,6 @@
 //! Work that is created again after a restore must get the same seed, so no new id, lease, current time or journal
 //! position is hashed. Different work must get different seeds, so whatever lets an origin occur twice is counted.
 //!
-//! No seed is stored or sent before format 7. An older node would not pass it to workers, and keys would then depend on
-//! the node that serves a claim.
-//!
 //! A restore here means that the store is reset to a backup. An *origin* is a hash of who created the work and why.
 //! `occurrences.rs` does the counting.
 //!
@@ -28,7 +25,7 @@
 //! key of an unfinished step.
 
 use super::create_execution::Writer;
-use super::occurrences::{Occurrences, has_seeds};
+use super::occurrences::Occurrences;
 use crate::command::{CreateExecution, CreateOutcome};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{MARK, unkeyed_digest};
@@ -45,7 +42,7 @@ use std::sync::Arc;
 
 /// Stores the seed of an execution that this decision has created.
 pub(crate) fn assign(view: &mut View<'_>, id: ExecutionId, seed: Option<Seed>) -> Result<(), EngineError> {
-    let Some(seed) = seed.filter(|_| has_seeds(view)) else { return Ok(()) };
+    let Some(seed) = seed else { return Ok(()) };
     let mut execution = Arc::unwrap_or_clone(view.execution(id)?);
     execution.set_extension(&seed)?;
     view.put_execution(Arc::new(execution));
@@ -89,9 +86,9 @@ fn with_content(origin: Seed, create: &CreateExecution) -> Result<Seed, EngineEr
 }
 
 /// Accounts for a journal entry from a worker. A restart replaces the seed, and any other `forget` is counted.
-pub(crate) fn note_entry(view: &View<'_>, execution: &mut Execution, entry: &NewEntry) -> Result<(), EngineError> {
+pub(crate) fn note_entry(execution: &mut Execution, entry: &NewEntry) -> Result<(), EngineError> {
     // A `forget` with `of` concerns a single earlier entry, and one with `floor` is a restart.
-    if entry.kind != EntryKind::Forget || entry.of.is_some() || !has_seeds(view) {
+    if entry.kind != EntryKind::Forget || entry.of.is_some() {
         return Ok(());
     }
 
@@ -102,7 +99,7 @@ pub(crate) fn note_entry(view: &View<'_>, execution: &mut Execution, entry: &New
         return execution.set_extension(&Seed { hash: earlier.derive(&[b"restart"]).hash, ..earlier });
     }
 
-    Occurrences::update(view, execution, |all| all.note_forget(entry)).map(drop)
+    Occurrences::update(execution, |all| all.note_forget(entry))
 }
 
 /// The effect of a spawn.
@@ -120,43 +117,33 @@ pub(crate) enum SpawnKind {
 
 /// Returns the seed of a child, an ask or an undo, and counts it in the parent.
 pub(crate) fn of_child(
-    view: &View<'_>,
     parent: &mut Execution,
     name: &str,
     kind: SpawnKind,
     create: &CreateExecution,
-) -> Result<Option<Seed>, EngineError> {
+) -> Result<Seed, EngineError> {
     let replays = parent.replay_count;
-    let numbered = Occurrences::update(view, parent, |all| match kind {
+    let (role, occurrence) = Occurrences::update(parent, |all| match kind {
         SpawnKind::New | SpawnKind::Replacement => {
             ("child", all.next_child(name, kind == SpawnKind::Replacement, replays))
         }
         SpawnKind::Adoption => ("adopted", all.uncounted(replays)),
         SpawnKind::Undo => ("undo", all.next_undo(name, replays)),
     })?;
-    let Some((role, occurrence)) = numbered else { return Ok(None) };
 
     let origin = of_creator(parent)?.derive(&[role.as_bytes(), name.as_bytes(), &occurrence.to_bytes()]);
-    with_content(origin, create).map(Some)
+    with_content(origin, create)
 }
 
 /// Returns the seed of a told message or task. A message completes only once, so its replays need no count.
-pub(crate) fn of_tell(
-    view: &View<'_>,
-    sender: &Execution,
-    index: usize,
-    create: &CreateExecution,
-) -> Result<Option<Seed>, EngineError> {
-    if !has_seeds(view) {
-        return Ok(None);
-    }
-    with_content(of_creator(sender)?.derive(&[b"tell", &(index as u64).to_be_bytes()]), create).map(Some)
+pub(crate) fn of_tell(sender: &Execution, index: usize, create: &CreateExecution) -> Result<Seed, EngineError> {
+    with_content(of_creator(sender)?.derive(&[b"tell", &(index as u64).to_be_bytes()]), create)
 }
 
 /// Returns the seed of a failure hook. The payload is left out, because it contains the failed execution's id.
-pub(crate) fn of_hook(view: &View<'_>, failed: &mut Execution, kind: &str) -> Result<Option<Seed>, EngineError> {
-    let Some(occurrence) = Occurrences::update(view, failed, Occurrences::next_hook)? else { return Ok(None) };
-    Ok(Some(of_creator(failed)?.derive(&[b"hook", &occurrence.to_bytes(), kind.as_bytes()])))
+pub(crate) fn of_hook(failed: &mut Execution, kind: &str) -> Result<Seed, EngineError> {
+    let occurrence = Occurrences::update(failed, Occurrences::next_hook)?;
+    Ok(of_creator(failed)?.derive(&[b"hook", &occurrence.to_bytes(), kind.as_bytes()]))
 }
 
 /// Returns the seed of a schedule's run, or of a member of it. Its id derives from the schedule and the time or key.
@@ -212,12 +199,11 @@ impl Mailbox {
     /// Stores or removes the origin of a reminder.
     pub(crate) fn set_reminder_origin(
         &mut self,
-        view: &View<'_>,
         name: &str,
         origin: Option<ReminderOrigin>,
     ) -> Result<(), EngineError> {
         let mut origins = self.extensions.get::<ReminderOrigins>()?.unwrap_or_default();
-        match origin.filter(|_| has_seeds(view)) {
+        match origin {
             Some(origin) => origins.0.insert(name.to_owned(), origin),
             None => origins.0.remove(name),
         };

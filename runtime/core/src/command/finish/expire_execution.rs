@@ -131,9 +131,10 @@ pub(crate) fn expire(
     next.failure_reason = Some(reason.to_owned());
 
     // Only an attempt timeout has a category, and it is only retried before the execution's deadline.
-    let retry = category
-        .filter(|_| execution.deadline_at.is_none_or(|at| at > now))
-        .and_then(|category| schedule_retry(view, &mut next, None, class, category, context));
+    let retry = match category.filter(|_| execution.deadline_at.is_none_or(|at| at > now)) {
+        Some(category) => schedule_retry(view, &mut next, None, class, category, context)?,
+        None => None,
+    };
     if retry.is_none() {
         // Save any hold or start date for a replay, before `terminate` clears them.
         crate::command::controls::saved_hold::save(view, &mut next, now)?;

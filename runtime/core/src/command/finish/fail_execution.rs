@@ -8,8 +8,10 @@ use super::complete_execution::check_index;
 use crate::backoff::{self, FailureClass};
 use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use crate::command::leases::leasing;
+use crate::command::waits::retried_waits;
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
 use crate::ids::{AttemptIndex, ExecutionId};
 use crate::policy::RetryPolicy;
 use crate::record::{Execution, Pending};
@@ -119,7 +121,7 @@ impl ExecutionRule for FailExecution {
         leasing::end_attempt(&mut next, AttemptLifecycle::EndedFailure, Some(&reason), Some(&category), now);
         next.failure_reason = Some(reason);
 
-        let retry = schedule_retry(view, &mut next, policy_override.as_ref(), self.failure_class, &category, context);
+        let retry = schedule_retry(view, &mut next, policy_override.as_ref(), self.failure_class, &category, context)?;
         let outcome = if let Some(delay_until) = retry {
             FailOutcome::RetryScheduled { delay_until, next_attempt_index: AttemptIndex(next.total_attempt_count) }
         } else {
@@ -143,14 +145,14 @@ pub(crate) fn schedule_retry(
     class: Option<FailureClass>,
     category: &str,
     context: &Context,
-) -> Option<TimestampMs> {
+) -> Result<Option<TimestampMs>, EngineError> {
     let policy = policy_override
         .or_else(|| next.spec.policy.as_ref()?.retry_policy.as_ref())
         .filter(|policy| backoff::should_retry(Some(policy), next.retry_count, class, category))
-        .filter(|_| !next.has_no_retry_left())?;
+        .filter(|_| !next.has_no_retry_left());
+    let Some((policy, attempt)) = policy.zip(next.attempt.as_ref()) else { return Ok(None) };
     let delay_until = context.now.plus(backoff::delay_ms(&policy.backoff, next.retry_count, context.random));
 
-    let attempt = next.attempt.as_ref()?;
     // Keep the failed lease's ids, by which `earlier_outcome` recognises a repeated call.
     next.pending = Some(Pending::Retry {
         reason: next.failure_reason.clone().unwrap_or_default(),
@@ -159,7 +161,7 @@ pub(crate) fn schedule_retry(
         attempt_id: attempt.attempt_id,
     });
     leasing::release(view, next, "failed_retry_scheduled", context.now);
-    crate::command::waits::retried_waits::before_retry(view, next, class, context.now);
+    retried_waits::before_retry(view, next, class, context.now)?;
 
     next.retry_count += 1;
     next.delay_until = Some(delay_until);
@@ -167,5 +169,5 @@ pub(crate) fn schedule_retry(
     next.grant = None;
     let vector = next.vector().retry_scheduled();
     next.transition(vector, context.now);
-    Some(delay_until)
+    Ok(Some(delay_until))
 }

@@ -32,7 +32,7 @@ pub struct StartHook {
     pub create: CreateExecution,
     /// The payload. With the escapes of JSON it might not fit into a timer.
     pub failure: Failure,
-    /// The seed of the hook's idempotency keys. It needs format 7.
+    /// The seed of the hook's idempotency keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
 }
@@ -92,7 +92,7 @@ pub(crate) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
         create.execution_id = failed.hook_id(replays);
 
         let uuid = create.execution_id.uuid();
-        let seed = seeds::of_hook(view, &mut failed, &create.execution_kind)?;
+        let seed = Some(seeds::of_hook(&mut failed, &create.execution_kind)?);
         let command = StoredCommand::of(&StartHook { create, failure: Failure::of(&failed)?, seed })?;
         view.set_timer(Timer::new(AT_ONCE, &[uuid.as_bytes(), b"hook".as_slice()].concat(), command));
 

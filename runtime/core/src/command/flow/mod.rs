@@ -53,7 +53,6 @@ pub use view::{FlowView, Halt};
 use super::{Command, HasOutcome, Operation, Reply, Row, Subject, named};
 use crate::decision::Context;
 use crate::flow::Resolution;
-use crate::format::Format;
 use crate::ids::FlowId;
 use crate::record::flow::FlowKey;
 use crate::record::{RecordKey, Storable};
@@ -90,9 +89,9 @@ fn header(flow_id: FlowId) -> [RecordKey; 2] {
     [FlowKey::Flow(flow_id).into(), FlowKey::Summary(flow_id).into()]
 }
 
-/// Generates `FlowCommand` and `FlowReply` from rows of: arguments => outcome, operation name, first store format.
+/// Generates `FlowCommand` and `FlowReply` from rows of: arguments => outcome, operation name.
 macro_rules! flow_commands {
-    ($($name:ident => $outcome:ty, $wire:literal, $since:ident;)+) => {
+    ($($name:ident => $outcome:ty, $wire:literal;)+) => {
         /// Every operation on one flow, with its arguments.
         #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
         pub enum FlowCommand {
@@ -112,14 +111,6 @@ macro_rules! flow_commands {
             /// The operation's name.
             pub const fn name(&self) -> &'static str {
                 match self { $(Self::$name(_) => $wire),+ }
-            }
-
-            /// The first format of each variant, by its stored name.
-            pub(super) const FORMATS: &'static [(&'static str, Format)] = &[$((stringify!($name), Format::$since)),+];
-
-            /// Returns the first format of its variant, whatever the arguments are.
-            pub(super) const fn variant_format(&self) -> Format {
-                match self { $(Self::$name(_) => Format::$since),+ }
             }
 
             /// The flow it is about.
@@ -181,22 +172,22 @@ macro_rules! flow_commands {
 }
 
 flow_commands! {
-    CreateFlow => CreateFlowOutcome, "create_flow", THREE;
-    AddExecutionToFlow => AddOutcome, "add_execution_to_flow", THREE;
-    StageDependencyEdge => Staged, "stage_dependency_edge", THREE;
-    ApplyDependencyToChild => ApplyOutcome, "apply_dependency_to_child", THREE;
-    SetEdgeGroupPolicy => SetPolicyOutcome, "set_edge_group_policy", THREE;
-    ResolveDependency => Resolution, "resolve_dependency", THREE;
-    CascadeCompletion => CascadeOutcome, "cascade_completion", THREE;
-    EvaluateFlowEligibility => FlowEligibility, "evaluate_flow_eligibility", THREE;
-    CancelFlow => CancelHeaderOutcome, "cancel_flow", THREE;
-    CancelFlowHeader => CancelHeaderOutcome, "cancel_flow_header", THREE;
-    AckCancelMember => (), "ack_cancel_member", THREE;
-    DrainSiblingCancelGroup => DrainOutcome, "drain_sibling_cancel_group", THREE;
-    ReconcileSiblingCancelGroup => ReconcileOutcome, "reconcile_sibling_cancel_group", THREE;
-    ProjectFlowSummary => bool, "project_flow_summary", THREE;
-    SetFlowTag => FlowTagSet, "set_flow_tag", THREE;
-    ReplayFlow => ReplayFlowOutcome, "replay_flow", THREE;
-    AdvanceFlow => Advanced, "advance_flow", THREE;
-    BuildFlow => BuildOutcome, "build_flow", THREE;
+    CreateFlow => CreateFlowOutcome, "create_flow";
+    AddExecutionToFlow => AddOutcome, "add_execution_to_flow";
+    StageDependencyEdge => Staged, "stage_dependency_edge";
+    ApplyDependencyToChild => ApplyOutcome, "apply_dependency_to_child";
+    SetEdgeGroupPolicy => SetPolicyOutcome, "set_edge_group_policy";
+    ResolveDependency => Resolution, "resolve_dependency";
+    CascadeCompletion => CascadeOutcome, "cascade_completion";
+    EvaluateFlowEligibility => FlowEligibility, "evaluate_flow_eligibility";
+    CancelFlow => CancelHeaderOutcome, "cancel_flow";
+    CancelFlowHeader => CancelHeaderOutcome, "cancel_flow_header";
+    AckCancelMember => (), "ack_cancel_member";
+    DrainSiblingCancelGroup => DrainOutcome, "drain_sibling_cancel_group";
+    ReconcileSiblingCancelGroup => ReconcileOutcome, "reconcile_sibling_cancel_group";
+    ProjectFlowSummary => bool, "project_flow_summary";
+    SetFlowTag => FlowTagSet, "set_flow_tag";
+    ReplayFlow => ReplayFlowOutcome, "replay_flow";
+    AdvanceFlow => Advanced, "advance_flow";
+    BuildFlow => BuildOutcome, "build_flow";
 }

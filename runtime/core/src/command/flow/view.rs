@@ -5,7 +5,6 @@
 
 use crate::decision::Rejection;
 use crate::error::{ConflictKind, ContentionKind, EngineError, Entity, StateKind};
-use crate::format::Format;
 use crate::ids::{ExecutionId, FlowId};
 use crate::record::flow::{
     Continuation, Edge, Flow, FlowBuild, FlowKey, FlowRecord, FlowSummary, InPage, Member, MemberPage, OutPage,
@@ -65,8 +64,8 @@ macro_rules! finders {
 
 impl<'a> FlowView<'a> {
     /// Creates a view without staged changes.
-    pub(in crate::command) fn new(source: &'a dyn Source, format: Format) -> Self {
-        Self { view: View::in_format(source, format), blob_bytes: 0 }
+    pub(in crate::command) fn new(source: &'a dyn Source) -> Self {
+        Self { view: View::new(source), blob_bytes: 0 }
     }
 
     /// Returns the number of rows that the decision has staged.

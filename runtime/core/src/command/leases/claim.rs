@@ -16,7 +16,6 @@ use crate::command::grants::reclaim_execution;
 use crate::command::registry::lanes;
 use crate::command::waits::interrupted_wait;
 use crate::decision::{Context, Rejection};
-use crate::format::Format;
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, RequestId, WorkerId, WorkerInstanceId};
 use crate::record::Holder;
@@ -71,7 +70,7 @@ impl Claim {
     /// If the worker supports it, lets its calls trigger the attempt timeout instead of a timer. A dead worker's task
     /// is then reclaimed instead of timing out.
     fn opt_in_to_timeout_on_call(&self, view: &mut View<'_>, context: &Context) -> Result<(), Rejection> {
-        if !self.capabilities.contains(TIMEOUTS_CAPABILITY) || view.format() < Format::SEVEN {
+        if !self.capabilities.contains(TIMEOUTS_CAPABILITY) {
             return Ok(());
         }
         let leased = view.execution(self.execution_id)?;
@@ -123,7 +122,7 @@ impl ExecutionRule for Claim {
             return Ok(ClaimOutcome::Skipped(Skip::ReclaimCapExceeded));
         }
         // An attempt that was interrupted on its way into a wait may have a delay to serve before it runs again.
-        if interrupted_wait::apply_resume_delay(view, &execution, now) {
+        if interrupted_wait::apply_resume_delay(view, &execution, now)? {
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
 

@@ -3,9 +3,9 @@
 //! Normally the same attempt continues. Its timeout pauses during the delay, and the next run gets the time that
 //! remains.
 //!
-//! A time that has already passed is how older workers give a task back. The run is then repeated, and its time
-//! does not count. If the execution has appended to its *output stream*, the live output that clients can follow,
-//! the repeat is a new attempt with a new stream, so that readers do not see the same output twice.
+//! A time that has already passed acts like `give_back`: the run is repeated, and its time does not count. If the
+//! execution has appended to its output stream, the repeat is a new attempt with a new stream, so that readers do not
+//! see the same output twice.
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use super::leasing;
@@ -62,7 +62,6 @@ impl ExecutionRule for Delay {
         )?;
 
         let mut next = (*held.execution).clone();
-        // Older workers lack `give_back`, and send a delay that is already due instead.
         let gives_back = self.delay_until <= context.now;
         if gives_back {
             // The run will be repeated, so none of its time counts toward the attempt timeout.

@@ -10,7 +10,6 @@ use crate::decision::{Context, Rejection};
 use crate::envelope::WAITS;
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
-use crate::record::Execution;
 use crate::steps::BUG_PREFIX;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -42,13 +41,9 @@ pub struct ProgressUpdated {
 impl UpdateProgress {
     /// Extracts the error from a message with which an SDK reports that it is waiting for its codec. An empty result
     /// means that the wait is over. The report of a bug is kept in the same place, with its prefix.
-    fn codec_report(&self, execution: &Execution) -> Option<&str> {
-        match self.message.as_deref()? {
-            // A released SDK ends the wait with an empty message.
-            "" if execution.codec_fault().is_some() => Some(""),
-            message if message.starts_with(BUG_PREFIX) => Some(message),
-            message => message.strip_prefix(WAITS),
-        }
+    fn codec_report(&self) -> Option<&str> {
+        let message = self.message.as_deref()?;
+        if message.starts_with(BUG_PREFIX) { Some(message) } else { message.strip_prefix(WAITS) }
     }
 }
 
@@ -75,7 +70,7 @@ impl ExecutionRule for UpdateProgress {
 
         let mut next = (*held.execution).clone();
         next.progress.percent = self.percent.or(next.progress.percent);
-        if let Some(report) = self.codec_report(&next) {
+        if let Some(report) = self.codec_report() {
             next.set_codec_fault(report)?;
         } else if let Some(message) = &self.message {
             next.progress.message = Some(message.clone());

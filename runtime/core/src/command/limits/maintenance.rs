@@ -166,7 +166,7 @@ pub struct ExpireRecords {
 }
 
 /// Removes the record of an alarm, unless it has another alarm by now.
-fn expire<T: Timed>(records: &mut LimitRecords<'_, '_>, alarm: &Alarm) -> Option<Arc<T>> {
+fn expire<T: Timed + Kinded>(records: &mut LimitRecords<'_, '_>, alarm: &Alarm) -> Option<Arc<T>> {
     let key = alarm.about.key(alarm.limit);
     let due = records.view.named::<T>(&key)?.alarm().as_ref() == Some(alarm);
     if due { replace(records.view, key, None) } else { None }

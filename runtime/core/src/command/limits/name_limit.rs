@@ -8,7 +8,7 @@ use crate::error::EngineError;
 use crate::ids::{BudgetId, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig};
 use crate::record::limits::{Budget, LimitId, Quota};
-use crate::record::{Extension, Extensions, Named, Tag};
+use crate::record::{Extension, Extensions, Kinded, Tag};
 use crate::view::View;
 use std::sync::Arc;
 
@@ -59,9 +59,8 @@ impl NameLimit {
         }))
     }
 
-    /// Adds the name unless the record has one. The trait `Named` is unrelated: it marks records that know their own
-    /// key.
-    fn store<T: Named + Clone>(
+    /// Adds the name unless the record has one.
+    fn store<T: Kinded + Clone>(
         &self,
         view: &mut View<'_>,
         extensions: fn(&mut T) -> &mut Extensions,

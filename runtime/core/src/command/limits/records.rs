@@ -13,7 +13,7 @@ use crate::decision::Context;
 use crate::error::EngineError;
 use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use crate::record::limits::{Alarm, Budget, Contenders, Head, LimitId, Quota, QuotaKey, Slot, Slots, Timed, Total};
-use crate::record::{Kinded, Named, RecordKey};
+use crate::record::{Kinded, RecordKey};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ pub(super) struct LimitRecords<'a, 'v> {
 }
 
 /// Returns the working copy of a record. `unused` gives the key, and the initial value if nothing is stored.
-fn edit<'a, T: Named + Clone>(open: &'a mut Open<T>, view: &mut View<'_>, unused: T) -> &'a mut T {
+fn edit<'a, T: Kinded + Clone>(open: &'a mut Open<T>, view: &mut View<'_>, unused: T) -> &'a mut T {
     let (_, record) = open.entry(unused.key()).or_insert_with_key(|key| {
         let old: Arc<T> = view.named(key).unwrap_or_else(|| Arc::new(unused));
         (Arc::clone(&old), T::clone(&old))
@@ -71,7 +71,7 @@ fn follow_policy(view: &mut View<'_>, quota: &mut Quota) -> Result<bool, EngineE
 }
 
 /// Stages a record or its deletion, and moves its alarm along. Returns the earlier version.
-pub(super) fn replace<T: Timed>(view: &mut View<'_>, key: RecordKey, new: Option<T>) -> Option<Arc<T>> {
+pub(super) fn replace<T: Timed + Kinded>(view: &mut View<'_>, key: RecordKey, new: Option<T>) -> Option<Arc<T>> {
     let old = view.named::<T>(&key);
     let before = old.as_deref().and_then(T::alarm);
     let after = new.as_ref().and_then(T::alarm);

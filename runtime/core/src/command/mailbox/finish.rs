@@ -18,7 +18,6 @@ use crate::command::{CommandSource, CreateExecution, CreateOutcome, ExecutionRul
 use crate::decision::{Context, Rejection};
 use crate::erasure::tell_uuid;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::mailbox::{
     FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FOLLOWERS_MAX, FinishMessages, FinishOutcome, FinishedMessage, MailboxAddress,
@@ -101,18 +100,18 @@ impl FinishMessages {
         for (index, tell) in finished.tells.iter().enumerate() {
             let create =
                 CreateExecution::requested(tell, Sender::Execution(&sender), OnFailure::Pause, uuid(index), &config)?;
-            let seed = seeds::of_tell(view, &sender, index, &create)?;
+            let seed = Some(seeds::of_tell(&sender, index, &create)?);
             partitions.push(create.execution_id.partition());
 
             let is_own = create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key));
-            if !is_own && view.format() >= Format::SEVEN {
+            if !is_own {
                 // Record the sender, so that an erasure of the new message can report that it may hold the same data.
                 let body = PostBody::Tell { create: posts::encode(&create, seed)?, sender: sender.id };
                 view.post(create.execution_id, context.now, body);
                 continue;
             }
             // A message to the actor itself adds several rows to this commit, so beyond the limit it is posted too.
-            if !is_own || own.count == FINISH_ITEMS_MAX {
+            if own.count == FINISH_ITEMS_MAX {
                 posts::create(view, &create, seed, context.now)?;
                 continue;
             }

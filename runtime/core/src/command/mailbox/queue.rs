@@ -103,8 +103,10 @@ impl Mailbox {
 }
 
 /// Returns true if the finished steps of a message are valid only while no other message changes the actor's state.
+///
+/// An unreadable message may have such steps, so no other message may overtake it.
 pub(super) fn must_run_first(poison: &Execution) -> bool {
-    matches!(poison.message(), Ok(Some(message)) if message.version.is_some())
+    !poison.message().is_ok_and(|message| message.is_none_or(|message| message.version.is_none()))
 }
 
 /// Counts the messages at the front that a bulk job has replayed, and that run before the poison.

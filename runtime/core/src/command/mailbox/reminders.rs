@@ -141,7 +141,7 @@ impl Mailbox {
         let gone: Vec<_> =
             self.reminders.extract_if(.., |reminder| name.is_none_or(|name| reminder.name == name)).collect();
         for reminder in gone {
-            self.set_reminder_origin(view, &reminder.name, None)?;
+            self.set_reminder_origin(&reminder.name, None)?;
             if let Some(at) = reminder.due_at {
                 view.cancel_timer(at, &self.timer_name(&reminder.name));
             }
@@ -199,7 +199,7 @@ impl Mailbox {
             _ => ReminderOrigin::new(sender, change.at.map_or(due_at, |at| at.min(due_at)))?,
         };
         self.forget(view, context, Some(&change.name))?;
-        self.set_reminder_origin(view, &change.name, Some(origin))?;
+        self.set_reminder_origin(&change.name, Some(origin))?;
 
         let name = change.name.clone();
         let kind = create.execution_kind.to_string();
@@ -264,7 +264,7 @@ impl PartitionRule for FireReminder {
             create.retry_by_default(&RetryPolicy::default())?;
             self.set(view, &mailbox, next)?;
         } else {
-            mailbox.set_reminder_origin(view, &self.name, None)?;
+            mailbox.set_reminder_origin(&self.name, None)?;
         }
         mailbox.close(view, now)?;
 

@@ -15,7 +15,6 @@ use super::step_results::keeps_result;
 use crate::command::controls::saved_hold;
 use crate::command::lost_work::losses;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::mailbox::{ActorState, Mailbox, MailboxAddress, MailboxPause, Message, OnFailure, STUCK_MS};
@@ -64,7 +63,7 @@ pub(in crate::command) fn join(
         message.page = Some(0);
     } else if message.page.is_none() {
         let is_new = next.replay_count == 0 && next.attempt.is_none();
-        if is_new && view.format() >= Format::SEVEN {
+        if is_new {
             mailbox.number_arrival(&mut next)?;
         }
         message.page = Some(mailbox.push(view, id)?);

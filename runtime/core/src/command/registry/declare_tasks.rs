@@ -9,7 +9,7 @@ use crate::catalogue::{DECLARE_TASKS_MAX, DeclareTasks, DeclaredCount, DeclaredK
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject, text};
 use crate::ids::Namespace;
-use crate::record::{Extensions, Named, RecordKey, StoredCommand, Timer};
+use crate::record::{Extensions, Kinded, Named, RecordKey, StoredCommand, Timer};
 use crate::view::View;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -114,6 +114,6 @@ fn adjust_counts(view: &mut View<'_>, DeclaredTask { namespace, task, .. }: &Dec
 }
 
 /// Stores a counter's record, or deletes it if the count is 0.
-fn put_unless_zero(view: &mut View<'_>, count: u32, record: impl Named) {
+fn put_unless_zero(view: &mut View<'_>, count: u32, record: impl Kinded) {
     view.set(record.key(), (count > 0).then(|| Arc::new(record).into_record()));
 }

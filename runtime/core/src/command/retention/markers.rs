@@ -10,11 +10,35 @@ use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::partition_rule::PartitionRule;
 use crate::partition::Partition;
-use crate::record::{AT_ONCE, IdempotencyKey, Kinded, Named, RecordKey};
+use crate::record::flow::FlowRecord;
+use crate::record::{AT_ONCE, IdempotencyKey, Kinded, Named, Record, RecordKey};
 use crate::retention::{CleanupMarker, DAY_MS, Reminded};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
+
+impl CleanupMarker {
+    /// Returns the cleanup marker that must be stored together with this record, if it needs one.
+    pub fn derived(record: &Record) -> Option<Self> {
+        match record {
+            Record::Execution(execution) if execution.is_being_removed() => {
+                Some(Self::at_once(Reminded::Remains(execution.id)))
+            }
+            Record::Execution(execution) => {
+                // An actor's completed message is deleted early, unless it has its own retention period.
+                let brief_until = execution.brief_until().filter(|_| execution.own_retention_ms().is_none());
+                Some(Self { due_at: execution.kept_until().max(brief_until)?, of: Reminded::Execution(execution.id) })
+            }
+            Record::Flow(FlowRecord::Summary(summary)) if summary.removal().is_some() => {
+                Some(Self::at_once(Reminded::FlowRemains(summary.flow_id)))
+            }
+            Record::Flow(FlowRecord::Summary(summary)) => {
+                Some(Self { due_at: summary.kept_until()?, of: Reminded::Flow(summary.flow_id) })
+            }
+            _ => None,
+        }
+    }
+}
 
 /// Updates the cleanup markers that derive from the staged records.
 pub(in crate::command) fn follow(view: &mut View<'_>) {

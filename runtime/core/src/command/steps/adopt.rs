@@ -1,8 +1,7 @@
 //! Lets a replayed parent reuse an earlier child or undo, which keeps its finished steps and idempotency keys.
 //!
 //! If the child was erased after it completed, the parent's step fails with the category `result_erased`. If it was
-//! erased after it failed, a new child starts. Before store format 7, that takes two replays if the erased child was an
-//! `ask` or had the option `spread`.
+//! erased after it failed, a new child starts.
 //!
 //! A spawn adopts the earlier child with the same name, kind and payload. A failed or cancelled child resumes. For any
 //! other, the parent uses or awaits the result.
@@ -24,7 +23,6 @@ use crate::command::{CreateExecution, ReplayExecution, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{PayloadComparison, compare};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::full_policy::Policy;
 use crate::ids::ExecutionId;
 use crate::record::{BlobKey, BlobKind, Execution, Extension, Tag};
@@ -73,8 +71,7 @@ pub(in crate::command) fn report_erasure(
     now: TimestampMs,
 ) -> Result<(), EngineError> {
     let child = view.execution(id)?;
-    if view.format() >= Format::SEVEN
-        && child.is_posted()
+    if child.is_posted()
         && Remains::of(&child)? == Remains::Erased
         && let Some(link) = child.parent()?
     {
@@ -163,7 +160,7 @@ impl JournalWriter {
         }
 
         if child.is_lost() && child.is_settled()? {
-            let wanted = wanted.preview_in(view.format(), context.now)?;
+            let wanted = wanted.preview(context.now)?;
             if let Some(why) = obstacle_after_end(Remains::of(&child)?, Policy::replaces_local(&child, &wanted)?) {
                 return replace(why);
             }
@@ -183,7 +180,7 @@ impl JournalWriter {
 /// Returns a child with the options of the spawn that resumes it, as far as they can change.
 pub(super) fn renewed(view: &mut View<'_>, child: &Execution, wanted: &Execution) -> Result<Execution, EngineError> {
     let mut next = child.clone();
-    Policy::update_adopted(&mut next, wanted, view.format())?;
+    Policy::update_adopted(&mut next, wanted)?;
     groups::rejoin(view, &mut next, wanted)?;
     Ok(next)
 }

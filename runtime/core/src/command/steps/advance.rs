@@ -22,7 +22,7 @@ use crate::command::{CancelExecution, CommandSource, FenceTriple, PartitionRule,
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::partition::fnv1a64;
-use crate::record::{Named, PostBody, RecordKey};
+use crate::record::{Kinded, Named, PostBody, RecordKey};
 use crate::steps::{ChildRole, EntryKind, Parent, Span, StepEntry, StoredStep, Unwinding};
 use crate::view::{Need, View};
 use sha1::{Digest, Sha1};
@@ -53,7 +53,7 @@ fn trim(view: &mut View<'_>, on: &On<'_>, writer: &mut JournalWriter) -> Result<
     let journal = &mut writer.journal;
     for stored in page(view, writer.execution.id, journal.trimmed + 1..journal.floor)? {
         // A large entry continues in further records, which are deleted by key without loading them.
-        stored.hollow_parts().for_each(|part| view.delete_unread(part));
+        stored.hollow_parts().for_each(|part| view.delete_unread(Arc::new(part).into_record()));
         view.set(stored.key(), None);
         journal.trimmed = stored.seq();
         if view.staged_set().rows() >= on.limits.rows {

@@ -161,7 +161,7 @@ pub(in crate::command) fn land(
     match view.execution(id) {
         Ok(child) if child.flow_id.is_none() && child.parent()?.is_some_and(is_own) => {
             if child.is_lost() && child.is_settled()? {
-                let child = adopt::renewed(view, &child, &wanted.preview_in(view.format(), context.now)?)?;
+                let child = adopt::renewed(view, &child, &wanted.preview(context.now)?)?;
                 adopt::resume(view, context, &child, tie.link.id, keeps_steps)?;
             }
         }
@@ -183,7 +183,7 @@ fn create_keyed(
     };
 
     let repeat = CreateExecution { idempotency_key: None, ..wanted.clone() };
-    let mut repeat = repeat.preview_in(view.format(), context.now)?;
+    let mut repeat = repeat.preview(context.now)?;
     repeat.set_extension(&RepeatOf(first))?;
     let payload = BlobKey { execution: repeat.id.uuid(), kind: BlobKind::Payload };
     if view.get(&RecordKey::Execution(repeat.id.uuid())).is_some() {

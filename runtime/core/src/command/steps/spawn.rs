@@ -212,7 +212,7 @@ impl JournalWriter {
         }
 
         let name = entry.name.as_deref().unwrap_or_default();
-        let seed = seeds::of_child(view, &mut self.execution, name, kind, &wanted)?;
+        let seed = Some(seeds::of_child(&mut self.execution, name, kind, &wanted)?);
         if let Some(tag) = posted {
             return Ok(self.post_child(view, entry, (&wanted, tag), seed, context.now)?);
         }

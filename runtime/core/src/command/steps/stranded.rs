@@ -10,7 +10,6 @@ use super::{follow, posted};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::{Execution, PostBody, RecordKey};
 use crate::state::PublicState;
@@ -50,10 +49,6 @@ pub(in crate::command) fn respond_to_cancel(
     (parent, seq): (ExecutionId, u64),
     now: TimestampMs,
 ) -> Result<(), EngineError> {
-    if view.format() < Format::SEVEN {
-        return Ok(());
-    }
-
     let child = view.find_execution(id);
     match (ChildStatus::of(child.as_deref(), parent, seq)?, child) {
         (ChildStatus::Open, _) => {}

@@ -217,7 +217,7 @@ fn append(
     if kind == EntryKind::Forget && floor.is_none() {
         retried_waits::mark_outdated(view, &mut writer.execution)?;
     }
-    seeds::note_entry(view, &mut writer.execution, new)?;
+    seeds::note_entry(&mut writer.execution, new)?;
     let floor = floor.map(|floor| floor.max(writer.journal.floor));
     // An entry with a floor is a restart, which forgets all steps from entry 1 on.
     let from = floor.map_or(from, |_| Some(1));

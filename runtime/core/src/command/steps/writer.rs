@@ -7,7 +7,7 @@ use crate::capability::CapabilitySet;
 use crate::command::create::occurrences;
 use crate::error::{EngineError, ValidationKind};
 use crate::ids::ExecutionId;
-use crate::record::Execution;
+use crate::record::{Execution, Kinded};
 use crate::steps::{EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Journal, Marks, Parent, StepEntry, StoredStep};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -48,8 +48,10 @@ impl JournalWriter {
         self.journal.count(&entry);
         self.marks.count(&entry);
 
-        for record in StoredStep::records(self.execution.id, entry, before) {
-            view.put_new(record);
+        let (first, parts) = StoredStep::split(self.execution.id, entry, before);
+        view.put_new(Arc::new(first).into_record());
+        for part in parts {
+            view.put_new(Arc::new(part).into_record());
         }
         self.journal.length
     }

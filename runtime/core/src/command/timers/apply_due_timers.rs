@@ -22,7 +22,6 @@ use std::sync::Arc;
 
 /// Applies the due timers of one execution.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-#[serde(rename = "Settle")]
 pub struct ApplyDueTimers {
     /// The id of the execution.
     pub execution_id: ExecutionId,

@@ -59,15 +59,8 @@ impl ExecutionRule for CloseWaitpoint {
         let waitpoint =
             view.waitpoint(self.execution_id, self.waitpoint_id).ok_or(ContentionKind::WaitpointNotFound)?;
         let mut waits = view.waits(self.execution_id);
-        let is_notifying = waits.open().is_some_and(|open| open.is_notifying() && open.waitpoints.len() == 1);
-        let is_postponed = !waits.open_waitpoints.contains(&self.waitpoint_id);
         match waitpoint.state {
             WaitpointState::Closed => return Ok(CloseWaitpointOutcome::AlreadyClosed),
-            // A 0.4.0 worker that has taken over a notification reports its failure in this way. The call has no fence,
-            // and another worker may be sending the waitpoint by now. So it stays open, and the next try reuses it.
-            WaitpointState::Active if (is_notifying || is_postponed) && self.because == GiveUp::Abandonment => {
-                return Ok(CloseWaitpointOutcome::NotYetDue);
-            }
             WaitpointState::Active => return Err(StateKind::WaitpointNotPending.into()),
             WaitpointState::Pending => {}
         }

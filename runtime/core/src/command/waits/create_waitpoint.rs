@@ -4,7 +4,6 @@
 //! Until then the waitpoint is *pending*. Its *token* is a signed proof that allows its bearer to send signals to
 //! it. A *notification* is the handler's code that hands the token out, for example in an email.
 
-use super::interrupted_wait;
 use super::waiting::OPEN_WAITPOINTS_MAX;
 use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use crate::command::{ExecutionRule, text};
@@ -85,13 +84,6 @@ impl ExecutionRule for CreateWaitpoint {
         }
         let now = context.now;
         let mut waits = view.waits(self.execution_id);
-        // If an earlier worker was interrupted while notifying, its token may have been sent, so return the same
-        // one.
-        if let Some(existing) = interrupted_wait::waitpoint(view, &waits, &held, &self.waitpoint_key)?
-            && let Some(hmac_token) = existing.token.clone()
-        {
-            return Ok(PendingWaitpoint { waitpoint_id: existing.waitpoint_id, hmac_token });
-        }
         if waits.open_waitpoints.len() >= OPEN_WAITPOINTS_MAX {
             let detail = format!("waitpoints: an execution can have at most {OPEN_WAITPOINTS_MAX} open waitpoints");
             return Err(EngineError::invalid_input(detail).into());

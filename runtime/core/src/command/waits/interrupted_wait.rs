@@ -1,19 +1,14 @@
-//! Continues a wait whose worker was interrupted while it notified the senders of signals.
+//! Recognises a wait whose worker was interrupted while it sent out the wait's tokens, and applies its resume delay.
 //!
-//! A current worker continues it by its suspension id. A 0.4.0 worker knows nothing of that and starts the wait again,
-//! so the engine recognises the wait and gives it the existing waitpoints.
-//!
-//! To *notify* is to send out a wait's tokens, for example as links in an email. Those links must stay valid when
-//! another worker takes over. A suspension's *pointer* is the SDK's note of the step that it belongs to. A
-//! *postponed* wait was set aside because the handler started another first. A *resume delay* must pass between the
-//! end of a wait and the next run.
+//! The tokens may be in emails already, so they must stay valid when another worker takes over. That worker repeats
+//! both calls of `suspend/notification.rs` with the same suspension id. If it starts another wait first, the engine
+//! tells the two apart by their pointers, in which the SDK notes the step that a wait belongs to.
 
 use crate::command::leases::fencing::Held;
 use crate::command::leases::leasing;
 use crate::error::EngineError;
-use crate::record::{Attempt, AttemptTimeout, Execution, Pending, ResumeTrigger, Suspension, Waitpoint, Waits};
+use crate::record::{Attempt, AttemptTimeout, Execution, Pending, ResumeTrigger, Suspension};
 use crate::state::{DelayReason, Park};
-use crate::suspension::WaitpointBinding;
 use crate::time::TimestampMs;
 use crate::view::View;
 use serde::de::IgnoredAny;
@@ -29,18 +24,8 @@ impl Held {
     }
 }
 
-impl Waits {
-    /// Returns the suspension that was open, with its notification unfinished, when this lease began.
-    fn inherited_by(&self, held: &Held) -> Option<&Suspension> {
-        let current = self.current.as_ref().filter(|current| current.is_notifying())?;
-        let was_open = current.is_open() || current.outcome_at().is_some_and(|at| at > held.claimed_at());
-        // The suspension precedes any clock jump during this lease, so compare it with the unadjusted claim time.
-        (was_open && current.created_at <= held.execution.last_transition_at).then_some(current)
-    }
-}
-
-/// The pointer that the Rust SDK's `Waits` writes. Only `step` identifies the wait, because the other fields change
-/// when new code adds an earlier wait.
+/// The pointer that `Waits` of the Rust SDK 0.6.0 writes. Only `step` identifies the wait, because the other fields
+/// change when new code adds an earlier wait.
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 struct WaitsPointer {
@@ -68,46 +53,13 @@ impl Suspension {
     }
 }
 
-/// Returns the only waitpoint of an interrupted or postponed wait, if it has this key.
-///
-/// The wait may have ended already. The worker notifies anyway, and the other service must see the same id again.
-pub(crate) fn waitpoint(
-    view: &mut View<'_>,
-    waits: &Waits,
-    held: &Held,
-    key: &str,
-) -> Result<Option<Arc<Waitpoint>>, EngineError> {
-    let postponed = held.execution.postponed_waits()?;
-    let mut candidates = waits.inherited_by(held).into_iter().chain(&postponed);
-    Ok(candidates.find_map(|suspension| match &suspension.waitpoints[..] {
-        [only] if &*only.waitpoint_key == key => view.waitpoint(waits.execution_id, only.waitpoint_id),
-        _ => None,
-    }))
-}
-
-/// Returns true if a one-call `suspend` repeats the interrupted wait or uses its waitpoint.
-pub(crate) fn is_repeated(waits: &Waits, held: &Held, bindings: &[WaitpointBinding], pointer: Option<&str>) -> bool {
-    let Some(suspension) = waits.current.as_ref().filter(|current| current.is_notifying()) else { return false };
-    let is_same_step = waits.inherited_by(held).is_some() && suspension.is_of_step(pointer);
-
-    if let [WaitpointBinding::UsePending { waitpoint_id }] = bindings {
-        // If new code has changed the key, the worker got a new waitpoint.
-        suspension.primary().is_some_and(|primary| primary.waitpoint_id == *waitpoint_id)
-            || (is_same_step && !suspension.is_open())
-    } else {
-        let keys = bindings.iter().map(|binding| match binding {
-            WaitpointBinding::Fresh { waitpoint_key, .. } => Some(waitpoint_key.as_str()),
-            WaitpointBinding::UsePending { .. } => None,
-        });
-        is_same_step
-            && bindings.len() > 1
-            && keys.eq(suspension.waitpoints.iter().map(|bound| Some(&*bound.waitpoint_key)))
-    }
-}
-
 /// Applies a resume delay that the interrupted worker would have applied. Returns true if the claim must wait for it.
-pub(crate) fn apply_resume_delay(view: &mut View<'_>, execution: &Execution, now: TimestampMs) -> bool {
-    let Some(delay_until) = resume_at(view, execution).filter(|at| *at > now) else { return false };
+pub(crate) fn apply_resume_delay(
+    view: &mut View<'_>,
+    execution: &Execution,
+    now: TimestampMs,
+) -> Result<bool, EngineError> {
+    let Some(delay_until) = resume_at(view, execution)?.filter(|at| *at > now) else { return Ok(false) };
     let park = Park::Until(DelayReason::ResumeDelay);
 
     let mut next = execution.clone();
@@ -121,21 +73,23 @@ pub(crate) fn apply_resume_delay(view: &mut View<'_>, execution: &Execution, now
         next.transition(execution.vector().parked(park), now);
     }
     view.put_execution(Arc::new(next));
-    true
+    Ok(true)
 }
 
 /// Returns the end of the resume delay of a wait that ended while its worker was notifying, if there is one.
-fn resume_at(view: &mut View<'_>, execution: &Execution) -> Option<TimestampMs> {
+fn resume_at(view: &mut View<'_>, execution: &Execution) -> Result<Option<TimestampMs>, EngineError> {
     // These checks come first, so that an ordinary claim loads nothing.
     let was_interrupted =
         execution.vector().is_reclaimable() || execution.attempt.as_ref().is_some_and(Attempt::was_cut_off);
     let is_retry = matches!(execution.pending, Some(Pending::Retry { .. }));
-    let waits = execution.waits.filter(|_| was_interrupted || is_retry).and_then(|_| view.find_waits(execution.id))?;
+    let waits = execution.waits.filter(|_| was_interrupted || is_retry).and_then(|_| view.find_waits(execution.id));
 
-    let suspension = waits.current.as_ref().filter(|current| current.is_notifying())?;
-    if is_retry && !execution.retry_keeps(suspension) {
-        return None;
+    let current = waits.as_ref().and_then(|waits| waits.current.as_ref());
+    let Some(suspension) = current.filter(|current| current.is_notifying()) else { return Ok(None) };
+    if is_retry && !execution.retry_keeps(suspension)? {
+        return Ok(None);
     }
-    let delay_ms = suspension.policy.resume_delay_ms.filter(|ms| *ms > 0)?;
-    Some(suspension.outcome_at()?.plus(delay_ms))
+
+    let delay_ms = suspension.policy.resume_delay_ms.filter(|ms| *ms > 0);
+    Ok(suspension.outcome_at().zip(delay_ms).map(|(ended_at, ms)| ended_at.plus(ms)))
 }

@@ -1,17 +1,13 @@
-//! Decides which waits a failed attempt leaves to its retry.
+//! Decides which waits stay open when an attempt fails and is retried.
 //!
-//! [`survives_retry`] has the basic rule. A workflow still waits again if its retry repeats an earlier step, because
-//! that step may have a different result, and the votes were cast for the old one.
-//!
-//! A *vote* is a signal that approves or rejects. To *forget* a step is to discard its stored outcome, so that it
-//! runs again. A *postponed* suspension was interrupted and set aside for another wait. The *notification* is the
-//! handler's code that tells the senders of signals about a wait.
+//! [`survives_retry`] has the basic rule: the wait of a workflow stays, with the signals that it has received. But if
+//! the workflow has discarded a step's outcome since the wait began, the retry runs that step again. Its result may
+//! differ from the one that the signals approved, so the wait is closed and starts again.
 
 use super::postponed_waits;
 use super::waiting::abandon_suspension;
 use crate::backoff::FailureClass;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::SuspensionId;
 use crate::record::{Execution, Extension, Suspension, Tag};
 use crate::suspension::survives_retry;
@@ -19,7 +15,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// The current and the postponed suspensions at the time when the workflow last forgot a step.
+/// The waits that existed when the workflow last discarded the outcome of a step.
 #[derive(Default, bincode::Encode, bincode::Decode)]
 struct OutdatedWaits(Vec<SuspensionId>);
 
@@ -28,51 +24,58 @@ impl Extension for OutdatedWaits {
 }
 
 impl Execution {
-    /// Returns true if the wait is a step of a workflow that has forgotten no step since the wait began.
+    /// Returns true if the wait is a step of a workflow that has discarded no step's outcome since the wait began.
+    ///
+    /// # Errors
+    ///
+    /// `corruption` if the list of outdated waits cannot be decoded.
     #[doc(hidden)]
-    pub fn is_valid_step(&self, wait: &Suspension) -> bool {
-        let outdated = self.extension::<OutdatedWaits>();
-        wait.note().is_step && outdated.is_ok_and(|ids| !ids.unwrap_or_default().0.contains(&wait.suspension_id))
+    pub fn is_valid_step(&self, wait: &Suspension) -> Result<bool, EngineError> {
+        let OutdatedWaits(outdated) = self.extension()?.unwrap_or_default();
+        Ok(wait.note().is_step && !outdated.contains(&wait.suspension_id))
     }
 
     /// Returns true if the retry of the attempt that has just failed continues this wait.
-    pub(crate) fn retry_keeps(&self, wait: &Suspension) -> bool {
+    pub(crate) fn retry_keeps(&self, wait: &Suspension) -> Result<bool, EngineError> {
         let failure_category = self.attempt.as_ref().and_then(|attempt| attempt.failure_category.as_deref());
-        survives_retry(self.is_valid_step(wait), failure_category)
+        Ok(survives_retry(self.is_valid_step(wait)?, failure_category))
     }
 }
 
-/// Marks all existing waits as outdated, because the workflow forgets a step.
+/// Marks the current wait and the postponed ones as outdated, because the workflow discards the outcome of a step.
 pub(crate) fn mark_outdated(view: &mut View<'_>, execution: &mut Execution) -> Result<(), EngineError> {
-    let waits = execution.waits.filter(|_| view.format() >= Format::SEVEN).and_then(|_| view.find_waits(execution.id));
-    let Some(waits) = waits else { return Ok(()) };
+    let Some(waits) = execution.waits.and_then(|_| view.find_waits(execution.id)) else { return Ok(()) };
     let postponed = execution.postponed_waits()?;
+
     let ids = waits.current.iter().chain(&postponed).map(|wait| wait.suspension_id);
     execution.set_extension(&OutdatedWaits(ids.collect()))
 }
 
-/// Closes the waits that the retry starts again, because it would ignore their further votes.
+/// Closes the waits that the retry starts again, because it would ignore their further signals.
 pub(crate) fn before_retry(
     view: &mut View<'_>,
     execution: &mut Execution,
     class: Option<FailureClass>,
     now: TimestampMs,
-) {
-    let Some(waits) = execution.waits.and_then(|_| view.find_waits(execution.id)) else { return };
+) -> Result<(), EngineError> {
+    let Some(waits) = execution.waits.and_then(|_| view.find_waits(execution.id)) else { return Ok(()) };
 
     if let Some(open) = waits.open() {
-        // Only the notification of a single waitpoint can time out. The next one needs a new deadline.
+        // The attempt has timed out while it sent out the token of a single waitpoint. The retry needs a new deadline.
         let has_hung = class == Some(FailureClass::Timeout) && open.waitpoints.len() == 1;
-        if has_hung || !execution.retry_keeps(open) {
+        if has_hung || !execution.retry_keeps(open)? {
             let mut waits = Arc::unwrap_or_clone(waits);
             abandon_suspension(view, &mut waits, now);
             view.put_waits(waits);
         }
     }
 
-    let keeps_postponed =
-        execution.postponed_waits().is_ok_and(|all| all.iter().all(|wait| execution.retry_keeps(wait)));
-    if !keeps_postponed {
-        postponed_waits::discard(view, execution, now);
+    // The postponed waits stay or close together.
+    for wait in execution.postponed_waits()? {
+        if !execution.retry_keeps(&wait)? {
+            postponed_waits::discard(view, execution, now);
+            break;
+        }
     }
+    Ok(())
 }

@@ -14,14 +14,12 @@
 mod notification;
 mod postpone;
 
-use super::interrupted_wait;
-use super::waiting::{abandon_suspension, check_open_waitpoints, close_suspension};
+use super::waiting::{check_open_waitpoints, close_suspension};
 use crate::command::leases::fencing::{self, FenceTriple, Held, OnExpiry, Override, Source};
 use crate::command::leases::leasing;
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
-use crate::format::Format;
 use crate::handle::{HandleKind, HandlePayload};
 use crate::ids::{AttemptIndex, ExecutionId, SuspensionId, WaitpointId};
 use crate::record::{
@@ -90,25 +88,6 @@ pub struct Suspend {
 }
 
 impl Suspend {
-    /// Refuses options that the format does not have.
-    ///
-    /// # Errors
-    ///
-    /// `unavailable`. For `notification` it is `invalid_input`, as from an older server, so workers need one fallback.
-    #[doc(hidden)]
-    pub fn check_format(&self, format: Format) -> Result<(), EngineError> {
-        let note = Note::read(self.continuation_metadata_pointer.as_deref());
-        if note.notification.is_some() && format < Format::SEVEN {
-            return Err(EngineError::invalid_input(
-                "notification: this field needs store format 7; upgrade all nodes, then run `leasehold migrate`",
-            ));
-        }
-        if note.is_step {
-            format.require(Format::SEVEN, "is_step")?;
-        }
-        Ok(())
-    }
-
     fn notification(&self) -> Option<Notification> {
         Note::read(self.continuation_metadata_pointer.as_deref()).notification
     }
@@ -304,7 +283,7 @@ impl Suspend {
         Ok(details)
     }
 
-    /// Applies a call without `notification`. For an interrupted wait, it acts as the missing second call.
+    /// Applies a call without `notification`. For a postponed wait, it acts as the missing second call.
     fn stage_single_call(
         &self,
         view: &mut View<'_>,
@@ -312,15 +291,8 @@ impl Suspend {
         waits: &mut Waits,
         now: TimestampMs,
     ) -> Result<SuspendOutcome, EngineError> {
-        let is_interrupted = interrupted_wait::is_repeated(waits, held, &self.waitpoints, self.pointer())
-            || self.switch_wait(view, held, waits, now)?;
-        if is_interrupted && let Some(interrupted) = &waits.current {
-            let second_call = Self { suspension_id: interrupted.suspension_id, ..self.clone() };
-            // `create_waitpoint` knows only the key. If another step has got the waitpoint, its wait must start again.
-            if interrupted.note().pointer != self.pointer() && !interrupted.is_of_step(self.pointer()) {
-                abandon_suspension(view, waits, now);
-            }
-            return second_call.stage_notification(Notification::Sent, view, held, waits, now);
+        if self.switch_wait(view, held, waits, now)? {
+            return self.stage_notification(Notification::Sent, view, held, waits, now);
         }
 
         let details = self.open(view, &held.execution, waits, now)?;
@@ -379,7 +351,6 @@ impl ExecutionRule for Suspend {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Box<SuspendOutcome>, Rejection> {
         self.check()?;
-        self.check_format(view.format())?;
         if self.handle_kind == Some(HandleKind::Suspended) {
             return Err(StateKind::AlreadySuspended.into());
         }

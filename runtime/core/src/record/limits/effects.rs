@@ -45,12 +45,6 @@ impl Execution {
         self.extras.get().map(|extras| extras.gate).unwrap_or_default()
     }
 
-    /// The released name of [`Self::admission`].
-    #[doc(hidden)]
-    pub fn gate(&self) -> AdmissionState {
-        self.admission()
-    }
-
     /// Returns the budgets that it is attached to.
     pub fn budget_ids(&self) -> &[BudgetId] {
         self.spec.policy.as_ref().map_or(&[][..], |policy| policy.budget_ids.as_slice())

@@ -5,11 +5,11 @@ use crate::fixture::World;
 use crate::situation::{complete_args, fail_args};
 use leasehold_core::approval::personal_key;
 use leasehold_core::backoff::FailureClass;
-use leasehold_core::command::{CloseWaitpoint, GiveBack, GiveUp, PromoteDelayed, Rebase, Suspend};
+use leasehold_core::command::{GiveBack, PromoteDelayed, Rebase, Suspend};
 use leasehold_core::ids::{ExecutionId, WaitpointId};
+use leasehold_core::suspension::CountKind;
 use leasehold_core::suspension::note::Note;
 use leasehold_core::suspension::note::Notification::{self, Sent, Started};
-use leasehold_core::suspension::{CountKind, WaitpointBinding};
 
 /// Returns the arguments of a step that waits for a signal at each of these waitpoints.
 fn wait(world: &mut World, id: ExecutionId, step: &str, keys: &[&str]) -> Suspend {
@@ -113,38 +113,6 @@ fn the_wait_keeps_an_outcome_that_arrives_just_before_or_during_the_added_wait()
 }
 
 #[test]
-fn an_older_worker_gets_the_single_waitpoint() {
-    let (mut world, id, _) = World::leased();
-    let waitpoint_id = interrupt(&mut world, id, "vote", &["vote"])[0];
-    pass_added_wait(&mut world, id, |_| {});
-
-    assert_eq!(world.create_waitpoint(id, "vote").waitpoint_id, waitpoint_id);
-    let waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id }];
-    let again = Suspend { waitpoints, ..wait(&mut world, id, "vote", &["vote"]) };
-    call(&mut world, &again, None);
-    world.deliver(id, waitpoint_id, |_| {});
-    assert_eq!(world.vector(id).1, "resumable");
-}
-
-#[test]
-fn an_older_worker_gets_the_same_waitpoint_even_if_the_wait_has_ended() {
-    for is_postponed in [true, false] {
-        let (mut world, id, _) = World::leased();
-        let waitpoint_id = interrupt(&mut world, id, "vote", &["vote"])[0];
-        let (vote, _) = world.deliver(id, waitpoint_id, |_| {});
-        if is_postponed {
-            pass_added_wait(&mut world, id, |_| {});
-        }
-
-        assert_eq!(world.create_waitpoint(id, "vote").waitpoint_id, waitpoint_id);
-        let waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id }];
-        let again = Suspend { waitpoints, ..wait(&mut world, id, "vote", &["vote"]) };
-        call(&mut world, &again, None);
-        assert_eq!((world.vector(id).1, world.suspension(id).observed()[0].signal_id), ("active", vote));
-    }
-}
-
-#[test]
 fn a_person_cannot_vote_twice_during_the_added_wait() {
     let (mut world, id, _) = World::leased();
     let waitpoints = interrupt(&mut world, id, "vote", &["first", "second"]);
@@ -174,29 +142,27 @@ fn only_the_latest_eight_waits_stay_open_and_only_until_the_execution_finishes()
 }
 
 #[test]
-fn an_older_worker_that_has_lost_its_lease_cannot_close_the_waitpoint_of_its_successor() {
-    let (mut world, execution_id, _) = World::leased();
-    let waitpoint_id = interrupt(&mut world, execution_id, "vote", &["vote"])[0];
-    world.run(CloseWaitpoint { execution_id, waitpoint_id, because: GiveUp::Abandonment }).unwrap();
-    assert_eq!(world.deliver(execution_id, waitpoint_id, |_| {}).1, "resume_condition_satisfied");
+fn a_pointer_that_has_gained_the_result_of_the_added_wait_continues_its_step() {
+    let after = r#"{"step":"vote","kept":{"added":1}}"#;
+    let (mut world, id, _) = World::leased();
+    let waitpoints = interrupt(&mut world, id, r#"{"step":"vote"}"#, &["ann", "ben"]);
+    pass_added_wait(&mut world, id, |_| {});
+
+    let again = wait(&mut world, id, after, &["ann", "ben"]);
+    assert_eq!(call(&mut world, &again, None), waitpoints);
+    assert!(world.waitpoint(waitpoints[0]).is_open());
+    assert_eq!(world.suspension(id).note().pointer, Some(after));
 }
 
 #[test]
-fn an_older_rust_worker_continues_the_wait_unless_its_pointer_is_encrypted() {
-    let encrypted = |data: &str| format!(r#"{{"$leasehold":{{"codec":"aes","data":"{data}"}}}}"#);
-    for (before, after, is_recognised) in [
-        (r#"{"step":"vote"}"#.to_owned(), r#"{"step":"vote","kept":{"added":1}}"#.to_owned(), true),
-        (encrypted("AA"), encrypted("BB"), false),
-    ] {
-        let (mut world, id, _) = World::leased();
-        let waitpoints = interrupt(&mut world, id, &before, &["ann", "ben"]);
-        pass_added_wait(&mut world, id, |_| {});
+fn a_single_call_starts_an_interrupted_wait_again() {
+    let (mut world, id, _) = World::leased();
+    let interrupted = interrupt(&mut world, id, "vote", &["ann"])[0];
 
-        let again = wait(&mut world, id, &after, &["ann", "ben"]);
-        assert_eq!(call(&mut world, &again, None) == waitpoints, is_recognised);
-        assert_eq!(world.waitpoint(waitpoints[0]).is_open(), is_recognised);
-        assert_eq!(world.suspension(id).note().pointer, Some(&*after));
-    }
+    let again = wait(&mut world, id, "vote", &["ann"]);
+    let waitpoint = call(&mut world, &again, None)[0];
+    assert!(!world.waitpoint(interrupted).is_open());
+    assert_eq!(world.deliver(id, waitpoint, |_| {}).1, "resume_condition_satisfied");
 }
 
 #[test]
@@ -240,16 +206,16 @@ fn the_deciding_vote_survives_a_clock_jump_after_the_claim() {
         let (mut world, id, _) = World::leased();
         let waitpoint_id = interrupt(&mut world, id, "vote", &["vote"])[0];
         let (vote, _) = world.deliver(id, waitpoint_id, |_| {});
+        let suspension_id = world.suspension(id).suspension_id;
         world.pass(3_600_000);
         world.run(Rebase { execution_id: id, by_ms: 3_600_000 }).unwrap();
         if is_postponed {
             pass_added_wait(&mut world, id, |_| {});
         }
 
-        assert_eq!(world.create_waitpoint(id, "vote").waitpoint_id, waitpoint_id);
-        let waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id }];
-        let again = Suspend { waitpoints, ..wait(&mut world, id, "vote", &["vote"]) };
-        call(&mut world, &again, None);
+        let again = Suspend { suspension_id, ..wait(&mut world, id, "vote", &["vote"]) };
+        assert_eq!(call(&mut world, &again, Some(Started)), [waitpoint_id]);
+        call(&mut world, &again, Some(Sent));
         assert_eq!((world.vector(id).1, world.suspension(id).observed()[0].signal_id), ("active", vote));
     }
 }

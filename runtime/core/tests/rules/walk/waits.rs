@@ -85,14 +85,14 @@ impl History {
                 assert_eq!(TimeoutBehavior::parse(outcome.as_str()).is_some(), is_due(due), "{outcome:?}");
                 self.met.push(outcome.as_str());
             }
-            (_, Ok(Reply::Settle(done))) => {
+            (_, Ok(Reply::ApplyDueTimers(done))) => {
                 let due = waits().and_then(|waits| waits.due_at()).filter(|_| !before.vector().is_terminal());
                 let acted = done.suspension_expired.is_some() || done.waitpoints_closed > 0;
                 assert!(acted == is_due(due) || done.expired.is_some(), "{done:?}, due {due:?}");
                 self.met.extend(done.suspension_expired.is_some().then_some("settled"));
                 self.met.extend((done.waitpoints_closed > 0).then_some("never_committed"));
             }
-            (Command::Settle(_) | Command::ExpireSuspension(_), Err(error)) => panic!("{command:?}: {error}"),
+            (Command::ApplyDueTimers(_) | Command::ExpireSuspension(_), Err(error)) => panic!("{command:?}: {error}"),
             _ => {}
         }
     }

@@ -14,7 +14,8 @@ operations! {
         CreateExecution IssueClaimGrant ClaimExecution ClaimResumedExecution Claim IssueGrantAndClaim RenewLease
         UpdateProgress AppendFrame CompleteExecution FailExecution CancelExecution Delay WaitChildren RevokeLease
         MarkLeaseExpired IssueReclaimGrant ReclaimExecution BlockExecution UnblockExecution HoldExecution ReleaseHold
-        ExpireExecution PromoteDelayed RescheduleExecution ChangePriority ReplayExecution SetExecutionTag Settle
+        ExpireExecution PromoteDelayed RescheduleExecution ChangePriority ReplayExecution SetExecutionTag
+        ApplyDueTimers
         StoreRenewal Rebase Admit CreateWaitpoint Suspend DeliverSignal DeliverApprovalSignal ResumeExecution
         CloseWaitpoint ExpireSuspension DefineBudget AdjustBudget ResetUsage DefineQuota AdjustQuota DeleteLimit
         CountAmounts TieLease EndReservations StopLimit SetResetCalendar

@@ -90,7 +90,7 @@ structs! {
     Replayed { execution_id public_state }
     SetExecutionTag { execution_id key value }
     TagSet { execution_id }
-    Settle { execution_id holder_gone }
+    ApplyDueTimers { execution_id holder_gone }
     SettleOutcome { promoted lease_expired expired grant_dropped suspension_expired waitpoints_closed }
     StoreRenewal { execution_id lease_epoch }
     RenewalStored { expires_at }

@@ -4,9 +4,9 @@
 //! call. If it crashes before that, the execution is reclaimed as usual, and the next worker repeats both calls with
 //! the same suspension id. It gets the same waitpoints, so links that were sent and votes that were cast stay valid.
 //!
-//! Released workers notify the senders of several waitpoints after releasing the lease, and their programs may rely on
-//! that. So for such a wait, the first call frees the quota slot and pauses the attempt timeout, and the second call
-//! always ends the run.
+//! Notifying the senders of several waitpoints can take long, and may wait for another task with the same quota. So for
+//! such a wait, the first call frees the quota slot and pauses the attempt timeout, and the second call always ends the
+//! run.
 //!
 //! The first call carries `Notification::Started`, and the second `Sent` or `Failed`. A *quota slot* is one unit of
 //! a quota's concurrency. An *abandoned* suspension is closed without an outcome, so that the handler starts its

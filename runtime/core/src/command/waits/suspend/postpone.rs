@@ -6,7 +6,7 @@
 
 use super::Suspend;
 use crate::command::leases::fencing::Held;
-use crate::command::waits::postponed_waits::{PostponedWaits, discard};
+use crate::command::waits::postponed_waits::PostponedWaits;
 use crate::command::waits::waiting::{abandon_suspension, check_open_waitpoints};
 use crate::error::EngineError;
 use crate::record::{Execution, Suspension, Waitpoint, Waits};
@@ -38,9 +38,6 @@ impl Suspend {
         }
         if held.execution.has_extension::<PostponedWaits>() || must_postpone {
             postponed.save(Arc::make_mut(&mut held.execution))?;
-            if self.hides_its_step() {
-                discard(view, Arc::make_mut(&mut held.execution), now);
-            }
             view.put_execution(held.execution.clone());
         }
 
@@ -58,19 +55,11 @@ impl Suspend {
         current.is_notifying() && is_unread && is_other_step
     }
 
-    /// Returns true if the worker could never continue a postponed wait, as a 0.4.0 worker that encrypts its pointers.
-    ///
-    /// A current worker always makes two calls while it has such a wait.
-    fn hides_its_step(&self) -> bool {
-        let is_encrypted = |pointer: &str| pointer.as_bytes().starts_with(crate::envelope::MARK);
-        self.notification().is_none() && self.pointer().is_some_and(is_encrypted)
-    }
-
     /// Returns true if this call is for the given postponed wait.
     fn continues(&self, postponed: &Suspension) -> bool {
         let is_same_step = postponed.is_of_step(self.pointer());
         match self.waitpoints[..] {
-            // A 0.4.0 worker has already sent this waitpoint, so the wait cannot continue with another.
+            // The worker may have sent out this waitpoint already, so the wait cannot continue with another.
             [WaitpointBinding::UsePending { waitpoint_id }] => {
                 postponed.has_waitpoint(waitpoint_id) || (is_same_step && !postponed.is_open())
             }
@@ -80,12 +69,10 @@ impl Suspend {
 
     /// Makes a postponed wait current under this call's id. Its timeout starts again.
     fn restore(&self, view: &mut View<'_>, execution: &Execution, waits: &mut Waits, mut suspension: Suspension) {
-        // Rust's `Waits` stores the results of earlier waits in the pointer, and has just added one.
-        if suspension.suspension_id == self.suspension_id || suspension.is_of_step(self.pointer()) {
-            let mut note = suspension.note();
-            note.pointer = self.pointer();
-            suspension.continuation_metadata_pointer = note.field().map(Arc::from);
-        }
+        // A pointer may hold more than its step, such as the results of earlier waits, so the new one is kept.
+        let mut note = suspension.note();
+        note.pointer = self.pointer();
+        suspension.continuation_metadata_pointer = note.field().map(Arc::from);
         suspension.suspension_id = self.suspension_id;
         suspension.attempt_index = execution.current_attempt_index();
 

@@ -1,11 +1,10 @@
-//! Takes every option of a policy through a repeat, a copy, inheritance, adoption and the format gate.
+//! Takes every option of a policy through a repeat, a copy, inheritance and adoption.
 
 use super::{adopting, call, spread};
 use crate::fixture::World;
 use crate::steps::fixture::{result, running, spawn, undoable};
 use leasehold_core::command::limits::Admitted;
 use leasehold_core::command::{Command, CreateExecution, CreateOutcome, Operation, RunDeferred};
-use leasehold_core::format::Format;
 use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Extras, Record, Timer};
@@ -13,38 +12,38 @@ use leasehold_core::wire::decode_request;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-/// The columns are: the option; its first format; whether a repeat compares it; whether a copy keeps it; what a change
+/// The columns are: the option; whether a repeat compares it; whether a copy keeps it; what a change
 /// does to an earlier child and to an earlier spread child (`-` if a child cannot have it); who inherits it.
 const TABLE: &str = "
-    priority                   3  compared  copied  replaces  replaces
-    delay_until                3  -         -       replaces  replaces
-    retry_policy               3  compared  copied  replaces  replaces
-    timeout_policy             3  compared  copied  replaces  replaces
-    suspension_policy          3  compared  copied  replaces  replaces
-    fallback_policy            3  compared  copied  replaces  replaces
-    max_reclaim_count          3  -         copied  replaces  replaces
-    max_replay_count           3  compared  copied  replaces  replaces
-    budget_ids                 3  compared  copied  replaces  replaces  child spread
-    routing_requirements       3  compared  copied  replaces  replaces
-    dedup_window_ms            3  compared  copied  replaces  replaces
-    stream_policy              3  compared  copied  replaces  replaces
-    max_signals_per_execution  3  compared  copied  replaces  replaces
-    after_failure              5  compared  copied  replaces  updates
-    debounce_max_ms            4  -         -       -         -
-    debounce_waits             5  -         -       -         -
-    fair_key                   5  compared  copied  updates   updates   child spread ask undo hook
-    group                      6  compared  copied  updates   updates   child spread
-    keep_key                   5  compared  -       -         -
-    mailbox                    5  compared  copied  updates   updates
-    on_duplicate               4  -         -       -         -
-    quota_key                  4  compared  copied  replaces  replaces  child spread undo
-    quota_policy_id            3  compared  copied  replaces  replaces  child spread undo
-    retention_ms               3  compared  copied  updates   updates
-    spread                     5  -         -       replaces  replaces
-    start_by                   6  -         -       updates   updates
-    start_within_ms            6  compared  copied  updates   updates
-    submit_token               5  -         -       -         -
-    trace_context              3  -         -       nothing   nothing   child spread ask undo hook";
+    priority                   compared  copied  replaces  replaces
+    delay_until                -         -       replaces  replaces
+    retry_policy               compared  copied  replaces  replaces
+    timeout_policy             compared  copied  replaces  replaces
+    suspension_policy          compared  copied  replaces  replaces
+    fallback_policy            compared  copied  replaces  replaces
+    max_reclaim_count          -         copied  replaces  replaces
+    max_replay_count           compared  copied  replaces  replaces
+    budget_ids                 compared  copied  replaces  replaces  child spread
+    routing_requirements       compared  copied  replaces  replaces
+    dedup_window_ms            compared  copied  replaces  replaces
+    stream_policy              compared  copied  replaces  replaces
+    max_signals_per_execution  compared  copied  replaces  replaces
+    after_failure              compared  copied  replaces  updates
+    debounce_max_ms            -         -       -         -
+    debounce_waits             -         -       -         -
+    fair_key                   compared  copied  updates   updates   child spread ask undo hook
+    group                      compared  copied  updates   updates   child spread
+    keep_key                   compared  -       -         -
+    mailbox                    compared  copied  updates   updates
+    on_duplicate               -         -       -         -
+    quota_key                  compared  copied  replaces  replaces  child spread undo
+    quota_policy_id            compared  copied  replaces  replaces  child spread undo
+    retention_ms               compared  copied  updates   updates
+    spread                     -         -       replaces  replaces
+    start_by                   -         -       updates   updates
+    start_within_ms            compared  copied  updates   updates
+    submit_token               -         -       -         -
+    trace_context              -         -       nothing   nothing   child spread ask undo hook";
 
 /// Returns a policy that sets an option. `n` is 1 or 2, and selects the value.
 fn sample(name: &str, n: u32) -> Value {
@@ -201,8 +200,7 @@ fn every_option_behaves_as_its_row_says() {
 
     for row in rows {
         let name = row[0];
-        let format = request(&mut World::new(), &sample(name, 1)).first_format().number().to_string();
-        let mut found = vec![name, &format, repeat(name), copy(name), adoption(name, false), adoption(name, true)];
+        let mut found = vec![name, repeat(name), copy(name), adoption(name, false), adoption(name, true)];
         found.extend(heirs(name));
         assert_eq!(found, row);
     }
@@ -210,15 +208,17 @@ fn every_option_behaves_as_its_row_says() {
 
 #[test]
 fn a_duration_that_format_6_did_not_keep_is_not_compared() {
-    for format in [Format::SIX, Format::SEVEN] {
+    for is_from_format_6 in [true, false] {
         let mut world = World::new();
-        world.format = format;
         let id = submit(&mut world, &sample("start_within_ms", 1));
+        if is_from_format_6 {
+            world.remove_tag::<crate::extensions::StartOptions>(id);
+        }
 
         // The second round follows a replay, which removes the date.
         for _ in 0..2 {
             assert!(is_same(&mut world, id, &sample("start_within_ms", 1)));
-            assert_eq!(is_same(&mut world, id, &sample("start_within_ms", 2)), format == Format::SIX);
+            assert_eq!(is_same(&mut world, id, &sample("start_within_ms", 2)), is_from_format_6);
             world.cancel(id);
             world.rerun(id).unwrap();
         }
@@ -252,14 +252,9 @@ fn a_repeat_with_a_malformed_option_is_a_duplicate_that_differs() {
 #[test]
 fn an_adopted_child_with_steps_runs_the_hook_of_its_last_spawn() {
     let changed = json!({"after_failure": {"kind": "alert2"}, "start_within_ms": 5});
-    for (format, policy, expected) in [
-        (Format::SIX, changed, Some("alert2")),
-        (Format::SIX, json!({}), Some("alert1")),
-        (Format::SEVEN, json!({}), None),
-    ] {
+    for (policy, expected) in [(changed, Some("alert2")), (json!({}), None)] {
         for is_spread in [false, true] {
             let (mut world, parent) = running();
-            world.format = format;
             let child = world.landed(parent, child_with(sample("after_failure", 1), is_spread));
             world.take(child);
             world.write(child, [result("charge")]);
@@ -285,10 +280,4 @@ fn a_child_without_a_policy_is_adopted_when_it_gains_a_fair_key() {
     world.cancel(child);
     assert_eq!(world.landed(parent, adopting(child_with(sample("fair_key", 1), false), 1)), child);
     assert_eq!(stored(&world, child, "fair_key"), "1");
-}
-
-#[test]
-fn a_mailbox_does_not_hide_a_newer_option_from_the_format_gate() {
-    let create = request(&mut World::new(), &json!({"mailbox": {"key": "k"}, "group": "g"}));
-    assert_eq!(create.first_format(), Format::SIX);
 }

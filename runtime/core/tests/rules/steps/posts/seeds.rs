@@ -4,13 +4,13 @@ use super::{adopting, ask, call, spread};
 use crate::fixture::{START, World};
 use crate::steps::fixture::{running, spawn, undoable};
 use leasehold_core::command::ReplaySteps;
-use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::{Record, Seed};
+use leasehold_core::record::{NamedRecord, Record, Seed};
 use leasehold_core::state::PublicState;
 use leasehold_generators::Dice;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 impl World {
     fn seed(&self, id: ExecutionId) -> Option<Seed> {
@@ -218,15 +218,16 @@ fn the_retry_of_a_step_changes_the_seeds_of_neither_its_undo_nor_later_children(
 
 #[test]
 fn an_adopted_child_keeps_its_seed_and_gains_none_from_the_format_switch() {
-    for format in [Format::SIX, Format::SEVEN] {
+    for is_from_format_6 in [true, false] {
         for entry in [spawn("a"), spread("a"), ask("a")] {
             let (mut world, id) = running();
-            world.format = format;
             let child = world.write(id, [entry.clone()])[0];
-            world.format = Format::SEVEN;
             world.land_all();
+            if is_from_format_6 {
+                world.remove_tag::<crate::extensions::Seed>(child);
+            }
             let seed = world.seed(child);
-            assert_eq!(seed.is_some(), format == Format::SEVEN);
+            assert_eq!(seed.is_none(), is_from_format_6);
 
             world.give_up(id);
             world.land_all();
@@ -252,9 +253,12 @@ fn a_period_keeps_its_seed_when_a_restore_skips_periods_or_loses_a_confirmation(
 #[test]
 fn a_reminder_from_before_the_format_switch_gets_a_seed_for_each_period() {
     let mut lost = World::new();
-    lost.format = Format::SIX;
     lost.remind(Some(START.0));
-    lost.format = Format::SEVEN;
+    for record in lost.records.values_mut() {
+        if let Record::Named(NamedRecord::Mailbox(mailbox)) = record {
+            Arc::make_mut(mailbox).extensions.remove::<crate::extensions::ReminderOrigins>();
+        }
+    }
     let mut restored = lost.clone();
 
     let first = lost.reminded_at(1000);
