@@ -48,12 +48,14 @@ pub mod env;
 #[doc(hidden)]
 pub mod node;
 mod reads;
+mod repairs;
 mod services;
 mod shared;
 mod supervision;
 #[cfg(test)]
 mod tests;
-mod write;
+#[doc(hidden)]
+pub mod write;
 
 pub use apps::shutdown::ShutdownReport;
 pub use engine::EngineHandle;
@@ -64,17 +66,3 @@ pub use node::NodeStatus;
 #[doc(hidden)]
 pub use services::actors::check::mailbox_flaw;
 pub use shared::hub::{Received, Subscription};
-
-// The paths of release 0.1.0.
-#[cfg(any(test, feature = "chaos"))]
-#[doc(hidden)]
-pub use env::observer as sighting;
-#[doc(hidden)]
-pub use {
-    apps::{fleet, fleet_control, live},
-    env::time,
-    node::{identity, lease},
-    services::inbox::actor as inbox,
-    shared::hub as events,
-    write::{committer, dispatcher, partition, permits, router, routes, slot},
-};

@@ -41,6 +41,11 @@ pub struct ShutdownReport {
 }
 
 impl EngineHandle {
+    /// Returns true until the node's actor begins to stop.
+    pub(crate) fn runs(&self) -> bool {
+        self.node.actor.as_ref().is_some_and(|node| node.get_status() < ractor::ActorStatus::Draining)
+    }
+
     /// Implements `Node::drain`. Live actors stay alive, because a program may still ask them to save their state.
     #[doc(hidden)]
     pub async fn drain_node(&self, grace: Duration) -> EngineResult<DrainReport> {

@@ -30,9 +30,9 @@ impl EngineHandle {
         };
 
         let lost = cluster.lost_nodes(self.env.clock.monotonic());
-        let actor_kinds = Some(self.node.kinds.names());
+        let actor_kinds = self.node.kinds.names();
         let singles = self.fleets().into_iter().filter(leasehold_fleet::FleetHandle::is_single);
-        let single_fleets = Some(singles.map(|fleet| fleet.options().worker_id.to_string()).collect());
+        let single_fleets = singles.map(|fleet| fleet.options().worker_id.to_string()).collect();
 
         let directory = cluster.directory();
         let table = directory.table(config);

@@ -51,8 +51,6 @@ pub struct NodeInfo {
     pub writes: u8,
     /// True once the process is shutting down.
     pub leaving: bool,
-    /// Always true. It tells a 0.5.0 node that this node starts a key's next actor only after the previous one stops.
-    pub awaits_actors: bool,
 }
 
 impl NodeInfo {

@@ -110,7 +110,7 @@ requests! {
     Data ToActor("actor") {
         kind: String,
         key: String,
-        message: Bytes,
+        call: MethodCall,
         is_ask: bool,
         #[serde(skip_serializing_if = "Option::is_none")]
         forwarded_from: Option<u64>
@@ -126,7 +126,7 @@ requests! {
         until_stopped: bool
     } -> bool;
     /// Asks the owner of a partition whether it has a kind of live actors, and can decode a message for it.
-    Data CheckMessage("check-message") { partition: Partition, kind: String, message: Bytes } -> bool;
+    Data CheckMessage("check-message") { partition: Partition, kind: String, call: MethodCall } -> bool;
     /// Streams the items of a live actor's topic, where `None` is a gap. The first response confirms the subscription.
     Data Subscribe("subscribe") { kind: String, key: String, topic: String } -> Vec<Option<Bytes>>;
     /// Lists the receiver's live actors whose call has run for too long.
@@ -165,61 +165,58 @@ pub(crate) struct PeerStatus {
     pub needs: Needs,
 }
 
-/// The response to a claim. Task details are in optional lists parallel to `tasks`, so that an older node can ignore
-/// them.
+/// The response to a claim.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Claimed {
-    tasks: Vec<Task>,
-    /// The steps of each task, or nothing if no task has any.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    steps: Vec<Option<TaskSteps>>,
-    /// The timeouts and other terms under which each task runs.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    terms: Vec<TaskTerms>,
-    /// The mailbox of each task, or nothing if no task has one.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    actors: Vec<Option<Box<ActorTask>>>,
-    /// The lanes of these tasks that use fair scheduling.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    fair: Vec<LaneId>,
+    tasks: Vec<ClaimedTask>,
     /// The sender's remaining unclaimed work.
     needs: Needs,
 }
 
+/// The parts of an [`Assignment`] that travel between nodes.
+#[derive(Debug, Serialize, Deserialize)]
+struct ClaimedTask {
+    task: Task,
+    steps: Option<TaskSteps>,
+    terms: Option<TaskTerms>,
+    actor: Option<Box<ActorTask>>,
+    fair: bool,
+}
+
+impl From<Assignment> for ClaimedTask {
+    fn from(mut assignment: Assignment) -> Self {
+        let terms = assignment.terms.take();
+        let actor = assignment.actor.take();
+        let fair = assignment.fair;
+        let (task, steps) = assignment.into_parts();
+        Self { task, steps, terms, actor, fair }
+    }
+}
+
+impl From<ClaimedTask> for Assignment {
+    fn from(ClaimedTask { task, steps, terms, actor, fair }: ClaimedTask) -> Self {
+        let mut assignment = Self::new(task, steps).with_terms(terms).with_fair(fair);
+        assignment.actor = actor;
+        assignment
+    }
+}
+
 impl Claimed {
-    /// Splits the tasks into the parallel lists.
-    pub fn new(mut assignments: Vec<Assignment>, needs: Needs) -> Self {
-        let terms = assignments.iter_mut().map_while(|one| one.terms.take()).collect();
-        let mut actors: Vec<_> = assignments.iter_mut().map(|one| one.actor.take()).collect();
-        if actors.iter().all(Option::is_none) {
-            actors.clear();
-        }
-
-        let mut fair: Vec<_> =
-            assignments.iter().filter(|one| one.fair).map(|one| one.claimed.lane_id.clone()).collect();
-        fair.dedup();
-
-        let (tasks, mut steps): (_, Vec<_>) = assignments.into_iter().map(Assignment::into_parts).unzip();
-        if steps.iter().all(Option::is_none) {
-            steps.clear();
-        }
-        Self { tasks, steps, terms, actors, fair, needs }
+    pub fn new(assignments: Vec<Assignment>, needs: Needs) -> Self {
+        Self { tasks: assignments.into_iter().map(Into::into).collect(), needs }
     }
 
-    /// Joins the parallel lists again. Also returns the sender's remaining unclaimed work.
+    /// Returns the tasks, and the sender's remaining unclaimed work.
     pub fn into_parts(self) -> (Vec<Assignment>, Needs) {
-        let mut steps = self.steps.into_iter();
-        let mut terms = self.terms.into_iter();
-        let mut actors = self.actors.into_iter();
-
-        let join = |task| {
-            let mut one = Assignment::new(task, steps.next().flatten()).with_terms(terms.next());
-            one.actor = actors.next().flatten();
-            one.fair = self.fair.contains(&one.claimed.lane_id);
-            one
-        };
-        (self.tasks.into_iter().map(join).collect(), self.needs)
+        (self.tasks.into_iter().map(Into::into).collect(), self.needs)
     }
+}
+
+/// A call of a live actor's method.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct MethodCall {
+    pub method: String,
+    pub argument: Bytes,
 }
 
 /// The executions that are leased to one claim request.

@@ -171,7 +171,6 @@ impl Rebalancer {
             record: leasehold_core::codec::RECORD_VERSION,
             writes: leasehold_core::codec::RECORD_VERSION,
             leaving: cluster.is_leaving(),
-            awaits_actors: true,
         };
 
         self.member.store().publish_card(self.member.incarnation.node, &info.encode()).await?;
@@ -266,7 +265,7 @@ impl Rebalancer {
                 tracing::warn!(
                     %node,
                     "a node on this store is outside the cluster, so its partitions cannot be reached from here; it \
-                     has no cluster.listen or runs an older version. Stop it, and start it as part of the cluster"
+                     has no cluster.listen. Stop it, and start it as part of the cluster"
                 );
             }
         }

@@ -72,11 +72,8 @@ pub struct ClusterReport {
     /// The peers that it has lost in the last ten minutes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<LostNode>,
-    /// The kinds of live actors that it has registered. A node before 0.5.0 does not report them.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub actor_kinds: Option<Vec<String>>,
-    /// The names of its `single` fleets, which claim on only one node at a time. A node before 0.5.0 does not report
-    /// them.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub single_fleets: Option<Vec<String>>,
+    /// The kinds of live actors that it has registered.
+    pub actor_kinds: Vec<String>,
+    /// The names of its `single` fleets, which claim on only one node at a time.
+    pub single_fleets: Vec<String>,
 }

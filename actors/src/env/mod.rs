@@ -28,11 +28,12 @@ pub mod time;
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::reads::ReadOrder;
 use crate::reads::load_queue::LoadQueue;
+use crate::shared::bulk_jobs::BulkJobSignals;
 use crate::shared::commit_history::CommitHistory;
 use crate::shared::logs::Logs;
 use crate::shared::meters::Meters;
 use crate::shared::retention::Retention;
-use crate::shared::search::SearchState;
+use crate::shared::search::SearchPermits;
 use crate::shared::shares::Shares;
 use crate::shared::tails::Tails;
 use crate::shared::workers::WorkerState;
@@ -262,8 +263,13 @@ pub struct Env {
     pub(crate) workers: WorkerState,
     /// The turns that quota policies owe to waiters of a low priority.
     pub(crate) shares: Shares,
-    /// Paces searches and wakes bulk jobs.
-    pub(crate) search: SearchState,
+    /// Limits the reads of searches.
+    pub(crate) search: SearchPermits,
+    /// Wakes the duty of bulk jobs and its callers.
+    pub(crate) bulk_jobs: BulkJobSignals,
+    /// The id that the node had when it saw that the tag index is complete. A restore or a failover may undo part of
+    /// the index, and also makes the node register under a new id.
+    pub(crate) tags_complete_in: Mutex<Option<NodeId>>,
     /// Counts executions for stats and metrics.
     pub(crate) meters: Meters,
     /// The readers of streams.
@@ -305,7 +311,9 @@ impl Env {
             log: Logs::new(&options.partitions, options.event_buffer),
             read_order: ReadOrder::new(&clock),
             loads: LoadQueue::default(),
-            search: SearchState::default(),
+            search: SearchPermits::default(),
+            bulk_jobs: BulkJobSignals::default(),
+            tags_complete_in: Mutex::default(),
             store_health: StoreHealth::new(clock.clone()),
             pace: pace::Pace::default(),
             commit_allowance: allowance::Allowance::default(),

@@ -29,7 +29,6 @@ pub(crate) const fn full() -> EngineError {
 pub(crate) fn engine_error(op: &'static str, backend: BackendTag, error: StoreError) -> EngineError {
     match error {
         StoreError::Busy { .. } if error.is_surplus() => {
-            // The Rust and Python clients of 0.4.0 retry a read only if the pool is named "read queue".
             EngineError::ResourceExhausted { pool: "read queue", max: 0, retry_after_ms: Some(SURPLUS_RETRY_MS) }
         }
         StoreError::Busy { .. } => ContentionKind::RetryExhausted.into(),

@@ -2,6 +2,7 @@
 //!
 //! It is the lowest layer of the crate: `Env` owns these values, so they name neither it nor any actor.
 
+pub(crate) mod bulk_jobs;
 pub(crate) mod commit_history;
 pub(crate) mod finishes;
 pub mod hub;

@@ -14,7 +14,7 @@
 //! `partition/worker/attempt`: Represents an execution that a worker has claimed. A restart here means that a lease
 //! expired. It does not cause a *finding*, which is a problem that is reported to operators.
 //!
-//! `partition/worker/keyed_actor`: One of your live actors. After a failure, the next message starts a new instance.
+//! `partition/worker/live_actor`: One of your live actors. After a failure, the next message starts a new instance.
 //!
 //! `duty/…`: A background loop, such as retention. After a failure, only this component restarts.
 //!
@@ -63,7 +63,7 @@ roles! {
     Admission "partition/worker/admission"
     /// A leased execution, wherever its worker runs.
     Attempt "partition/worker/attempt"
-    LiveActor "partition/worker/keyed_actor"
+    LiveActor "partition/worker/live_actor"
     Cluster "duty/cluster"
     Census "duty/census"
     Findings "duty/findings"

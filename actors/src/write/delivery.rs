@@ -38,7 +38,7 @@ pub(crate) const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
 /// each of which may queue behind another commit.
 const CLAIM_COMMITS: u32 = 6;
 
-/// The longest wait on a slow store. A poll may wait twice, and released workers allow it 30 s beyond `max_wait`.
+/// The longest wait on a slow store. A poll may wait twice, and workers allow it 30 s beyond `max_wait`.
 pub(crate) const CLAIMS_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Returns the time to wait for claims in flight: at least `least`, and on a slow store up to a third of their lease.

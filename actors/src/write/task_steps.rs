@@ -40,8 +40,7 @@ pub(crate) fn of_task(
         })
         .ok()?;
 
-    // Tell the worker which version of the step protocol it may use. A worker without `STEPS_2_CAPABILITY` is too old
-    // to be told a version.
+    // Tell the worker which version of the steps protocol it may use. The SDKs of 0.6.0 take a missing one for 1.
     steps.version = offered.contains(STEPS_2_CAPABILITY).then_some(4);
     Some(steps)
 }

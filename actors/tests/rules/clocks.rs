@@ -2,7 +2,7 @@
 
 use crate::fixture::{Fixture, settle};
 use futures::FutureExt;
-use leasehold_actors::fleet::{FleetHandle, FleetOptions, HandlerContext, HandlerOutcome};
+use leasehold_actors::apps::fleet::{FleetHandle, FleetOptions, HandlerContext, HandlerOutcome};
 use leasehold_backend::Clock;
 use leasehold_contract::{Executions, FailureReason, Leases, Maintenance, Reads, Work};
 use leasehold_core::backoff::FailureClass;

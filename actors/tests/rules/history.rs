@@ -1,7 +1,7 @@
 //! Tests the stored counts of ended executions: they stay exact, and spare the census the history.
 
 use crate::fixture::{Fixture, cancellation, settle, spawn};
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_contract::{EngineStats, Executions, ReadStats, ReplayExecution, Retention, SetRetention, Stats};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Fixture, settle, spawn};
 use futures::FutureExt;
-use leasehold_actors::fleet::{FleetHandle, FleetOptions, HandlerContext, HandlerOutcome};
+use leasehold_actors::apps::fleet::{FleetHandle, FleetOptions, HandlerContext, HandlerOutcome};
 use leasehold_backend::{Lists, Loads, Scans};
 use leasehold_contract::{
     Controls, CreateExecution, Executions, ListWorkers, PollTasks, SetLaneState, Task, Work, Workers,

@@ -1,7 +1,7 @@
 //! Priority across partitions and behind a quota, for workers with several credits.
 
 use crate::fixture::{Fixture, completion, settle};
-use leasehold_actors::dispatcher::WorkerSpec;
+use leasehold_actors::write::dispatcher::WorkerSpec;
 use leasehold_backend::Clock;
 use leasehold_contract::{
     Budgets, ClaimForWorker, ClaimPolicy, CreateExecution, CreateQuotaPolicy, Executions, Leases, PollTasks, Quotas,

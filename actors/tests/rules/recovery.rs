@@ -1,7 +1,7 @@
 //! Panics, crashes and takeovers: everything comes back through one path.
 
 use crate::fixture::{Fixture, settle};
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_contract::{Executions, Reads, Work};
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Fixture, cancellation, completion, settle, spawn};
 use futures::FutureExt;
-use leasehold_actors::fleet::{FleetHandle, FleetOptions, HandlerContext, HandlerOutcome};
+use leasehold_actors::apps::fleet::{FleetHandle, FleetOptions, HandlerContext, HandlerOutcome};
 use leasehold_contract::{
     Assignment, ChildRequest, EntryKind, Executions, Leases, ListSteps, NewEntry, PollTasks, Reads, Retention,
     STEPS_CAPABILITY, SendMessage, SetRetention, StepPark, Streams, Task, TaskSteps, Work, WriteSteps,

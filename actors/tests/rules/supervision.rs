@@ -3,7 +3,7 @@
 use crate::deferred::label;
 use crate::fixture::{Fixture, completion, settle, spawn};
 use futures::{FutureExt, StreamExt};
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::prelude::*;
 use leasehold_contract::{

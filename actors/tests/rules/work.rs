@@ -223,8 +223,8 @@ async fn a_subscriber_that_is_too_slow_is_told_how_much_it_missed() {
         fixture.create().await;
         fixture.claim().await;
     }
-    assert_eq!(events.next().await, leasehold_actors::events::Received::Lagged(2));
-    assert!(matches!(events.next().await, leasehold_actors::events::Received::Event(_)));
+    assert_eq!(events.next().await, leasehold_actors::Received::Lagged(2));
+    assert!(matches!(events.next().await, leasehold_actors::Received::Event(_)));
 }
 
 #[tokio::test]
@@ -360,7 +360,7 @@ async fn what_is_due_together_is_settled_in_its_order_whatever_has_to_be_loaded(
     fixture.pass(40).await;
     let mut ended = Vec::new();
     while ended.len() < 3 {
-        if let leasehold_actors::events::Received::Event(event) = events.next().await {
+        if let leasehold_actors::Received::Event(event) = events.next().await {
             ended.push(event.execution_id);
         }
     }

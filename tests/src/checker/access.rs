@@ -5,10 +5,10 @@ use super::{Report, Rule};
 use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_core::access::{ApiKey, ApiKeyName, AuditEntry, AuditRange};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Named, Record, RecordKey, RecordKind, Timer};
+use leasehold_core::record::{Kinded, Record, RecordKey, RecordKind, Timer};
 use std::sync::Arc;
 
-async fn listed<T: Named>(backend: &dyn Backend, report: &mut Report) -> Vec<Arc<T>> {
+async fn listed<T: Kinded>(backend: &dyn Backend, report: &mut Report) -> Vec<Arc<T>> {
     let mut all: Vec<Arc<T>> = Vec::new();
     loop {
         let after = all.last().map(|last| last.key());
@@ -21,7 +21,7 @@ async fn listed<T: Named>(backend: &dyn Backend, report: &mut Report) -> Vec<Arc
     }
 }
 
-async fn load<T: Named>(backend: &dyn Backend, key: RecordKey, report: &mut Report) -> Option<Arc<T>> {
+async fn load<T: Kinded>(backend: &dyn Backend, key: RecordKey, report: &mut Report) -> Option<Arc<T>> {
     let loaded = answer(backend.load(Partition::SYSTEM, &[key], &[]).await, "load", report);
     loaded.records.iter().flatten().find_map(Record::named)
 }

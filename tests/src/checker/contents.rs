@@ -7,7 +7,7 @@ use leasehold_backend::{
 };
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Attempt, Blob, BlobKey, BlobKind, Execution, Named, Record};
+use leasehold_core::record::{Attempt, Blob, BlobKey, BlobKind, Execution, Kinded, Record};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -120,7 +120,7 @@ impl<T, P: Ord + Clone + Debug> Pages<T, P> {
 }
 
 /// Reads all records of a listed kind in a flow partition.
-pub async fn listed<T: Named>(backend: &dyn Backend, partition: u16, report: &mut Report) -> Vec<Arc<T>> {
+pub async fn listed<T: Kinded>(backend: &dyn Backend, partition: u16, report: &mut Report) -> Vec<Arc<T>> {
     let mut pages = Pages::new(Rule::PageOrder, "scan_kept", Record::key);
     while pages.more() {
         let after = pages.after();

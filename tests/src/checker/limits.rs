@@ -9,7 +9,7 @@ use leasehold_core::partition::{PartitionConfig, PartitionFamily};
 use leasehold_core::record::limits::{
     Alarm, Amounts, Budget, Effect, Intent, LimitId, PooledSlot, PooledSlots, Quota, Reservation, Slots, Timed, Waiter,
 };
-use leasehold_core::record::{Kinded, Named, Record};
+use leasehold_core::record::{Kinded, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub const AWAITS_AUDIT: &str = "the audit of a slot restores its waiter";
 
 /// Reads all records of a kind in a family of partitions.
-pub async fn all<T: Named>(backend: &dyn Backend, config: PartitionConfig, family: PartitionFamily) -> Vec<Arc<T>> {
+pub async fn all<T: Kinded>(backend: &dyn Backend, config: PartitionConfig, family: PartitionFamily) -> Vec<Arc<T>> {
     let mut found = Vec::new();
     for partition in config.of_family(family) {
         let mut after = None;

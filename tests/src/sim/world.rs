@@ -4,7 +4,7 @@
 use super::audit::Audit;
 use super::cluster::{Cluster, Door};
 use super::kept;
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, Entropy, ManualClock, SeededEntropy};
 use leasehold_core::command::flow::Limits;

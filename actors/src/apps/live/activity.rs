@@ -5,7 +5,7 @@
 //! *late* reply is computed in a separate task after its method has returned. A *singleton* is an actor that must
 //! always run. An *ownership term* is the period in which this node is a partition's only owner.
 
-use super::mailbox::Mailbox;
+use super::mailbox::{Mailbox, Progress};
 use crate::apps::flag::Flag;
 use leasehold_backend::Clock;
 use leasehold_core::partition::Partition;
@@ -47,15 +47,6 @@ impl Phases {
         }
         self.aborted.wait().await;
     }
-}
-
-/// The progress of an actor's handover.
-#[derive(Default)]
-pub(super) struct Progress {
-    /// Its queued messages have left.
-    pub forwarded: Flag,
-    /// Its stop hook has ended.
-    pub stopped: Flag,
 }
 
 /// The counters of one kind of actors on this node.

@@ -5,7 +5,7 @@
 //! been handled, forwarded to another node or returned to its sender. One that is dropped before that counts as lost.
 
 use super::activity::Counters;
-use super::kind::full;
+use super::errors::full;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
 use leasehold_contract::EngineResult;

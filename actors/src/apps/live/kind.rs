@@ -1,106 +1,18 @@
-//! Holds the registered kinds and the mailboxes of their keys, and bounds the number of actors.
+//! Holds the mailboxes of one kind of live actors, and bounds their number.
 //!
-//! A *kind* is a registered type of live actor. Each of its keys has a mailbox while it is active, and a *supervisor*,
-//! the task that runs its actor. An *ownership term* is the period in which this node is a partition's only owner.
+//! Each key has a mailbox while it is active, and one task that runs its actor (`delivery/supervisor.rs`).
 
 use super::ActorOptions;
 use super::activity::{Activity, Counters, Registration};
-use super::delivery::is_missing_code;
+use super::errors::{full, is_missing_code};
 use super::instance::Definition;
 use super::mailbox::Mailbox;
 use super::payload::Message;
-use super::subscription::Feeds;
-use super::ticks::Ticks;
 use crate::apps::ownership_term::OwnershipTerm;
-use crate::engine::EngineHandle;
 use dashmap::DashMap;
 use leasehold_contract::{EngineError, EngineResult};
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-
-/// The kinds of one node.
-#[derive(Default)]
-pub(crate) struct Kinds {
-    by_name: Mutex<BTreeMap<Arc<str>, Arc<Kind>>>,
-    /// The engine's handle is large, so all routes and actors share one.
-    engine: Mutex<Weak<EngineHandle>>,
-    /// The running actors and pending messages, which handovers and shutdowns wait for.
-    pub(super) activity: Arc<Activity>,
-    /// This node's subscriptions to the topics of actors.
-    pub(super) feeds: Feeds,
-    /// Lets quick calls time out without setting a timer.
-    pub(super) ticks: Arc<Ticks>,
-    /// True on a test node, which warns about values that could not travel between nodes.
-    pub(crate) checks_encoding: AtomicBool,
-}
-
-impl Kinds {
-    /// Registers a kind. Fails if the name is taken.
-    pub(super) fn add(
-        &self,
-        name: &str,
-        options: ActorOptions,
-        definition: Box<dyn Definition>,
-    ) -> EngineResult<Arc<Kind>> {
-        let mut kinds = self.by_name.lock();
-        if kinds.contains_key(name) {
-            return Err(EngineError::invalid_input(format!("kind: {name:?} is already registered")));
-        }
-
-        let kind = Arc::new(Kind {
-            name: name.into(),
-            options,
-            definition,
-            activity: self.activity.clone(),
-            counters: Arc::default(),
-            mailboxes: DashMap::new(),
-            actors: Arc::new(Semaphore::new(options.actors_max)),
-        });
-        self.activity.lock().kinds.push((kind.name.clone(), kind.counters.clone()));
-        kinds.insert(kind.name.clone(), kind.clone());
-        Ok(kind)
-    }
-
-    pub(super) fn get(&self, name: &str) -> Option<Arc<Kind>> {
-        self.by_name.lock().get(name).cloned()
-    }
-
-    pub(crate) fn names(&self) -> Vec<String> {
-        self.by_name.lock().keys().map(ToString::to_string).collect()
-    }
-
-    /// Logs the messages that an immediate shutdown is about to drop. A graceful one has logged its own.
-    pub(crate) fn warn_of_pending(&self) {
-        let dropped = self.activity.lock().pending();
-        if dropped > 0 && !self.activity.phases.aborted.is_set() {
-            tracing::warn!(
-                dropped,
-                "messages to live actors were dropped during the shutdown; call shutdown_gracefully to give \
-                 the actors time to handle their queued messages"
-            );
-        }
-    }
-
-    /// Drops the definitions at the node's end. They may hold a client, and so the node itself.
-    pub(crate) fn clear(&self) {
-        // Drop them outside the lock, because that runs the application's code.
-        let kinds = std::mem::take(&mut *self.by_name.lock());
-        drop(kinds);
-    }
-}
-
-/// Returns the shared copy of the engine's handle.
-pub(super) fn shared(engine: &EngineHandle) -> Arc<EngineHandle> {
-    let mut known = engine.node.kinds.engine.lock();
-    known.upgrade().unwrap_or_else(|| {
-        let shared = Arc::new(engine.clone());
-        *known = Arc::downgrade(&shared);
-        shared
-    })
-}
 
 /// One kind of actors.
 pub(super) struct Kind {
@@ -121,12 +33,19 @@ pub(super) struct Opened {
     pub actor_permit: OwnedSemaphorePermit,
 }
 
-/// Returns the error for a limit of `ActorOptions` that has been reached.
-pub(super) const fn full(pool: &'static str, max: usize) -> EngineError {
-    EngineError::ResourceExhausted { pool, max: max as u64, retry_after_ms: Some(1000) }
-}
-
 impl Kind {
+    pub fn new(name: &str, options: ActorOptions, definition: Box<dyn Definition>, activity: Arc<Activity>) -> Self {
+        Self {
+            name: name.into(),
+            options,
+            definition,
+            activity,
+            counters: Arc::default(),
+            mailboxes: DashMap::new(),
+            actors: Arc::new(Semaphore::new(options.actors_max)),
+        }
+    }
+
     /// Converts a message to the kind's types.
     pub fn prepare(&self, message: &mut Message) -> EngineResult<()> {
         self.definition.prepare(message).map_err(|error| {

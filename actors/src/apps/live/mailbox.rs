@@ -8,11 +8,11 @@
 //! value for one key, from its start hook to its stop hook. An actor stops when it has been idle for a while, unless a
 //! [`Keeper`] prevents that. A *handover* forwards the queued messages to the key's next owner.
 
-use super::activity::Progress;
-use super::delivery::Target;
 use super::envelope::Envelope;
 use super::kind::Kind;
 use super::payload::Message;
+use super::target::Target;
+use crate::apps::flag::Flag;
 use crate::apps::ownership_term::OwnershipTerm;
 use parking_lot::{Mutex, MutexGuard};
 use std::borrow::Cow;
@@ -38,6 +38,15 @@ pub(super) struct Mailbox {
     /// One permit for each message that still fits into the queue. Senders wait for permits in order.
     pub room: Semaphore,
     queue: Mutex<Queue>,
+}
+
+/// The progress of an actor's handover.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// Its queued messages have left.
+    pub forwarded: Flag,
+    /// Its stop hook has ended.
+    pub stopped: Flag,
 }
 
 #[derive(Default)]

@@ -29,35 +29,41 @@
 //! old owner runs them under its old epoch, and the next actor waits for that too.
 
 mod activity;
-mod backoff;
 mod delivery;
 mod departure;
+mod encoding_check;
 mod envelope;
+mod errors;
 mod handover;
 mod inputs;
 mod instance;
 mod kind;
+mod kinds;
 mod mailbox;
 mod observe;
 mod payload;
+mod restart_pause;
 mod route;
 mod running;
 mod shutdown;
 mod singleton;
 mod subscription;
+mod target;
 mod ticks;
 mod topics;
 
-pub use delivery::{METHOD_FAILED, lacks_method};
+pub use delivery::METHOD_FAILED;
 pub(crate) use delivery::{answer, check_message, stream_topic};
 pub(crate) use departure::{begin_leaving, postpones_move};
+pub use encoding_check::{check_encoding, enable_encoding_checks};
+pub use errors::lacks_method;
 pub(crate) use handover::await_actors;
 pub use inputs::Inputs;
 pub use instance::{Definition, Instance, Reply};
-pub(crate) use kind::Kinds;
+pub(crate) use kinds::Kinds;
 pub(crate) use observe::{HUNG_AFTER, hung_actors, write_metrics};
 pub use observe::{Outlook, outlook};
-pub use payload::{Item, Message, Payload, check_encoding, convert, enable_encoding_checks, read_item, take, unpack};
+pub use payload::{Item, Message, Payload, convert, read_item, take, unpack};
 pub use route::Route;
 pub(crate) use shutdown::{Shutdown, finish_messages};
 pub use subscription::Receiver;

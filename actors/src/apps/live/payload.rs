@@ -1,18 +1,16 @@
 //! Carries a message, a reply or a published item of any type, and encodes it only for another node.
 //!
 //! A message to an actor on the same node is passed as a boxed value, which costs no serialisation.
-//! A *definition* is the code of one kind of actors.
 
-use crate::engine::EngineHandle;
+use crate::cluster::protocol::MethodCall;
 use bytes::Bytes;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::wire;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use std::any::{Any, type_name};
+use std::any::Any;
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// A value of the application, or its encoded form.
 pub type Payload = Box<dyn Content>;
@@ -43,13 +41,11 @@ impl Content for Encoded {
 
 /// The content of an envelope.
 pub enum Message {
-    /// A message as it arrives from another node.
-    Plain(Payload),
     /// A call of a live actor's method.
     Call {
         /// The method's name.
         method: Cow<'static, str>,
-        /// The method's position on this node, which the definition fills in.
+        /// The method's position on this node, which `Definition::prepare` fills in.
         index: usize,
         /// The argument.
         argument: Payload,
@@ -58,33 +54,22 @@ pub enum Message {
     Subscribe(Cow<'static, str>),
 }
 
-/// A call between nodes. The method's name is inside the message, because a 0.5.0 node rejects new request fields.
-#[derive(Serialize, Deserialize)]
-struct EncodedCall {
-    leasehold_method: Cow<'static, str>,
-    argument: Bytes,
-}
-
 impl Message {
     /// Returns the call of a method.
     pub const fn call(method: Cow<'static, str>, argument: Payload) -> Self {
         Self::Call { method, index: 0, argument }
     }
 
-    /// Turns a call that another node has sent back into a [`Self::Call`].
-    pub fn decode_call(&mut self) -> EngineResult<()> {
-        if let Self::Plain(value) = self {
-            let EncodedCall { leasehold_method, argument } = wire::decode_message(&value.encode()?)?;
-            *self = Self::call(leasehold_method, Box::new(Encoded(argument)));
-        }
-        Ok(())
+    /// Returns the call that another node has sent. Its argument stays encoded until the method's type is known.
+    pub(super) fn received(call: MethodCall) -> Self {
+        Self::call(call.method.into(), Box::new(Encoded(call.argument)))
     }
 
-    pub(super) fn encode(&self) -> EngineResult<Bytes> {
+    /// Encodes the call for another node.
+    pub(super) fn encode(&self) -> EngineResult<MethodCall> {
         match self {
-            Self::Plain(value) => value.encode(),
             Self::Call { method, argument, .. } => {
-                wire::encode(&EncodedCall { leasehold_method: method.clone(), argument: argument.encode()? })
+                Ok(MethodCall { method: method.to_string(), argument: argument.encode()? })
             }
             Self::Subscribe(_) => Err(EngineError::invalid_input("a subscription has its own request")),
         }
@@ -122,29 +107,4 @@ pub fn read_item<T: DeserializeOwned + Clone + 'static>(item: &Item) -> EngineRe
         Some(value) => Ok(value.clone()),
         None => wire::decode_answer(&item.encode()?),
     }
-}
-
-/// Makes [`check_encoding`] warn on this node.
-pub fn enable_encoding_checks(engine: &EngineHandle) {
-    engine.node.kinds.checks_encoding.store(true, Ordering::Relaxed);
-}
-
-/// On a test node, warns if a value could not travel between nodes.
-///
-/// It only warns, because a program with one node may send values that have no encoding, such as channels.
-pub fn check_encoding<T: Serialize>(
-    engine: &EngineHandle,
-    kind: &str,
-    value: &T,
-    decode: fn(&[u8]) -> EngineResult<T>,
-) {
-    if engine.node.kinds.checks_encoding.load(Ordering::Relaxed)
-        && let Err(error) = wire::encode(value).and_then(|bytes| decode(&bytes))
-    {
-        warn_of_encoding(kind, type_name::<T>(), &error);
-    }
-}
-
-fn warn_of_encoding(kind: &str, value_type: &str, error: &EngineError) {
-    tracing::warn!(kind, value_type, %error, "a live actor's value cannot be serialized, so it would fail in a cluster");
 }

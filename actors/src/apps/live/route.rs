@@ -4,12 +4,13 @@
 //! `Target::send`, which also produces all errors. The sender of an *ask* waits for a reply, and the sender of a *tell*
 //! does not.
 
-use super::delivery::{ASK, Mode, TIMEOUT_MAX, Target, timed_out};
+use super::delivery::{ASK, Mode, TIMEOUT_MAX, timed_out};
 use super::envelope::{Delivery, Envelope, MessagePermit, Receipt, ReplyChannel};
-use super::kind::shared;
+use super::kinds::shared;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
 use super::subscription::{self, Receiver};
+use super::target::Target;
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult};
 use parking_lot::Mutex;
@@ -52,7 +53,7 @@ impl Route {
     /// Sends a message and waits for its reply.
     pub async fn ask(&self, message: Message, timeout: Duration) -> EngineResult<Payload> {
         // The actor would wait for itself for ever.
-        if matches!(message, Message::Call { .. }) && self.target.is_caller() {
+        if self.target.is_caller() {
             return Err(EngineError::invalid_input(
                 "an actor cannot ask itself, because it runs one method at a time; use tell, or call the function",
             ));

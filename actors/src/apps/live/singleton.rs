@@ -3,9 +3,9 @@
 //! Every node tries to subscribe to the key locally, which only the owner can do. That subscription starts the actor,
 //! prevents its idle stop, and ends with the instance.
 
-use super::backoff::Backoff;
 use super::delivery::{Target, Upstream};
 use super::kind::{Kind, shared};
+use super::restart_pause::RestartPause;
 use crate::apps::ownership_term::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use futures::FutureExt;
@@ -35,7 +35,7 @@ pub(super) fn start(engine: &EngineHandle, kind: &Kind, key: &str) {
 async fn keep_running(engine: &Arc<EngineHandle>, target: &Target, first_try_ended: impl FnOnce()) {
     let clock = &engine.env.clock;
     let mut first_try_ended = Some(first_try_ended);
-    let mut backoff = Backoff::default();
+    let mut restart_pause = RestartPause::new();
     loop {
         // The topic does not matter, because only the subscription's lifetime is used.
         let subscribed = Upstream::here(engine, target, "".into()).await;
@@ -47,7 +47,7 @@ async fn keep_running(engine: &Arc<EngineHandle>, target: &Target, first_try_end
         let pause = match subscribed {
             Ok(mut upstream) => {
                 while upstream.next().await.is_some() {}
-                backoff.after(clock.monotonic().saturating_sub(began))
+                restart_pause.after(clock.monotonic().saturating_sub(began))
             }
             // Another node has the key.
             Err(EngineError::PartitionUnavailable { .. }) => LOOK_EVERY,
@@ -57,7 +57,7 @@ async fn keep_running(engine: &Arc<EngineHandle>, target: &Target, first_try_end
                     let (kind, key) = (&*target.kind, &*target.key);
                     tracing::warn!(kind, key, %error, "an actor that must always run cannot start");
                 }
-                backoff.after(Duration::ZERO)
+                restart_pause.after(Duration::ZERO)
             }
         };
         clock.sleep(pause).await;

@@ -10,9 +10,10 @@
 //! A live actor publishes items to named *topics*. Sharing means that each item crosses the network only once for each
 //! node. A subscription ends when the actor stops or moves, and renewing it starts the actor again.
 
-use super::backoff::Backoff;
-use super::delivery::{Mode, Target, Upstream, timed_out};
+use super::delivery::{Mode, Upstream, timed_out};
 use super::payload::{Item, Message};
+use super::restart_pause::RestartPause;
+use super::target::Target;
 use super::topics::{Buffer, has_reader};
 use crate::apps::flag::Flag;
 use crate::engine::EngineHandle;
@@ -177,7 +178,7 @@ impl Pump {
     /// Subscribes at the key's owner, copies the items, and starts over after a pause. Never returns.
     async fn run(&self, engine: &EngineHandle, (target, topic): &Name) {
         let clock = &engine.env.clock;
-        let mut backoff = Backoff::default();
+        let mut restart_pause = RestartPause::new();
         loop {
             let mut message = Some(Message::Subscribe(topic.clone()));
             let timeout = engine.env.options.command_deadline;
@@ -195,7 +196,7 @@ impl Pump {
                     state.last_error = Some(error);
                 }),
             }
-            clock.sleep(backoff.after(lasted)).await;
+            clock.sleep(restart_pause.after(lasted)).await;
         }
     }
 

@@ -13,6 +13,7 @@
 
 use super::removal::{self, AT_ONCE, OP, STEP, Work};
 use crate::engine::EngineHandle;
+use crate::repairs::idempotency_keys;
 use crate::shared::retention::{COUNT_LAG_MS, Plan};
 use futures::future::join_all;
 use leasehold_backend::{Ended, PAGE_MAX};
@@ -20,7 +21,7 @@ use leasehold_contract::EngineResult;
 use leasehold_core::command::{DismissReminders, SaveSweep};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Record, RecordKey, RecordKind};
-use leasehold_core::retention::{CleanupMarker, Cutoffs, Keep, Reminded, RetentionRules, SweepCursor, SweepProgress};
+use leasehold_core::retention::{CleanupMarker, Cutoffs, RetentionRules, SweepCursor, SweepProgress};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -81,7 +82,6 @@ pub(super) async fn turn(
         return Ok(true);
     };
 
-    let has_old_keys = engine.env.retention.born_format() < 3 && rules.classes().any(|keep| *keep != Keep::FOREVER);
     if plan.reminders.values().any(|at| *at <= cuts.at) {
         process_markers(engine, plan, &cuts, work).await?;
     } else if let Some(class) = plan.hindmost() {
@@ -94,8 +94,11 @@ pub(super) async fn turn(
         plan.advance(&cuts, &page, last);
         // Deleted executions leave the index, so a restart would read only the others again.
         plan.unsaved += wanted.saturating_sub((work.executions - before) as usize);
-    } else if has_old_keys && plan.progress.keys_walked < engine.partition_count() {
-        walk_keys(engine, plan, work).await?;
+    } else if idempotency_keys::are_left(engine, plan, rules) {
+        let keys = idempotency_keys::free_page(engine, plan, OP, 4 * STEP).await?;
+        work.entries += keys;
+        // Store the end of this repair at once, so that a restart does not repeat it.
+        plan.unsaved += if idempotency_keys::are_left(engine, plan, rules) { keys } else { UNSAVED_MAX };
     } else {
         plan.pass = None;
         plan.backlog &= plan.counting && plan.progress.counted < Some(SweepCursor::behind(plan.since));
@@ -193,22 +196,6 @@ async fn process_markers(
     // Cleanup markers go before all else, so one that stays due would stop the sweep.
     let later = engine.env.time.now().max(cuts.at).plus(STUCK_PAUSE_MS);
     plan.reminders.extend(std::mem::take(&mut work.stuck).into_iter().map(|partition| (partition, later)));
-    Ok(())
-}
-
-/// Frees a page of idempotency keys. An execution from before format 3 does not record its key, so it cannot take the
-/// key with it.
-async fn walk_keys(engine: &EngineHandle, plan: &mut Plan, work: &mut Work) -> EngineResult<()> {
-    let partition = Partition::flow(plan.progress.keys_walked);
-    let page = engine.env.backend.scan_idempotency(partition, plan.key_cursor.as_deref(), 4 * STEP).await;
-    let (keys, cursor) = page.map_err(engine.store_failed(OP))?;
-    let reminders =
-        keys.iter().map(|known| Arc::new(CleanupMarker::at_once(Reminded::Key(known.key.clone())))).collect();
-    engine.router.submit(DismissReminders { partition, reminders }).await?;
-    work.entries += keys.len();
-    plan.progress.keys_walked += u16::from(cursor.is_none());
-    plan.key_cursor = cursor;
-    plan.unsaved += if plan.progress.keys_walked == engine.partition_count() { UNSAVED_MAX } else { keys.len() };
     Ok(())
 }
 

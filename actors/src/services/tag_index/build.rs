@@ -10,7 +10,6 @@ use crate::engine::EngineHandle;
 use futures::{StreamExt, stream};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::IndexTags;
-use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::tag_index::{TagEntry, TagProgress};
 use leasehold_core::record::{Record, RecordKind};
@@ -31,8 +30,11 @@ const PARTITIONS_AT_ONCE: usize = 2;
 /// The interval at which the duty checks, in memory, whether the node has a new id.
 const INTERVAL: Duration = Duration::from_secs(5);
 
+/// The first store format with the tag index.
+const FIRST_FORMAT: u32 = 7;
+
 fn has_always_had_index(engine: &EngineHandle) -> bool {
-    Format::new(engine.env.retention.born_format()) >= Format::SEVEN
+    engine.env.retention.born_format() >= FIRST_FORMAT
 }
 
 /// Returns the progress of one partition, or `None` before its build has started.
@@ -48,7 +50,7 @@ pub(super) async fn is_complete(engine: &EngineHandle, op: &'static str) -> Engi
     let env = &engine.env;
     // A restore or a shard's failover can undo part of the build, so "complete" is cached only for one node id.
     let incarnation = engine.identity();
-    if has_always_had_index(engine) || incarnation.is_some() && *env.search.tags_complete_in.lock() == incarnation {
+    if has_always_had_index(engine) || incarnation.is_some() && *env.tags_complete_in.lock() == incarnation {
         return Ok(true);
     }
 
@@ -59,7 +61,7 @@ pub(super) async fn is_complete(engine: &EngineHandle, op: &'static str) -> Engi
     if complete.count() < partitions.len() {
         return Ok(false);
     }
-    *env.search.tags_complete_in.lock() = incarnation;
+    *env.tags_complete_in.lock() = incarnation;
     Ok(true)
 }
 

@@ -77,10 +77,6 @@ pub(crate) use summary::Demand;
 pub use summary::QueueSummary;
 use tokio::sync::mpsc;
 
-// The name of release 0.1.0.
-#[doc(hidden)]
-pub use summary::QueueSummary as Head;
-
 /// A worker as the dispatcher sees it.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct WorkerSpec {

@@ -24,7 +24,7 @@ use leasehold_core::record::limits::{
     AT_ONCE, About, Alarm, Amounts, Budget, Effect, KeyRange, LimitId, PooledSlots, Quota, Reservation, Slot, Slots,
     Waiter,
 };
-use leasehold_core::record::{Named, Record, RecordKey, RecordKind, RecordRange};
+use leasehold_core::record::{Kinded, Record, RecordKey, RecordKind, RecordRange};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ pub(crate) struct LimitMaintenance<'a> {
 
 impl LimitMaintenance<'_> {
     /// Reads up to `limit` records of this partition from the store, starting after the key `after`.
-    pub(super) async fn scan<T: Named>(
+    pub(super) async fn scan<T: Kinded>(
         &self,
         range: RecordRange,
         after: Option<RecordKey>,
@@ -54,7 +54,7 @@ impl LimitMaintenance<'_> {
     }
 
     /// Visits all records of one kind under an id.
-    pub(super) async fn each<T: Named>(&self, id: Uuid, mut visit: impl FnMut(Arc<T>)) -> EngineResult<()> {
+    pub(super) async fn each<T: Kinded>(&self, id: Uuid, mut visit: impl FnMut(Arc<T>)) -> EngineResult<()> {
         let mut after = None;
         loop {
             let page = self.scan::<T>(T::KEPT.under(id), after, PAGE_MAX).await?;

@@ -2,7 +2,7 @@
 
 use super::{CONFIG, Cluster, LEASE_MS};
 use crate::fixture::{cancellation, settle, spawn};
-use leasehold_actors::events::Received;
+use leasehold_actors::Received;
 use leasehold_contract::{
     AppendFrame, EventFamily, EventItem, Events, Executions, FollowExecution, FollowItem, Frame, JsonText, PutActor,
     ReadLaneDemand, ReadStats, Retention, SetRetention, Stats, Streams, Subscribe, TailStream, WatchActor,

@@ -6,8 +6,10 @@ use bytes::Bytes;
 use futures::future::{BoxFuture, pending, ready};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, stream};
+use leasehold_actors::apps::live::{
+    self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Reply, Route,
+};
 use leasehold_actors::cluster::{NodeInfo, shared_secret};
-use leasehold_actors::live::{self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Reply, Route};
 use leasehold_backend::{Clock, Lifecycle, Membership, Ownership};
 use leasehold_contract::{EngineError, EngineResult, Executions, PollTasks, Reads, Work};
 use leasehold_core::command::Operation;
@@ -41,9 +43,15 @@ struct Peer {
 struct ToActor {
     kind: String,
     key: String,
-    message: Bytes,
+    call: MethodCall,
     is_ask: bool,
     forwarded_from: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct MethodCall {
+    method: String,
+    argument: Bytes,
 }
 
 fn answer(value: impl Serialize) -> Bytes {
@@ -91,7 +99,7 @@ impl Peer {
                 "check-message" => answer(true),
                 "actor" => {
                     let tell: ToActor = wire::decode_request(&request).unwrap();
-                    let item = wire::decode_request(&tell.message).unwrap();
+                    let item = wire::decode_request(&tell.call.argument).unwrap();
                     let mut told = mailbox.lock().unwrap();
                     if item == 2 && !told.contains(&3) {
                         wire::encode(&EngineResult::<()>::Err(EngineError::invalid_input("unreadable"))).unwrap()
@@ -353,7 +361,7 @@ async fn a_forwarded_tell_that_is_rejected_lets_later_ones_pass_and_is_sent_agai
         let key = (0..1000).map(|key| key.to_string()).find(is_in_it).unwrap();
         let address = Route::new(&cluster.engine(0), "stuck", &key);
         for item in 0..4_u32 {
-            cluster.time(address.tell(Message::Plain(Box::new(item)))).await.0.unwrap();
+            cluster.time(address.tell(Message::call("add".into(), Box::new(item)))).await.0.unwrap();
         }
     }
     settle().await;

@@ -1,7 +1,7 @@
 //! Names the invariants of a cluster, keeps its trace, and judges the decisions and moves of its nodes.
 
 use super::Cluster;
-use leasehold_actors::sighting::{MoveStep, Observation};
+use leasehold_actors::env::observer::{MoveStep, Observation};
 use leasehold_backend::Clock;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;

@@ -19,7 +19,7 @@ pub use weather::CLUSTER_FAULTS;
 use super::audit::Audit;
 use futures::future::join_all;
 use leasehold_actors::cluster::ClusterOptions;
-use leasehold_actors::sighting::Observation;
+use leasehold_actors::env::observer::Observation;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, Entropy, ManualClock, Ownership, SeededEntropy};
 use leasehold_contract::Maintenance;

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use super::process::Process;
-use leasehold_actors::sighting::MoveStep;
+use leasehold_actors::env::observer::MoveStep;
 use std::sync::Arc;
 
 /// Each step, with the names of a crash of the giver and of the receiver there.

@@ -6,7 +6,7 @@ use super::{Cluster, NEWS_TIME, NODE_LEASE, NODES_MAX, NODES_MIN};
 use futures::FutureExt;
 use leasehold_actors::cluster::PlacementOverrides;
 use leasehold_actors::cluster::placement::RULE;
-use leasehold_actors::sighting::MoveStep;
+use leasehold_actors::env::observer::MoveStep;
 use leasehold_backend::{Clock, Membership};
 use leasehold_core::ids::NodeId;
 use leasehold_memory::Rates;

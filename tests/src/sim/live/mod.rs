@@ -10,7 +10,7 @@ mod nodes;
 use super::{Outcome, run_acts};
 use actor::{ADD, COUNTED, Counter, KEYS, PANIC, SINGLETON, STOP, UNWATCHED, Work};
 use history::{Answer, Event, History};
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_generators::Dice;
 use leasehold_sdk::Client;
 use leasehold_sdk::live::{LiveActor, LiveError};

@@ -6,12 +6,13 @@
 //! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. An *ownership term* is the period in
 //! which this node is a partition's only owner. A mailbox's *supervisor* is the task that runs its actor.
 
-use super::{ASK, Mode, Target, is_inside_actor, not_registered, supervisor};
+use super::{ASK, Mode, Target, is_inside_actor, supervisor};
 use crate::apps::live::envelope::{Delivery, Envelope, MessagePermit, Receipt};
+use crate::apps::live::errors::{full, not_registered};
 use crate::apps::live::handover::{self, Until};
-use crate::apps::live::kind::{Kind, Opened, full};
+use crate::apps::live::kind::{Kind, Opened};
 use crate::apps::live::mailbox::Mailbox;
-use crate::apps::live::payload::{Encoded, Message, Payload};
+use crate::apps::live::payload::{Message, Payload};
 use crate::apps::ownership_term::OwnershipTerm;
 use crate::cluster::protocol::ToActor;
 use crate::engine::EngineHandle;
@@ -152,7 +153,7 @@ impl Drop for Unstarted<'_> {
 /// Delivers the message of a peer. It is never passed on: the peer finds the next owner itself.
 pub(crate) async fn answer(engine: EngineHandle, request: ToActor) -> EngineResult<Option<Bytes>> {
     let target = Target { kind: request.kind.into(), key: request.key.into() };
-    let mut message = Some(Message::Plain(Box::new(Encoded(request.message))));
+    let mut message = Some(Message::received(request.call));
     let mode = if request.is_ask { Mode::Ask } else { request.forwarded_from.map_or(Mode::Tell, Mode::Forward) };
     let reply = target.deliver_here(&engine, &mut message, mode).await?;
     reply.map(|reply| reply.encode()).transpose().map_err(|error| {

@@ -25,8 +25,10 @@ pub(crate) use upstream::stream_topic;
 
 use super::check_name;
 use super::envelope::Envelope;
+use super::errors::is_missing_code;
 use super::mailbox::Mailbox;
 use super::payload::{Encoded, Message, Payload};
+use super::target::Target;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::{Subscribe, ToActor};
@@ -54,9 +56,6 @@ pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
 /// The longest pause between two tries of a message.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// Identifies the error for a kind or a method that the owner lacks.
-const NOT_REGISTERED: &str = "kind: the node that owns this key has not registered";
-
 tokio::task_local! {
     /// The mailbox of the actor whose code this task runs.
     static CURRENT: Arc<Mailbox>;
@@ -65,27 +64,6 @@ tokio::task_local! {
 /// Returns true if the current task is running a live actor's method or hook.
 fn is_inside_actor() -> bool {
     CURRENT.try_with(|_| ()).is_ok()
-}
-
-/// Returns the error for a kind that this node has not registered.
-fn not_registered(kind: &str) -> EngineError {
-    EngineError::invalid_input(format!(
-        "{NOT_REGISTERED} {kind:?}; register the actor on every node, and set `weight = 0` in the cluster settings of \
-         a node that runs no actors, such as `leasehold serve`"
-    ))
-}
-
-/// Returns the error for a call to a method that this node has not registered.
-pub fn lacks_method(kind: &str, method: &str) -> EngineError {
-    EngineError::invalid_input(format!(
-        "{NOT_REGISTERED} the method {method:?} of {kind:?}; add it with `.method(..)` on every node"
-    ))
-}
-
-/// Returns true if the owner's program lacks the code for a message, as it may during a deploy.
-pub(super) fn is_missing_code(error: &EngineError) -> bool {
-    let EngineError::Validation { detail, .. } = error else { return false };
-    detail.contains(NOT_REGISTERED)
 }
 
 pub(super) const fn timed_out(mode: Mode, timeout: Duration) -> EngineError {
@@ -119,13 +97,6 @@ impl Mode {
     }
 }
 
-/// A kind and a key.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Target {
-    pub kind: Arc<str>,
-    pub key: Arc<str>,
-}
-
 impl Target {
     /// Hashes the key alone, so the actors of one key share a node. All releases must agree on this.
     pub fn partition(&self, engine: &EngineHandle) -> Partition {
@@ -138,7 +109,7 @@ impl Target {
     }
 
     pub fn span(&self, parent: Option<tracing::Id>) -> Span {
-        tracing::info_span!(parent: parent, "keyed_actor", kind = &*self.kind, key = &*self.key)
+        tracing::info_span!(parent: parent, "live_actor", kind = &*self.kind, key = &*self.key)
     }
 
     /// Opens the span of a message, below the span of its sender.
@@ -316,7 +287,7 @@ impl Target {
         let request = ToActor {
             kind,
             key,
-            message: message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?,
+            call: message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?,
             is_ask: mode == Mode::Ask,
             forwarded_from: mode.forwarded_from(),
         };

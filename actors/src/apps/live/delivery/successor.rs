@@ -9,12 +9,11 @@
 
 use super::Target;
 use crate::apps::live::handover::OVERLAP_MAX;
-use crate::apps::live::payload::{Encoded, Message};
+use crate::apps::live::payload::Message;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
-use crate::cluster::protocol::CheckMessage;
+use crate::cluster::protocol::{CheckMessage, MethodCall};
 use crate::engine::EngineHandle;
-use bytes::Bytes;
 use futures::future::try_join_all;
 use leasehold_contract::EngineResult;
 use std::sync::Arc;
@@ -30,7 +29,7 @@ impl Target {
         &self,
         engine: &EngineHandle,
         term: &OwnershipTerm,
-        messages: Option<&[Bytes]>,
+        messages: Option<&[MethodCall]>,
     ) -> bool {
         let once = |peer: Option<Arc<Peer>>| async move {
             match peer {
@@ -51,10 +50,15 @@ impl Target {
     }
 
     /// Returns true if the peer cannot run one of the messages, or if one could not even be encoded.
-    async fn rejects_any(&self, peer: &Peer, term: &OwnershipTerm, messages: Option<&[Bytes]>) -> EngineResult<bool> {
+    async fn rejects_any(
+        &self,
+        peer: &Peer,
+        term: &OwnershipTerm,
+        messages: Option<&[MethodCall]>,
+    ) -> EngineResult<bool> {
         let Some(messages) = messages else { return Ok(true) };
-        let check = |message| async move {
-            peer.ask(&CheckMessage { partition: term.partition, kind: self.kind.to_string(), message }).await
+        let check = |call| async move {
+            peer.ask(&CheckMessage { partition: term.partition, kind: self.kind.to_string(), call }).await
         };
         for chunk in messages.chunks(CHECKS_MAX) {
             if try_join_all(chunk.iter().cloned().map(check)).await?.contains(&false) {
@@ -97,5 +101,5 @@ pub(super) fn is_alone(engine: &EngineHandle, term: &OwnershipTerm) -> bool {
 pub(crate) async fn check_message(engine: EngineHandle, request: CheckMessage) -> EngineResult<bool> {
     engine.term(request.partition).await?.departure.note_forwarding(engine.env.clock.monotonic());
     let kind = engine.node.kinds.get(&request.kind);
-    Ok(kind.is_some_and(|kind| kind.prepare(&mut Message::Plain(Box::new(Encoded(request.message)))).is_ok()))
+    Ok(kind.is_some_and(|kind| kind.prepare(&mut Message::received(request.call)).is_ok()))
 }

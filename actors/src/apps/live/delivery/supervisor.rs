@@ -17,14 +17,15 @@ use super::successor::overlapped;
 use super::{CURRENT, Target};
 use crate::apps::live::activity::{Phases, Registration};
 use crate::apps::live::envelope::Envelope;
-use crate::apps::live::kind::{Opened, shared};
+use crate::apps::live::kind::Opened;
+use crate::apps::live::kinds::shared;
 use crate::apps::live::mailbox::Mailbox;
 use crate::apps::ownership_term::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use crate::supervision::{Role, RunningGuard};
 use futures::FutureExt;
 use futures::future::join;
-use leasehold_backend::Clock;
+use leasehold_backend::{Backoff, Clock};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,8 +33,8 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// The longest pause before rejected tells are offered again.
-const OFFER_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The pauses before rejected tells are offered again.
+const OFFER_PAUSES: Backoff = Backoff::new(LOOK_EVERY, Duration::from_secs(5));
 
 /// The supervisor of one key in one ownership term.
 struct Supervisor {
@@ -181,10 +182,11 @@ impl Supervisor {
              them"
         );
 
-        let mut pause = LOOK_EVERY;
-        while !tells.is_empty() && self.phases().expired.unless(self.clock().sleep(pause)).await.is_some() {
+        let mut backoff = OFFER_PAUSES;
+        while !tells.is_empty()
+            && self.phases().expired.unless(self.clock().sleep(backoff.next_pause())).await.is_some()
+        {
             tells = target.forward(&self.engine, tells, &self.mailbox.term).await;
-            pause = (pause * 2).min(OFFER_PAUSE_MAX);
         }
     }
 

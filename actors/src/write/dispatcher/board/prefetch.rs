@@ -18,8 +18,8 @@ use leasehold_fleet::PREFETCH_BYTES_MAX;
 const PRIORITY_TAIL: usize = 128;
 
 impl Worker {
-    /// Returns false for a worker before 0.5.0, which prefetches only plain tasks of a single priority.
-    fn has_opted_in(&self) -> bool {
+    /// Returns true if the worker enforces timeouts itself. Any other prefetches only plain tasks of a single priority.
+    fn enforces_timeouts(&self) -> bool {
         self.spec.capabilities.contains(TIMEOUTS_CAPABILITY)
     }
 }
@@ -33,7 +33,8 @@ impl Board {
 
         let worker = &self.workers[&key];
         // A poll's response is sorted by priority. So it may prefetch once its free slots have taken the urgent work.
-        let may_begin = |best| (worker.room.is_some() && worker.has_opted_in()) || self.is_clear_of_tail(worker, best);
+        let may_begin =
+            |best| (worker.room.is_some() && worker.enforces_timeouts()) || self.is_clear_of_tail(worker, best);
         if is_wanted && prefetch > 0 && self.prefetch_band(worker).is_some_and(may_begin) {
             let room = worker.room.clone().unwrap_or_else(|| PollBudget::new(PREFETCH_BYTES_MAX));
             self.prefetching.insert(key, room);
@@ -48,7 +49,7 @@ impl Board {
     /// An execution with a timeout qualifies only if its wait in the worker can be added to that timeout. That needs
     /// support from the worker, and a long enough lease.
     pub(super) fn prefetch_allows(&self, worker: &Worker) -> Demand {
-        if worker.has_opted_in() && worker.spec.lease_ttl_ms >= PREFETCH_LEASE_MS_MIN {
+        if worker.enforces_timeouts() && worker.spec.lease_ttl_ms >= PREFETCH_LEASE_MS_MIN {
             Demand::ExtendedTimeout
         } else {
             Demand::Nothing
@@ -73,7 +74,7 @@ impl Board {
         let offered = &worker.spec.capabilities;
         let tail = PRIORITY_TAIL.max(2 * worker.size as usize);
         self.summaries.ends_with(lanes, offered, best)
-            || (worker.has_opted_in() && self.summaries.has_more_than(tail, lanes, offered, best))
+            || (worker.enforces_timeouts() && self.summaries.has_more_than(tail, lanes, offered, best))
     }
 
     /// Fills the prefetch of all workers that have a backlog, beginning at this key.

@@ -52,7 +52,7 @@ impl State {
         self.generation.cache.stage(&derived, staged.commit);
         self.generation.backlog.follow(&derived, staged.commit);
         self.generation.work.staged(&derived, staged.commit);
-        self.env.search.follow(self.partition, &derived);
+        self.env.bulk_jobs.follow(self.partition, &derived);
         for change in &derived.changes {
             let old = change.old.as_ref().and_then(Record::as_execution);
             let new = change.new.as_ref().and_then(Record::as_execution);

@@ -262,7 +262,7 @@ impl InitialLoad {
                 Purpose::Flows => flows_left.extend(list.entries),
                 Purpose::Lanes => shares.extend(list.entries.iter().filter_map(Record::named::<LaneShares>)),
                 Purpose::History => ended = list.entries.first().and_then(Record::named),
-                Purpose::Jobs => env.search.notice(list.entries.iter()),
+                Purpose::Jobs => env.bulk_jobs.wake_if_open(list.entries.iter()),
             }
         }
 

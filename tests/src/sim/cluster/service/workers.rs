@@ -3,7 +3,7 @@
 use crate::sim::cluster::process::Process;
 use crate::sim::cluster::{Cluster, Invariant, NODE_LEASE};
 use futures::FutureExt;
-use leasehold_actors::fleet::{FleetHandle, FleetOptions, FleetProfile, Handler, HandlerContext, HandlerOutcome};
+use leasehold_actors::apps::fleet::{FleetHandle, FleetOptions, FleetProfile, Handler, HandlerContext, HandlerOutcome};
 use leasehold_backend::{Clock, LoggedEvent};
 use leasehold_contract::{Frame, FrameId, Task};
 use leasehold_core::event::{Fact, LeaseFact};

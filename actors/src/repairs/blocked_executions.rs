@@ -1,9 +1,10 @@
-//! Requeues executions that the first release blocked for a missing capability.
+//! Requeues the executions that nodes of formats 1 and 2 blocked for a missing capability.
 //!
-//! That release blocked every execution offered to a worker without the capability, and never unblocked it.
-//! No index covers them, so all executions are read once, a page at a time. The first worker that offers a
-//! capability starts the search, unless a later release has created the store.
+//! Those nodes blocked every execution that was offered to a worker without the capability, and never unblocked it.
+//! No index covers them, so all executions are read once, a page at a time. The first worker that offers a capability
+//! starts the search.
 
+use super::predates_format_3;
 use crate::engine::EngineHandle;
 use crate::supervision::Role;
 use leasehold_backend::StoreError;
@@ -29,8 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 impl EngineHandle {
     /// Starts the search in the background, once.
     pub(crate) fn requeue_stranded(&self, offered: &CapabilitySet) {
-        // Only a store that was created before format 3 can contain such executions.
-        if offered.is_empty() || self.env.retention.born_format() >= 3 || self.stranded.swap(true, Ordering::Relaxed) {
+        if offered.is_empty() || !predates_format_3(&self.env) || self.stranded.swap(true, Ordering::Relaxed) {
             return;
         }
         let engine = self.clone();
@@ -50,11 +50,6 @@ impl EngineHandle {
                 engine.env.clock.sleep(RETRY_PAUSE).await;
             }
         });
-    }
-
-    /// Returns true until the node's actor begins to stop.
-    pub(crate) fn runs(&self) -> bool {
-        self.node.actor.as_ref().is_some_and(|node| node.get_status() < ractor::ActorStatus::Draining)
     }
 
     /// Searches one partition, moving `after` along.
