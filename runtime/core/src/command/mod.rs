@@ -180,12 +180,11 @@ use execution_rule::{ExecutionRule, HasOutcome};
 use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_rule};
 use leasehold_operations::{Class, Operation as Row, named};
 use limits::{
-    AdjustBudget, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, DefineBudget, DefineQuota, DeleteLimit,
-    ExpireRecords, FreeSlot, HoldBack, RecountLimit, ResetUsage, SpendBudget, StopLease, TakeGuard, TakeSlots,
-    TendLimit, WakeWaiters,
+    AdjustBudget, AdjustKey, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, CountAmounts, DefineBudget,
+    DefineQuota, DeleteLimit, EndReservations, ExpireRecords, FreeSlot, HoldBack, RecountLimit, RecountTotal,
+    ResetUsage, SetResetCalendar, SetTotal, SpendBudget, StopLease, StopLimit, TakeGuard, TakeKeySlots, TakeSlots,
+    TendLimit, TendTotal, TieLease, WakeWaiters,
 };
-use limits::{AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots, TieLease};
-use limits::{RecountTotal, SetTotal, TendTotal};
 use partition_rule::PartitionRule;
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
 
@@ -246,7 +245,7 @@ commands! {
         ResetUsage => Box<Budget>, "reset_budget";
         DefineQuota => limits::LimitOutcome, "create_quota_policy";
         AdjustQuota => Box<Quota>, "update_quota_policy";
-        SetTotal => bool, "update_quota_policy_with_total";
+        SetTotal => bool, "update_quota_policy";
         TendTotal => (), "tend_limit";
         RecountTotal => Option<bool>, "tend_limit";
         AdjustKey => Box<Quota>, "adjust_quota_key";
@@ -257,7 +256,7 @@ commands! {
         EndReservations => (), "apply_effects";
         StopLimit => (), "stop_limit";
         NameLimit => (), "name_limit";
-        SetResetCalendar => bool, "update_budget_with_calendar";
+        SetResetCalendar => bool, "update_budget";
         CheckBudget => Option<limits::Refusal>, "ask_limit";
         TakeSlots => Vec<limits::AdmissionResult>, "ask_limit";
         TakeKeySlots => Vec<limits::AdmissionResult>, "ask_limit";
