@@ -4,7 +4,7 @@
 //! acknowledged, and only the nodes that saw those commits can tell.
 //!
 //! The list is a *setting* of the store, which is a value outside all partitions. So a node can write it without owning
-//! a partition, and older releases never read it.
+//! a partition.
 
 use leasehold_backend::{Backend, Setting, StoreError, StoreResult};
 use leasehold_core::error::EngineError;

@@ -29,7 +29,7 @@ pub struct Follower {
     /// The argument; `null` without one.
     #[schema(value_type = Value)]
     pub payload: JsonText,
-    /// The time at which it was stored. A server of 0.3.0 leaves it out.
+    /// The time at which it was stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent_at: Option<TimestampMs>,
 }
@@ -49,7 +49,7 @@ pub struct ActorTask {
     pub on_failure: OnFailure,
     /// The server's time when the message first ran. It changes only if a worker reports a failure before any step.
     pub now: TimestampMs,
-    /// The time at which the message was stored. A server of 0.3.0 leaves it out.
+    /// The time at which the message was stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent_at: Option<TimestampMs>,
     /// The actor's state.

@@ -47,11 +47,11 @@ pub(crate) enum PostBody {
     Break { front: ExecutionId, cycle: String },
     /// Ends a parent's wait for an undo that is part of a cycle.
     Detach(Parent),
-    /// A probe from format 6 on. `stakes` has a score for each hop, by which the ask that fails is chosen.
+    /// A probe whose `stakes` has a score for each hop, by which the ask that fails is chosen.
     RankedProbe { path: Vec<Hop>, stakes: Vec<i64>, entries: u32 },
-    /// Like `Create`, but also names the actor message that sent it. Used from format 7 on.
+    /// Like `Create`, but also names the actor message that sent it.
     Tell { create: Vec<u8>, sender: ExecutionId },
-    /// Tells a parent that the child of a spawn does not exist. Used from format 7 on.
+    /// Tells a parent that the child of a spawn does not exist.
     Missing { child: ExecutionId, seq: u64 },
 }
 

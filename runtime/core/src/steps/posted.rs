@@ -38,7 +38,7 @@ pub(crate) enum Remains {
     Execution,
     /// It has stored steps, or has completed and was then erased. A new child would repeat those effects.
     Steps,
-    /// It was erased without having completed, so it can never run again. Stored from format 7 on.
+    /// It was erased without having completed, so it can never run again.
     Erased,
 }
 

@@ -254,7 +254,7 @@ pub struct StreamFrame {
     pub frame_type: String,
     /// The rule by which it is kept.
     pub mode: StreamMode,
-    /// Its number among the attempt's frames of that mode, from 0. Servers of 0.1.0 leave it out.
+    /// Its number among the attempt's frames of that mode, from 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<u64>,
     /// True if its attempt has been cut off, so that the output is partial.

@@ -59,7 +59,7 @@ pub struct StreamHead {
     /// The last append that had a sequence number, so that its retry gets the same response: the lease epoch, that
     /// number, the last frame's id and the summary's version.
     pub numbered: Option<(LeaseEpoch, u64, FrameId, Option<u64>)>,
-    /// The fields that came with format 4 or later.
+    /// Its optional fields.
     pub extensions: Extensions,
 }
 

@@ -1,7 +1,7 @@
 //! Keeps the tag index in step with the executions, builds it after an upgrade, and repairs single entries.
 //!
 //! The *tag index* has one record, an *entry*, for each indexed tag of an execution, so that a search by tag needs
-//! no scan. An *extension* is an optional field of a record, which a later format has added.
+//! no scan.
 //!
 //! The extension `TagsIndexed` marks an execution whose entries are stored. The *build* only sets that mark on older
 //! executions, and `follow` then writes their entries.
