@@ -269,7 +269,7 @@ pub struct Env {
     pub(crate) bulk_jobs: BulkJobSignals,
     /// The id that the node had when it saw that the tag index is complete. A restore or a failover may undo part of
     /// the index, and also makes the node register under a new id.
-    pub(crate) tags_complete_in: Mutex<Option<NodeId>>,
+    pub(crate) tags_complete_in: parking_lot::Mutex<Option<NodeId>>,
     /// Counts executions for stats and metrics.
     pub(crate) meters: Meters,
     /// The readers of streams.
@@ -313,7 +313,7 @@ impl Env {
             loads: LoadQueue::default(),
             search: SearchPermits::default(),
             bulk_jobs: BulkJobSignals::default(),
-            tags_complete_in: Mutex::default(),
+            tags_complete_in: parking_lot::Mutex::default(),
             store_health: StoreHealth::new(clock.clone()),
             pace: pace::Pace::default(),
             commit_allowance: allowance::Allowance::default(),

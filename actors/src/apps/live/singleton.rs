@@ -3,9 +3,11 @@
 //! Every node tries to subscribe to the key locally, which only the owner can do. That subscription starts the actor,
 //! prevents its idle stop, and ends with the instance.
 
-use super::delivery::{Target, Upstream};
-use super::kind::{Kind, shared};
+use super::delivery::Upstream;
+use super::kind::Kind;
+use super::kinds::shared;
 use super::restart_pause::RestartPause;
+use super::target::Target;
 use crate::apps::ownership_term::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use futures::FutureExt;

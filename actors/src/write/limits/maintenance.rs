@@ -24,7 +24,7 @@ use leasehold_core::record::limits::{
     AT_ONCE, About, Alarm, Amounts, Budget, Effect, KeyRange, LimitId, PooledSlots, Quota, Reservation, Slot, Slots,
     Waiter,
 };
-use leasehold_core::record::{Kinded, Record, RecordKey, RecordKind, RecordRange};
+use leasehold_core::record::{Kinded, Named, Record, RecordKey, RecordKind, RecordRange};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -36,7 +36,6 @@ impl Policy {
             start_by: _,
             trace_context: _,
             mailbox: _,
-            spread: _,
             duplicates: _,
             confined: _,
         } = self;
@@ -78,7 +77,6 @@ impl Policy {
             base: _,
             quota_policy_id: _,
             quota_key: _,
-            spread: _,
             // These describe the request that created the child.
             trace_context: _,
             duplicates: _,

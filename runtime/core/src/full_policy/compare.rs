@@ -77,7 +77,6 @@ impl Policy {
             group_since: _,
             trace_context: _,
             // Of the rest, a record keeps only `keep_key`.
-            spread: _,
             confined: _,
             duplicates,
         } = self;

@@ -46,7 +46,6 @@ impl Policy {
             retention_ms: _,
             start_within_ms: _,
             start_by: _,
-            spread: _,
             duplicates: _,
             confined: _,
         } = self;

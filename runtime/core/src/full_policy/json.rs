@@ -35,8 +35,6 @@ impl Policy {
     fn parse_without_base(members: &Members<'_>) -> Result<Self, EngineError> {
         Ok(Self {
             mailbox: MailboxPolicy::from_members(members)?,
-            // Only a spawn rejects a value that is not a boolean. Any other create ignores the option.
-            spread: members.texts("spread").any(|value| value == "true"),
             duplicates: Duplicates::from_members(members)?,
             confined: members.get("confined")?,
             ..Self::parse_extras(members)?
@@ -59,7 +57,6 @@ impl Policy {
             trace_context: members.get("trace_context")?,
             base: None,
             mailbox: None,
-            spread: false,
             duplicates: Duplicates::default(),
             confined: None,
         };
@@ -91,7 +88,6 @@ impl Policy {
             // These describe one request, and would be wrong in another.
             group_since: _,
             trace_context: _,
-            spread: _,
             duplicates: _,
             confined: _,
         } = self;
@@ -135,7 +131,6 @@ impl Policy {
             // A copy is a new root without an idempotency key, and may come from another caller.
             group_since: _,
             trace_context: _,
-            spread: _,
             duplicates: _,
             confined: _,
         } = self;

@@ -38,8 +38,6 @@ pub struct Policy {
     pub(crate) trace_context: Option<TraceContext>,
     /// The mailbox that the execution joins.
     pub(crate) mailbox: Option<MailboxPolicy>,
-    /// True for a child that may be placed in another partition than its parent.
-    pub(crate) spread: bool,
     /// The options of the idempotency key. A create reads them first, to find a duplicate before it checks the rest.
     pub(crate) duplicates: Duplicates,
     /// The shared lanes that the caller may use, if its API key is confined to one namespace. The server's permission

@@ -40,7 +40,6 @@ impl Policy {
             start_by: execution.start_by(),
             trace_context: execution.extras.get().and_then(|extras| extras.trace_context.clone()),
             mailbox,
-            spread: false,
             duplicates: Duplicates { keep_key: Some(execution.has_extension::<KeepsKey>()), ..Duplicates::default() },
             confined: None,
         })
@@ -63,8 +62,7 @@ impl Policy {
             base: _,
             mailbox: _,
             duplicates: _,
-            // These are not stored.
-            spread: _,
+            // This is not stored.
             confined: _,
         } = self;
 

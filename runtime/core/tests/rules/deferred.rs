@@ -4,9 +4,9 @@ use crate::fixture::{World, holder, refused};
 use crate::waits::codec::hex;
 use leasehold_core::codec::encode;
 use leasehold_core::command::flow::SetFlowTag;
-use leasehold_core::command::limits::{Admitted, ApplyEffects, ResetUsage};
+use leasehold_core::command::limits::{ApplyEffects, ResetUsage};
 use leasehold_core::command::{
-    Command, CompleteExecution, Defer, HoldExecution, Operation, Ran, RunDeferred, SetExecutionTag, Subject,
+    Command, CompleteExecution, Defer, HoldExecution, Operation, Ran, RunDeferred, SetExecutionTag,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::log::Notice;

@@ -6,7 +6,6 @@
 
 use super::{Supervisor, when};
 use crate::apps::live::ActorContext;
-use crate::apps::live::delivery::Target;
 use crate::apps::live::delivery::successor::{is_alone, overlapped};
 use crate::apps::live::envelope::Receipt;
 use crate::apps::live::handover::{self, STOP_HOOK_MAX, Until};
@@ -14,6 +13,7 @@ use crate::apps::live::inputs::Inputs;
 use crate::apps::live::instance::describe;
 use crate::apps::live::mailbox::{FirstMessage, Mailbox, Status};
 use crate::apps::live::running::{Running, Served, guarded, report_panic};
+use crate::apps::live::target::Target;
 use crate::apps::ownership_term::LOOK_EVERY;
 use crate::supervision::Role;
 use leasehold_contract::EngineError;
