@@ -140,7 +140,7 @@ impl Record {
 mod tests {
     use super::*;
     use crate::ids::{EdgeId, ExecutionId, FlowId, SignalId};
-    use crate::record::SignalKey;
+    use crate::record::{RecordRange, SignalKey};
 
     fn uuid(number: u128) -> Uuid {
         Uuid::from_u128(number)
