@@ -1,7 +1,7 @@
 //! Waits for automatic transitions, using the engine's notifications.
 
 use crate::case::Case;
-use leasehold_actors::events::{Received, Subscription};
+use leasehold_actors::{Received, Subscription};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
 use leasehold_tests::harness::describe_fact;

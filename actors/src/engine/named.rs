@@ -7,12 +7,12 @@
 use super::EngineHandle;
 use leasehold_contract::EngineResult;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Named, Record, RecordKey, RecordRange};
+use leasehold_core::record::{Kinded, Record, RecordKey, RecordRange};
 use std::sync::Arc;
 
 impl EngineHandle {
     /// Loads one record.
-    pub(crate) async fn load_named<T: Named>(
+    pub(crate) async fn load_named<T: Kinded>(
         &self,
         op: &'static str,
         partition: Partition,
@@ -23,7 +23,7 @@ impl EngineHandle {
     }
 
     /// Loads a page of a range, in the order of the names.
-    pub(crate) async fn scan_named<T: Named>(
+    pub(crate) async fn scan_named<T: Kinded>(
         &self,
         op: &'static str,
         partition: Partition,

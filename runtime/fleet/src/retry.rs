@@ -11,6 +11,7 @@ use crate::lease::Lease;
 use crate::pool::Pool;
 use leasehold_contract::EngineResult;
 use leasehold_core::time::TimestampMs;
+use leasehold_platform::Backoff;
 use std::time::Duration;
 
 /// The delay before the first retry. It doubles each time.
@@ -76,7 +77,7 @@ pub(crate) async fn retry<T, F: Future<Output = EngineResult<T>>>(
     // Time spent on retries is measured only for a task with a timeout.
     let sent = lease.limits.timeout.map(|_| pool.host.steady_now());
     let mut retrying = None;
-    let mut pause = PAUSE_MIN;
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     // If the lease is already gone, make a single try.
     let mut is_last = lease.is_lost() && !lease.is_lingering() && until.is_reached(pool, lease);
 
@@ -95,11 +96,10 @@ pub(crate) async fn retry<T, F: Future<Output = EngineResult<T>>>(
         }
         tracing::debug!(execution = %lease.claimed.execution_id, %error, "retrying a call for a running task");
         let retry_after = error.retry_after_ms().map_or(Duration::ZERO, Duration::from_millis);
-        let jittered = pause.mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
+        let jittered = backoff.next_pause().mul_f64(0.5 + pool.host.entropy().unit() / 2.0);
         // Also cap the engine's advice at a sixth of a lease, so that several tries fit before the lease expires.
         let retry_after_max = RETRY_AFTER_MAX.min(pool.options.lease_ttl / 6);
         pool.sleep(jittered.max(retry_after.min(retry_after_max))).await;
-        pause = (pause * 2).min(PAUSE_MAX);
 
         // Try once more after the lease is gone. An earlier try may have succeeded and ended the lease itself, and the
         // engine then recognises the duplicate.

@@ -7,7 +7,7 @@
 use crate::Node;
 use leasehold_access::AccessOptions;
 use leasehold_actors::EngineHandle;
-use leasehold_actors::fleet::FleetHealth;
+use leasehold_actors::apps::fleet::FleetHealth;
 use leasehold_http::{Extras, HealthCheck};
 use std::sync::Arc;
 
@@ -86,7 +86,7 @@ async fn check(engine: &EngineHandle) -> Result<(), String> {
         return Err(format!("{} of {} partitions are served", status.served, status.partitions));
     }
 
-    let unwell = |fleet: &leasehold_actors::fleet::FleetHandle| fleet.status().health == FleetHealth::Unhealthy;
+    let unwell = |fleet: &leasehold_actors::apps::fleet::FleetHandle| fleet.status().health == FleetHealth::Unhealthy;
     match engine.fleets().iter().find(|fleet| unwell(fleet)) {
         Some(fleet) => {
             Err(format!("fleet {} has failed too often and has stopped claiming tasks", fleet.options().worker_id))

@@ -95,14 +95,14 @@ pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
 pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};
 
 #[cfg(feature = "engine")]
-pub use leasehold_actors::events::{Received, Subscription};
-#[cfg(feature = "engine")]
 #[doc(hidden)]
-pub use leasehold_actors::fleet::HandlerContext;
+pub use leasehold_actors::apps::fleet::HandlerContext;
 #[cfg(feature = "engine")]
-pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
+pub use leasehold_actors::apps::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
 #[cfg(feature = "engine")]
-pub use leasehold_actors::live::{ActorOptions, HookError};
+pub use leasehold_actors::apps::live::{ActorOptions, HookError};
+#[cfg(feature = "engine")]
+pub use leasehold_actors::{Received, Subscription};
 pub use leasehold_contract as contract;
 pub use leasehold_contract::{CatchUp, Overlap, ScheduleOutcome, ScheduledExecution, ScheduledFlow, ScheduledMember};
 pub use leasehold_contract::{

@@ -14,7 +14,7 @@ use super::rig::{KIND, Rig, ms, rate};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, stores};
 use leasehold::{Client, HandlerError, Issued, Wait, Waits};
-use leasehold_actors::events::{Received, Subscription};
+use leasehold_actors::{Received, Subscription};
 use leasehold_contract::Work;
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::ExecutionId;

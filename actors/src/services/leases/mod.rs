@@ -6,7 +6,6 @@
 mod claim;
 mod expired;
 mod repeats;
-mod stranded;
 pub(crate) mod work;
 
 use super::grants;

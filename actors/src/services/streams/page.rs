@@ -12,7 +12,7 @@
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, FrameVisibility, StreamFrames};
-use leasehold_core::record::{AttemptKey, Execution, Named, Record, RecordKey};
+use leasehold_core::record::{AttemptKey, Execution, Kinded, Named, Record, RecordKey};
 use leasehold_core::stream::{Closure, FrameId, StoredFrame, StreamHead, StreamId, StreamMode};
 use leasehold_core::time::Rfc3339;
 use std::collections::VecDeque;
@@ -72,7 +72,7 @@ async fn load(engine: &EngineHandle, stream: StreamId, keys: &[RecordKey]) -> En
 }
 
 /// Loads the head or the summary of a stream, and a page without frames.
-pub(super) async fn open<T: Named>(engine: &EngineHandle, stream: StreamId) -> EngineResult<(Option<Arc<T>>, Page)> {
+pub(super) async fn open<T: Kinded>(engine: &EngineHandle, stream: StreamId) -> EngineResult<(Option<Arc<T>>, Page)> {
     if stream.execution_id.partition() >= engine.partition_count() {
         return Ok((None, Page::default()));
     }

@@ -60,7 +60,7 @@ impl EngineHandle {
         let Some(execution) = execution.filter(|it| it.current_attempt_index() != last.attempt_index) else {
             return Ok(Some(last));
         };
-        Ok(last.is_inherited(self, execution_id, execution.is_valid_step(suspension)).await?.then_some(last))
+        Ok(last.is_inherited(self, execution_id, execution.is_valid_step(suspension)?).await?.then_some(last))
     }
 
     /// Resolves a waitpoint's id or key to its id. A key is looked up in the execution's latest suspension.

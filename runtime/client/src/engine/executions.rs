@@ -6,7 +6,7 @@ use leasehold_contract::{
     Executions, ExpireExecution, ExpireOutcome, Handle, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayAnswer,
     ReplayExecution, SetExecutionTag, TagSet,
 };
-use leasehold_core::envelope::{WAITS, for_older_node};
+use leasehold_core::envelope::WAITS;
 use leasehold_core::ids::ExecutionId;
 use leasehold_macros::async_impl;
 use leasehold_wire::{
@@ -85,7 +85,7 @@ impl Executions for HttpEngine {
                 answer => return answer.map(Into::into),
             }
         }
-        send(None, message.map(for_older_node)).await.map(Into::into)
+        send(None, message).await.map(Into::into)
     }
 
     async fn expire_execution(&self, args: ExpireExecution) -> EngineResult<ExpireOutcome> {

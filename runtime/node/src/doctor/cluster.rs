@@ -46,16 +46,16 @@ pub async fn members(config: &Config) -> Vec<Finding> {
 fn missing_code(nodes: &[(String, &ClusterReport)]) -> Vec<Finding> {
     const REMEDY: &str = "unless a rollout is in progress, run the same application on that node, or set `weight = 0` \
                           in its cluster settings";
-    let code = |report: &ClusterReport| -> Option<BTreeSet<String>> {
-        let kinds = report.actor_kinds.as_ref()?.iter().map(|kind| format!("the live actor {kind:?}"));
-        let fleets = report.single_fleets.as_ref()?.iter().map(|name| format!("the single fleet {name:?}"));
-        Some(kinds.chain(fleets).collect())
+    let code = |report: &ClusterReport| -> BTreeSet<String> {
+        let kinds = report.actor_kinds.iter().map(|kind| format!("the live actor {kind:?}"));
+        let fleets = report.single_fleets.iter().map(|name| format!("the single fleet {name:?}"));
+        kinds.chain(fleets).collect()
     };
-    let all: BTreeSet<_> = nodes.iter().filter_map(|(_, report)| code(report)).flatten().collect();
+    let all: BTreeSet<_> = nodes.iter().flat_map(|(_, report)| code(report)).collect();
 
     let mut findings = Vec::new();
     for (name, report) in nodes.iter().filter(|(_, report)| report.share > 0) {
-        let Some(own) = code(report) else { continue };
+        let own = code(report);
         let missing: Vec<_> = all.difference(&own).map(String::as_str).collect();
         if !missing.is_empty() {
             let detail = format!("{name} owns partitions, but cannot run {}", missing.join(" or "));
@@ -69,22 +69,17 @@ fn missing_code(nodes: &[(String, &ClusterReport)]) -> Vec<Finding> {
 mod tests {
     use super::*;
 
-    fn report(share: usize, names: Option<&[&str]>) -> ClusterReport {
+    fn report(share: usize, names: &[&str]) -> ClusterReport {
         let mut report = ClusterReport::default();
         report.share = share;
-        report.actor_kinds = names.map(|names| names.iter().map(ToString::to_string).collect());
+        report.actor_kinds = names.iter().map(ToString::to_string).collect();
         report.single_fleets.clone_from(&report.actor_kinds);
         report
     }
 
     #[test]
-    fn only_an_owner_that_is_known_to_lack_code_is_reported() {
-        let nodes = [
-            ("app", report(4, Some(&["cart"]))),
-            ("server", report(4, Some(&[]))),
-            ("gateway", report(0, Some(&[]))),
-            ("older", report(4, None)),
-        ];
+    fn only_an_owner_that_lacks_code_is_reported() {
+        let nodes = [("app", report(4, &["cart"])), ("server", report(4, &[])), ("gateway", report(0, &[]))];
         let findings = missing_code(&nodes.each_ref().map(|(name, report)| ((*name).to_owned(), report)));
         let details: Vec<_> = findings.iter().map(|finding| &finding.detail).collect();
         assert_eq!(

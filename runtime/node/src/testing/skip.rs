@@ -211,7 +211,7 @@ impl Skipper {
 
         // A wait for an execution passes over live actors, because one may itself be waiting for that execution.
         if skip.until.is_none() {
-            let actors = leasehold_actors::live::outlook(&self.engine);
+            let actors = leasehold_actors::apps::live::outlook(&self.engine);
             snapshot.is_idle &= actors.busy.is_none();
             snapshot.alarm = snapshot.alarm.into_iter().chain(actors.next_timer).min();
             snapshot.busy_actor = actors.busy;

@@ -2,7 +2,7 @@
 //! have.
 
 use crate::EngineHandle;
-use leasehold_actors::partition::{PartitionMsg, PartitionSnapshot};
+use leasehold_actors::write::partition::{PartitionMsg, PartitionSnapshot};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Lease;

@@ -1,7 +1,7 @@
 //! Forwards the engine's events to an application's own ractor actor, which cannot await a subscription while it
 //! handles other messages.
 
-use leasehold_actors::events::{Received, Subscription};
+use leasehold_actors::{Received, Subscription};
 use ractor::{ActorRef, Message};
 use tokio::task::AbortHandle;
 

@@ -1,7 +1,7 @@
 //! Gives an embedded client access to the fleets on all nodes.
 
 use super::Client;
-use leasehold_actors::fleet_control::FleetControl;
+use leasehold_actors::apps::fleet_control::FleetControl;
 
 impl Client {
     /// Returns the control of the fleets on all nodes.

@@ -11,7 +11,7 @@ use super::{Flow, Submission, lost_response};
 use crate::codec::Codec;
 use futures::FutureExt;
 use leasehold_actors::EngineHandle;
-use leasehold_actors::events::Subscription;
+use leasehold_actors::Subscription;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::retry::{OVERLOAD_MAX, is_overload, resend_refused};
 use leasehold_contract::{

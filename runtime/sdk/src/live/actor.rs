@@ -2,7 +2,7 @@
 
 use super::{Live, LiveContext};
 use crate::Address;
-use leasehold_actors::live::HookError;
+use leasehold_actors::apps::live::HookError;
 
 /// A struct that lives in memory, once for each key in the whole cluster, and runs one method at a time.
 ///
@@ -63,7 +63,7 @@ use leasehold_actors::live::HookError;
 /// store, calls wait. The instance keeps its memory, unless another node takes its key first afterwards.
 ///
 /// A panic fails the running call, and drops the instance without its stop hook. The next message starts a new one.
-/// Methods and hooks run in a `keyed_actor` tracing span with the fields `kind` and `key`.
+/// Methods and hooks run in a `live_actor` tracing span with the fields `kind` and `key`.
 pub trait LiveActor: Sized + Send + 'static {
     /// The name, which must be unique among the program's live actors: 1 to 256 bytes.
     const NAME: &'static str;

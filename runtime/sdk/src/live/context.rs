@@ -4,7 +4,7 @@ use super::{LiveActor, LiveValue, Topic};
 use crate::worker::DataMap;
 use crate::{Address, Client, Data, Method};
 use futures::{Stream, StreamExt, stream};
-use leasehold_actors::live::{Inputs, Message, check_encoding};
+use leasehold_actors::apps::live::{Inputs, Message, check_encoding};
 use leasehold_contract::EngineError;
 use leasehold_core::wire;
 use std::any::type_name;

@@ -3,7 +3,7 @@
 use super::{LiveActor, LiveError, LiveValue, Subscriber, Topic};
 use crate::{Address, Client, Method};
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_actors::live::{Message, Route, check_encoding, unpack};
+use leasehold_actors::apps::live::{Message, Route, check_encoding, unpack};
 use leasehold_contract::EngineError;
 use leasehold_core::wire;
 use std::fmt::{self, Debug, Formatter};

@@ -3,7 +3,7 @@
 
 use super::{Live, LiveValue};
 use futures::future::{BoxFuture, FutureExt, TryFutureExt};
-use leasehold_actors::live::{HookError, Payload, Reply};
+use leasehold_actors::apps::live::{HookError, Payload, Reply};
 use std::fmt::{self, Debug, Formatter};
 
 /// A result that a live actor's method produces after it has returned, so that the actor can run other methods meanwhile.

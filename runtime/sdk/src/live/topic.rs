@@ -2,7 +2,7 @@
 
 use super::LiveValue;
 use futures::Stream;
-use leasehold_actors::live::{Receiver, read_item};
+use leasehold_actors::apps::live::{Receiver, read_item};
 use std::fmt::{self, Debug, Display, Formatter};
 use std::marker::PhantomData;
 use std::pin::Pin;

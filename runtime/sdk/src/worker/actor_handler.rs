@@ -12,7 +12,7 @@ use super::extract::Call;
 use super::handler::{IntoHandler, KindHandler};
 use crate::steps;
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_actors::fleet::{HandlerContext, HandlerOutcome};
+use leasehold_actors::apps::fleet::{HandlerContext, HandlerOutcome};
 use leasehold_contract::{Engine, GiveBack, Leases, RevokeLease, Task};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;

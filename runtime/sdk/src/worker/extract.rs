@@ -8,7 +8,7 @@ use crate::codec::Codec;
 use crate::steps::Shared;
 use bytes::Bytes;
 #[cfg(feature = "engine")]
-use leasehold_actors::fleet::HandlerContext;
+use leasehold_actors::apps::fleet::HandlerContext;
 use leasehold_contract::{ActorTask, Task};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::ids::LeaseFence;

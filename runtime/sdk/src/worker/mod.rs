@@ -46,7 +46,7 @@ pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, 
 pub use frames::Frames;
 pub use handler::{IntoHandler, KindHandler};
 #[cfg(feature = "engine")]
-pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
+pub use leasehold_actors::apps::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
 pub use leasehold_core::{backoff::FailureClass, trace::TraceContext};
 pub use leasehold_fleet::{DrainReport, FleetHealth, FleetOptions, FleetStatus, HandlerOutcome, SLOTS_MAX};
 pub use leasehold_fleet::{TraceBridge, set_trace_bridge};

@@ -5,7 +5,7 @@ use super::extract::{Call, FromCall, Origin, Rejection};
 use super::handler::Handlers;
 use futures::future::join_all;
 use leasehold_actors::EngineHandle;
-use leasehold_actors::fleet::{DrainReport, FleetHandle, FleetHealth, FleetOptions, FleetStatus, HandlerContext};
+use leasehold_actors::apps::fleet::{DrainReport, FleetHandle, FleetHealth, FleetOptions, FleetStatus, HandlerContext};
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;

@@ -1,7 +1,7 @@
 //! Keeps the tag index in step with the executions, builds it after an upgrade, and repairs single entries.
 //!
 //! The *tag index* has one record, an *entry*, for each indexed tag of an execution, so that a search by tag needs
-//! no scan. An *extension* is an optional field of a record, which a later format has added.
+//! no scan.
 //!
 //! The extension `TagsIndexed` marks an execution whose entries are stored. The *build* only sets that mark on older
 //! executions, and `follow` then writes their entries.
@@ -10,7 +10,6 @@ use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject};
 use crate::decision::Change;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::partition::Partition;
 use crate::record::tag_index::{TagEntry, TagProgress, TagsIndexed};
@@ -21,10 +20,6 @@ use std::sync::Arc;
 
 /// Stages the entries that follow from a decision. It must run after every rule that changes executions.
 pub(crate) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
-    if view.format() < Format::SEVEN {
-        return Ok(());
-    }
-
     let changes: Vec<_> = view.staged().filter(|change| may_change_entries(change)).cloned().collect();
     for change in &changes {
         let [old, new] = versions(change);

@@ -4,7 +4,7 @@
 //! an actor works on one message at a time, so the oldest unanswered task is the suspect.
 
 use super::receipt::Receipt;
-use leasehold_actors::fleet::HandlerOutcome;
+use leasehold_actors::apps::fleet::HandlerOutcome;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, ActorRuntime, ActorStatus, SupervisionEvent};
 use std::collections::HashMap;

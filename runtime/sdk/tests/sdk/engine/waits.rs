@@ -1,7 +1,7 @@
 //! Handlers that wait: runs, steps, signals, deadlines.
 
 use crate::engine::rig::{Rig, plain, retries};
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_contract::{ListPendingWaitpoints, Reads, ResumeExecution, SignalOutcome, Suspension};
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::record::ResumeTrigger;

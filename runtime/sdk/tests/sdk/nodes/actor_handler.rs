@@ -2,7 +2,7 @@
 
 use crate::engine::log::Log;
 use crate::nodes::rig::{PATIENCE, Rig, pass, until};
-use leasehold_actors::fleet::{FleetHealth, HandlerOutcome};
+use leasehold_actors::apps::fleet::{FleetHealth, HandlerOutcome};
 use leasehold_sdk::{ActorHandler, ActorTask, WorkerRuntime};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -65,7 +65,7 @@ async fn advance_stops_at_each_timer_also_after_three_panics() {
     node.advance(Duration::from_hours(1)).await;
     assert_eq!(backend.take(), ["save pump 7"; 12]);
     let tree = node.engine().describe_supervision(DescribeSupervision::default()).await.unwrap().items;
-    let row = tree.into_iter().find(|row| row.kind == "partition/worker/keyed_actor").unwrap();
+    let row = tree.into_iter().find(|row| row.kind == "partition/worker/live_actor").unwrap();
     assert_eq!((row.running, row.restarts), (0, 3));
 }
 
