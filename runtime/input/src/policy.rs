@@ -4,6 +4,7 @@ use crate::whole::exact;
 use crate::{Instant, from_json, from_json_ignoring, shown, text, unknown};
 use leasehold_core::command::Duplicates;
 use leasehold_core::error::{EngineError, ValidationKind};
+use leasehold_core::full_policy::Policy;
 use leasehold_core::policy::{ExecutionPolicy, POLICY_BYTES_MAX};
 use leasehold_core::record::Extras;
 use serde::Deserialize;
@@ -43,7 +44,7 @@ pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
 
     // The engine's parser checks the values, and the strict parser finds unknown fields. If both fail, the strict
     // parser's message is used, except for capabilities, which have their own error code.
-    match (ExecutionPolicy::from_json(&json), from_json_ignoring::<ExecutionPolicy>(&json, Extras::POLICY_MEMBERS)) {
+    match (ExecutionPolicy::from_json(&json), from_json_ignoring::<ExecutionPolicy>(&json, Policy::FURTHER_FIELDS)) {
         (Err(error @ EngineError::Validation { kind: ValidationKind::InvalidCapabilities, .. }), _)
         | (Err(error), Ok(_)) => Err(error),
         (_, Err(error)) => Err(invalid(&error).refusing(error.refused)),

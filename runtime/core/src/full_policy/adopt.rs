@@ -15,31 +15,15 @@ use crate::error::EngineError;
 use crate::hook::StoredHook;
 use crate::ids::LaneId;
 use crate::mailbox::{Message, digest};
+use crate::record::Execution;
 use crate::record::limits::QuotaKey;
-use crate::record::{Execution, FairKey};
+use crate::tail::Tail;
 use serde_json::json;
 
 impl Policy {
     /// Returns a digest of the lane and the fixed options. Spawns store it, so its input must never change.
     pub(crate) fn fixed_digest(&self, lane_id: &LaneId) -> u128 {
-        let Self {
-            base,
-            quota_policy_id,
-            quota_key,
-            // See `update_adopted`.
-            after_failure: _,
-            fair_key: _,
-            group: _,
-            group_since: _,
-            retention_ms: _,
-            start_within_ms: _,
-            start_by: _,
-            trace_context: _,
-            mailbox: _,
-            duplicates: _,
-            confined: _,
-        } = self;
-
+        let Self { base, quota_policy_id, quota_key, .. } = self;
         let key = quota_policy_id.zip(quota_key.clone()).map(|(policy_id, name)| QuotaKey { policy_id, name });
         let quota_id = key.map(|key| key.id()).or(*quota_policy_id);
         digest(&[json!([lane_id, base, quota_id]).to_string().as_bytes()]).as_u128()
@@ -60,36 +44,18 @@ impl Policy {
         Ok(compared(child)? != compared(wanted)?)
     }
 
-    /// Gives an adopted child the options of `wanted`, the execution that its new spawn would have created.
+    /// Gives an adopted child the options of `wanted`, the execution that its new spawn would have created. The
+    /// caller sets the group, because it must read the group's last cancel.
     pub(crate) fn update_adopted(child: &mut Execution, wanted: &Execution) -> Result<(), EngineError> {
-        let Self {
-            after_failure,
-            fair_key,
-            retention_ms,
-            mailbox,
-            // `take_deadlines` copies these below.
-            start_within_ms: _,
-            start_by: _,
-            // The caller sets the group, because it must read the group's last cancel.
-            group: _,
-            group_since: _,
-            // These are fixed.
-            base: _,
-            quota_policy_id: _,
-            quota_key: _,
-            // These describe the request that created the child.
-            trace_context: _,
-            duplicates: _,
-            confined: _,
-        } = Self::of(wanted)?;
+        let policy = Self::of(wanted)?;
+        let mut extras = child.extras.get().cloned().unwrap_or_default();
+        policy.store_tagged(&mut extras.extensions)?;
+        child.extras = Tail::new(extras);
 
+        let Self { after_failure, retention_ms, mailbox, .. } = policy;
         match after_failure {
             Some(hook) => child.set_extension(&hook.stored())?,
             None => child.remove_extension::<StoredHook>(),
-        }
-        match fair_key {
-            Some(key) => child.set_extension(&FairKey(key))?,
-            None => child.remove_extension::<FairKey>(),
         }
         // The address is the same, or the spawn would not have adopted the child.
         if let Some((message, on_failure)) = child.message()?.zip(mailbox.and_then(|mailbox| mailbox.on_failure)) {

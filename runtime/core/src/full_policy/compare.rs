@@ -8,7 +8,6 @@
 //! If the first execution was deleted, a duplicate's `differs` is `["unknown"]`, which only `refuse_different` rejects.
 //! Submits in the application's transaction are not compared.
 
-use super::duplicates::Duplicates;
 use super::inherit::Role;
 use super::options::Policy;
 use crate::error::EngineError;
@@ -62,41 +61,15 @@ impl Policy {
 
     /// Returns the JSON names of the compared options whose values differ.
     fn differences(&self, other: &Self) -> Result<Vec<&'static str>, EngineError> {
-        let Self {
-            base,
-            after_failure,
-            quota_policy_id,
-            quota_key,
-            fair_key,
-            group,
-            retention_ms,
-            start_within_ms,
-            mailbox,
-            // These change from one try of a submit to the next.
-            start_by: _,
-            group_since: _,
-            trace_context: _,
-            // Of the rest, a record keeps only `keep_key`.
-            confined: _,
-            duplicates,
-        } = self;
-        let Duplicates { keep_key, on_duplicate: _, debounce_max_ms: _, debounce_waits: _, submit_token: _ } =
-            duplicates;
-
         let default = ExecutionPolicy::default();
-        let of_base = compare_base(base.as_ref().unwrap_or(&default), other.base.as_ref().unwrap_or(&default));
-        let of_others = [
-            ("after_failure", is_same_hook(after_failure.as_ref(), other.after_failure.as_ref())?),
-            ("quota_policy_id", *quota_policy_id == other.quota_policy_id),
-            ("quota_key", *quota_key == other.quota_key),
-            ("fair_key", *fair_key == other.fair_key),
-            ("group", *group == other.group),
-            ("retention_ms", *retention_ms == other.retention_ms),
-            ("start_within_ms", *start_within_ms == other.start_within_ms),
-            ("mailbox", *mailbox == other.mailbox),
-            ("keep_key", keep_key.unwrap_or(false) == other.duplicates.keeps_key()),
-        ];
-        Ok(of_base.into_iter().chain(of_others).filter(|(_, is_same)| !is_same).map(|(name, _)| name).collect())
+        let of_base = compare_base(self.base.as_ref().unwrap_or(&default), other.base.as_ref().unwrap_or(&default));
+        let hook = ("after_failure", is_same_hook(self.after_failure.as_ref(), other.after_failure.as_ref())?);
+        let mailbox = ("mailbox", self.mailbox == other.mailbox);
+        // Of the options of the idempotency key, a record keeps only this one.
+        let keep_key = ("keep_key", self.duplicates.keeps_key() == other.duplicates.keeps_key());
+
+        let all = of_base.into_iter().chain([hook]).chain(self.compare_options(other)).chain([mailbox, keep_key]);
+        Ok(all.filter(|(_, is_same)| !is_same).map(|(name, _)| name).collect())
     }
 }
 

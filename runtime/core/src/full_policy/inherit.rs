@@ -31,24 +31,9 @@ pub(crate) enum Role {
 
 impl Policy {
     /// Completes the policy of a request with what it inherits from this one, and with the defaults of its role.
+    /// An option that is not named here concerns only the execution that sets it.
     pub(crate) fn pass_on(&self, role: Role, request: &mut Map<String, Value>) {
-        let Self {
-            base,
-            quota_policy_id,
-            quota_key,
-            fair_key,
-            group,
-            group_since,
-            trace_context,
-            mailbox,
-            // These concern only the execution that names them.
-            after_failure: _,
-            retention_ms: _,
-            start_within_ms: _,
-            start_by: _,
-            duplicates: _,
-            confined: _,
-        } = self;
+        let Self { base, quota_policy_id, quota_key, fair_key, group, group_since, trace_context, mailbox, .. } = self;
 
         if role == Role::Hook {
             // In a hook's policy, `null` means the same as an absent option, and does not opt out.

@@ -1,8 +1,5 @@
 //! Converts an execution's `Policy` from and to JSON: it parses a submit's options, prints them for a reader, and
 //! selects those that apply when the same work is submitted again.
-//!
-//! The top-level fields of the JSON are called *members*. The *base* is the options of the first release, in
-//! `ExecutionPolicy`.
 
 use super::duplicates::Duplicates;
 use super::options::Policy;
@@ -43,23 +40,13 @@ impl Policy {
 
     /// Parses only the options that [`Self::extras`] stores.
     pub(super) fn parse_extras(members: &Members<'_>) -> Result<Self, EngineError> {
-        let policy = Self {
+        let mut policy = Self {
             after_failure: members.get::<Value>("after_failure")?.as_ref().map(Hook::parse).transpose()?,
-            quota_policy_id: members.get("quota_policy_id")?,
-            quota_key: members.get("quota_key")?,
-            fair_key: members.get("fair_key")?,
-            group: members.get("group")?,
             group_since: members.get("group_since")?,
-            // As for a deadline, 0 means none.
-            retention_ms: members.get::<u64>("retention_ms")?.filter(|ms| *ms > 0),
-            start_within_ms: members.get("start_within_ms")?,
-            start_by: members.get("start_by")?,
-            trace_context: members.get("trace_context")?,
-            base: None,
-            mailbox: None,
-            duplicates: Duplicates::default(),
-            confined: None,
+            ..Self::parse_options(members)?
         };
+        // As for a deadline, 0 means none.
+        policy.retention_ms.take_if(|ms| *ms == 0);
 
         crate::retention::check_age("policy.retention_ms", policy.retention_ms)?;
         text::optional(text::name, "fair_key", policy.fair_key.as_deref())?;
@@ -74,78 +61,26 @@ impl Policy {
 
     /// Returns the options that apply after the create, with defaults filled in. Returns `null` if there are none.
     pub fn to_json(&self) -> Value {
-        let Self {
-            base,
-            after_failure,
-            quota_policy_id,
-            quota_key,
-            fair_key,
-            group,
-            retention_ms,
-            start_within_ms,
-            start_by,
-            mailbox,
-            // These describe one request, and would be wrong in another.
-            group_since: _,
-            trace_context: _,
-            duplicates: _,
-            confined: _,
-        } = self;
-
-        let mailbox = mailbox
+        let mailbox = self
+            .mailbox
             .as_ref()
             .map(|to| json!({"name": to.name, "key": to.key, "actor": to.actor, "on_failure": to.on_failure}));
-        let members = [
-            ("after_failure", json!(after_failure)),
-            ("quota_policy_id", json!(quota_policy_id)),
-            ("quota_key", json!(quota_key)),
-            ("fair_key", json!(fair_key)),
-            ("group", json!(group)),
-            ("retention_ms", json!(retention_ms)),
-            ("start_within_ms", json!(start_within_ms)),
-            ("start_by", json!(start_by)),
-            ("mailbox", json!(mailbox)),
-        ];
+        let hook = ("after_failure", json!(self.after_failure));
+        let members = [hook].into_iter().chain(self.shown_options()).chain([("mailbox", json!(mailbox))]);
 
-        let mut policy = json!(base);
-        for (name, value) in members.into_iter().filter(|(_, value)| !value.is_null()) {
+        let mut policy = json!(self.base);
+        for (name, value) in members.filter(|(_, value)| !value.is_null()) {
             policy[name] = value;
         }
         policy
     }
 
     /// Returns the policy for submitting the same work again. It keeps durations and drops dates, which may be past.
+    /// A copy is a new root without an idempotency key, and may come from another caller.
     #[must_use]
     pub fn for_copy(self) -> Self {
-        let Self {
-            base,
-            after_failure,
-            quota_policy_id,
-            quota_key,
-            fair_key,
-            group,
-            retention_ms,
-            start_within_ms,
-            mailbox,
-            start_by: _,
-            // A copy is a new root without an idempotency key, and may come from another caller.
-            group_since: _,
-            trace_context: _,
-            duplicates: _,
-            confined: _,
-        } = self;
-
-        Self {
-            base: base.map(|base| ExecutionPolicy { delay_until: None, ..base }),
-            after_failure,
-            quota_policy_id,
-            quota_key,
-            fair_key,
-            group,
-            retention_ms,
-            start_within_ms,
-            mailbox,
-            ..Self::default()
-        }
+        let options = self.work_options();
+        let base = self.base.map(|base| ExecutionPolicy { delay_until: None, ..base });
+        Self { base, after_failure: self.after_failure, mailbox: self.mailbox, ..options }
     }
 }

@@ -1,14 +1,13 @@
 //! Holds every option of an execution in one type, [`Policy`].
 //!
-//! `ExecutionPolicy` is a stable type that cannot gain fields. So later options travel beside its fields in the JSON,
-//! and are stored as extensions (optional fields) of the execution's record. Each rule that concerns all options
-//! destructures `Policy` without `..`. A new option therefore does not compile until every rule says what happens to
-//! it.
+//! In JSON, all options stand side by side. A record stores the `ExecutionPolicy` as one struct, and the options that
+//! most executions lack as optional fields.
 //!
 //! | File | Rules |
 //! |---|---|
+//! | `options` | The table of plain options |
 //! | `json` | Parsing, printing and copying |
-//! | `stored` | Writing to a record, reading from a record, and the store format that this needs |
+//! | `stored` | Writing to a record, reading from a record |
 //! | `compare` | Comparing a submit with an earlier submit, or with a task's declaration |
 //! | `inherit` | What children, undos, messages and failure hooks inherit |
 //! | `adopt` | What a changed option does to the child of a replayed parent |

@@ -1,7 +1,6 @@
 //! Writes a policy to an execution's record, and reads it back.
 //!
-//! The options are spread over the record: `ExecutionPolicy` holds the oldest, and `Extras` and its extensions
-//! (optional fields) hold the rest.
+//! The record has the `ExecutionPolicy` whole. `Extras` and its extensions (optional fields) hold the other options.
 
 use super::duplicates::{Duplicates, KeepsKey};
 use super::options::Policy;
@@ -9,7 +8,7 @@ use crate::error::EngineError;
 use crate::mailbox::MailboxPolicy;
 use crate::policy::Members;
 use crate::record::group::Membership;
-use crate::record::{Execution, Extras, FairKey};
+use crate::record::{Execution, Extras};
 
 impl Policy {
     /// Returns the options that an execution's record has kept.
@@ -32,7 +31,6 @@ impl Policy {
             after_failure: execution.hook()?,
             quota_policy_id: execution.quota_policy_id(),
             quota_key: execution.quota_key()?.map(|key| key.name),
-            fair_key: execution.fair_key()?,
             group,
             group_since,
             retention_ms: execution.own_retention_ms(),
@@ -41,45 +39,26 @@ impl Policy {
             trace_context: execution.extras.get().and_then(|extras| extras.trace_context.clone()),
             mailbox,
             duplicates: Duplicates { keep_key: Some(execution.has_extension::<KeepsKey>()), ..Duplicates::default() },
-            confined: None,
+            ..Self::load_tagged(execution)?
         })
     }
 
-    /// Returns the optional fields of a new record. Rejects a `quota_key` without a quota policy.
+    /// Returns the optional fields of a new record. Rejects a `quota_key` without a quota policy. The create stores
+    /// `base`, `mailbox` and `duplicates` itself, because they depend on its other arguments.
     pub(crate) fn extras(&self) -> Result<Extras, EngineError> {
-        let Self {
-            after_failure,
-            quota_policy_id,
-            quota_key,
-            fair_key,
-            group,
-            group_since,
-            retention_ms,
-            start_within_ms,
-            start_by,
-            trace_context,
-            // The create stores these itself, because they depend on its other arguments.
-            base: _,
-            mailbox: _,
-            duplicates: _,
-            // This is not stored.
-            confined: _,
-        } = self;
-
+        let Self { after_failure, quota_key, group, group_since, start_within_ms, start_by, .. } = self;
         let mut extras = Extras {
-            quota_policy_id: *quota_policy_id,
-            retention_ms: *retention_ms,
-            trace_context: trace_context.clone(),
+            quota_policy_id: self.quota_policy_id,
+            retention_ms: self.retention_ms,
+            trace_context: self.trace_context.clone(),
             ..Extras::default()
         };
+        self.store_tagged(&mut extras.extensions)?;
         if let Some(hook) = after_failure {
             extras.extensions.set(&hook.stored())?;
         }
         if let Some(key) = quota_key {
             extras.set_quota_key(key.clone())?;
-        }
-        if let Some(key) = fair_key {
-            extras.extensions.set(&FairKey(key.clone()))?;
         }
         if let Some(name) = group {
             extras.extensions.set(&Membership { name: name.clone(), since: *group_since })?;

@@ -1,8 +1,8 @@
 //! Defines `ExecutionPolicy`: how an execution is retried, timed out and routed.
 //!
 //! A policy travels as JSON, in which missing fields take their defaults. This parser ignores unknown fields, and
-//! `leasehold-input` rejects them before they get here. The type is released and cannot gain fields, so newer options
-//! are in `full_policy`.
+//! `leasehold-input` rejects them before they get here. Records store the type field by field, so the options that
+//! most executions lack are in `full_policy`.
 
 mod members;
 

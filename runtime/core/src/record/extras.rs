@@ -32,26 +32,3 @@ pub struct Extras {
     /// Optional fields that newer releases have added. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
-
-impl Extras {
-    /// The names of the policy's JSON fields that `ExecutionPolicy` lacks. [`Self::from_policy`] reads those that are
-    /// stored here.
-    pub const POLICY_MEMBERS: &[&str] = &[
-        "after_failure",
-        "debounce_max_ms",
-        "debounce_waits",
-        "fair_key",
-        "group",
-        "keep_key",
-        "mailbox",
-        "on_duplicate",
-        "quota_key",
-        "quota_policy_id",
-        "retention_ms",
-        "spread",
-        "start_by",
-        "start_within_ms",
-        "submit_token",
-        "trace_context",
-    ];
-}

@@ -73,7 +73,9 @@ fn the_schema_of_the_policy_has_the_members_that_the_server_takes() {
         let refusal = leasehold_input::policy(policy.to_string().as_bytes()).unwrap_err().to_string();
         let mut known: BTreeSet<_> = refusal.split_once("Known: ").unwrap().1.split(", ").collect();
         if name == "ExecutionPolicy" {
-            known.extend(members("RetryPolicy").chain(leasehold_core::record::Extras::POLICY_MEMBERS.iter().copied()));
+            known.extend(
+                members("RetryPolicy").chain(leasehold_core::full_policy::Policy::FURTHER_FIELDS.iter().copied()),
+            );
         }
         assert_eq!(members(name).collect::<BTreeSet<_>>(), known, "{name}");
         assert_eq!(schemas[name]["additionalProperties"], false, "{name}");

@@ -194,7 +194,7 @@ fn heirs(name: &str) -> Vec<&'static str> {
 #[test]
 fn every_option_behaves_as_its_row_says() {
     let rows: Vec<Vec<&str>> = TABLE.trim().lines().map(|line| line.split_whitespace().collect()).collect();
-    for name in Extras::POLICY_MEMBERS {
+    for name in Policy::FURTHER_FIELDS {
         assert!(rows.iter().any(|row| row[0] == *name), "add a row for {name}");
     }
 
