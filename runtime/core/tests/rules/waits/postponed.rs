@@ -151,7 +151,7 @@ fn a_pointer_that_has_gained_the_result_of_the_added_wait_continues_its_step() {
     let again = wait(&mut world, id, after, &["ann", "ben"]);
     assert_eq!(call(&mut world, &again, None), waitpoints);
     assert!(world.waitpoint(waitpoints[0]).is_open());
-    assert_eq!(world.suspension(id).note().pointer, Some(after));
+    assert_eq!(world.suspension(id).note.pointer.as_deref(), Some(after));
 }
 
 #[test]
