@@ -158,7 +158,10 @@ fn text(stored: &ActorSnapshot) -> &str {
 async fn put(case: &Case, state: &str) -> EngineResult<ActorSnapshot> {
     let mut args: PutActor = about(json!({"state": {}, "if_version": stored(case).await.version}));
     args.state = JsonText::new(state.to_owned()).unwrap();
-    case.engine.put_actor(args).await
+    let put = case.engine.put_actor(args).await?;
+    let mut snapshot = ActorSnapshot::default();
+    (snapshot.state, snapshot.schema, snapshot.version) = (put.state, put.schema, put.version);
+    Ok(snapshot)
 }
 
 async fn mailbox(case: &Case) -> MailboxView {

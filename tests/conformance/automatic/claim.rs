@@ -126,7 +126,7 @@ pub async fn a_breach_stops_only_the_lease_that_reported(case: &mut Case) {
         with(json!({"execution_id": id, "lease_epoch": epoch, "dimensions": {"tokens": tokens}}))
     };
     assert_eq!(case.engine.report_usage(usage(1, 6)).await.unwrap().outcome, UsageOutcome::Ok);
-    assert_eq!(case.engine.report_usage(usage(1, 6)).await, Ok(hard(6, 10)));
+    assert_eq!(case.engine.report_usage(usage(1, 6)).await.unwrap().outcome, hard(6, 10));
     meets(case.engine.complete(&held.handle, None).await, "execution_not_active");
     case.pass(4999).await;
     assert_eq!((state(case, id).await, slots(case).await, tokens(case).await), (RateLimited, [0, 0], [6, 0]));
@@ -141,7 +141,7 @@ pub async fn a_breach_stops_only_the_lease_that_reported(case: &mut Case) {
     assert_eq!(status(case).await.spent_dimension.as_deref(), Some("tokens"), "the amount would never fit");
     case.engine.update_budget(with(json!({"stop_work": "fail"}))).await.unwrap();
     for (epoch, expected) in [(1, Active), (2, Failed)] {
-        assert_eq!(case.engine.report_usage(usage(epoch, 6)).await, Ok(hard(5, 10)));
+        assert_eq!(case.engine.report_usage(usage(epoch, 6)).await.unwrap().outcome, hard(5, 10));
         assert_eq!(state(case, id).await, expected);
     }
     assert_eq!((case.record(id).await.total_attempt_count, slots(case).await), (1, [0, 0]));

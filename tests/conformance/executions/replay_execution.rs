@@ -5,7 +5,7 @@ use crate::case::Case;
 use crate::journal::{Run, claim, start};
 use crate::states::{WAITING, eligible};
 use bytes::Bytes;
-use leasehold_contract::{CompleteExecution, FailOutcome, ReplayExecution, Replayed};
+use leasehold_contract::{CompleteExecution, FailOutcome, ReplayExecution};
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::record::{BlobKind, Pending};
@@ -24,7 +24,7 @@ pub async fn it_is_eligible_again_whatever_its_outcome(case: &mut Case) {
         let id = held.execution_id;
         case.advance(5);
         let replayed = case.engine.replay_execution(replay(id)).await.unwrap();
-        assert_eq!(replayed, Replayed { execution_id: id, public_state: PublicState::Waiting });
+        assert_eq!((replayed.execution_id, replayed.public_state), (id, PublicState::Waiting));
         assert_eq!(case.vector(id).await, eligible("pending_replay_attempt"));
         let record = case.record(id).await;
         assert_eq!((record.replay_count, record.completed_at), (1, None));

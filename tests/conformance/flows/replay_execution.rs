@@ -8,7 +8,7 @@ use super::graph::{
 use super::shapes::{fan_in, submit};
 use crate::case::Case;
 use crate::states::{WAITING, awaiting, eligible};
-use leasehold_contract::{CancelWait, Replayed};
+use leasehold_contract::{CancelWait, ReplayAnswer};
 use leasehold_core::flow::{GroupState, SlotState};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::flow::CancellationPolicy;
@@ -16,7 +16,7 @@ use leasehold_core::state::{PublicState, TerminalOutcome};
 use leasehold_tests::harness::act;
 
 async fn replayed(case: &Case, id: ExecutionId) -> PublicState {
-    let Replayed { execution_id, public_state, .. } =
+    let ReplayAnswer { execution_id, public_state, .. } =
         case.engine.replay_execution(act::replay(id)).await.expect("it can be replayed");
     assert_eq!((execution_id, public_state), (id, public(case, id).await));
     public_state

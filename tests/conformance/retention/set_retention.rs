@@ -125,7 +125,7 @@ pub async fn a_rule_that_may_be_a_slip_is_refused(case: &mut Case) {
     case.code(case.engine.create_execution(create).await, "invalid_input");
 }
 
-async fn set(case: &Case, rule: Value) -> EngineResult<RetentionSettings> {
+async fn try_set(case: &Case, rule: Value) -> EngineResult<RetentionSettings> {
     case.engine.set_retention(serde_json::from_value(rule).unwrap()).await
 }
 
@@ -136,13 +136,13 @@ pub async fn a_dry_run_changes_nothing_and_a_failure_outlasts_the_limits(case: &
     cancel(case, ids[2]).await;
     case.advance(1000);
     let before = case.engine.get_retention(GetRetention::default()).await;
-    let counted = set(case, json!({"max_age_ms": 1000, "dry_run": true})).await.unwrap();
+    let counted = try_set(case, json!({"max_age_ms": 1000, "dry_run": true})).await.unwrap();
     assert_eq!(counted.would_remove.unwrap().executions, 3);
-    let counted = set(case, json!({"events": true, "max_age_ms": 1000, "dry_run": true})).await.unwrap();
+    let counted = try_set(case, json!({"events": true, "max_age_ms": 1000, "dry_run": true})).await.unwrap();
     assert!(counted.would_remove.unwrap().events > 0);
     assert_eq!(case.engine.get_retention(GetRetention::default()).await, before);
 
-    let rules = set(case, json!({"max_age_ms": 1000, "keep_failed_ms": 3000})).await.unwrap();
+    let rules = try_set(case, json!({"max_age_ms": 1000, "keep_failed_ms": 3000})).await.unwrap();
     assert_eq!(
         rules.summary,
         "Finished executions are kept for 1s, and failed ones at least for 3s; events are kept for 7d."
@@ -159,7 +159,7 @@ pub async fn a_time_for_failures_needs_limits_on_executions(case: &mut Case) {
         json!({"keep_failed_ms": 1000, "events": true, "max_count": 1}),
         json!({"keep_failed_ms": 30, "max_count": 1, "dry_run": true}),
     ] {
-        case.code(set(case, rule).await, "invalid_input");
+        case.code(try_set(case, rule).await, "invalid_input");
     }
 }
 

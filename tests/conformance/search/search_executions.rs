@@ -92,11 +92,6 @@ pub async fn a_filter_that_nothing_can_meet_is_refused(case: &mut Case) {
     case.code(search(json!({"tag": "user=7"})).await, "invalid_tag_key");
 }
 
-async fn found(case: &Case, filter: Value) -> Vec<ExecutionId> {
-    let page = case.engine.search_executions(serde_json::from_value(filter).unwrap()).await.unwrap();
-    page.items.iter().map(|item| item.execution_id).collect()
-}
-
 pub async fn slots_and_holds_beneath_dependencies_are_found(case: &mut Case) {
     let quota = case.id().uuid().into();
     case.engine
@@ -111,9 +106,9 @@ pub async fn slots_and_holds_beneath_dependencies_are_found(case: &mut Case) {
     submit(case, fan_in(case, 1, all_of())).await;
     let (_, members) = submit(case, fan_in(case, 1, all_of())).await;
     case.engine.hold_execution(HoldExecution { execution_id: members[1], reason: None }).await.unwrap();
-    assert_eq!(found(case, json!({"quota": quota})).await, [behind, running]);
-    assert_eq!(found(case, json!({"slot_of": quota})).await, [running]);
-    assert_eq!(found(case, json!({"held": true})).await, [members[1]]);
+    assert_eq!(found(case, &json!({"quota": quota})).await, [behind, running]);
+    assert_eq!(found(case, &json!({"slot_of": quota})).await, [running]);
+    assert_eq!(found(case, &json!({"held": true})).await, [members[1]]);
 }
 
 crate::suite::cases! {

@@ -228,7 +228,7 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
     assert_eq!(accepted(case, args).await, "resume_condition_satisfied");
 }
 
-fn approval(case: &Case, id: ExecutionId, waitpoint: WaitpointName) -> DeliverApproval {
+fn approval_of_ann(case: &Case, id: ExecutionId, waitpoint: WaitpointName) -> DeliverApproval {
     DeliverApproval::new(id, LaneId::new(LANE), waitpoint, case.signal_id(), "approved", "ann")
 }
 
@@ -238,14 +238,14 @@ fn key(key: &str) -> WaitpointName {
 
 pub async fn a_key_and_an_id_name_one_waitpoint_also_after_the_resume(case: &mut Case) {
     let waiting = case.suspended(|args| args.resume_condition = by_name("a", "approved")).await;
-    let first = approval(case, waiting.id, key("a"));
+    let first = approval_of_ann(case, waiting.id, key("a"));
     let existing_signal_id = first.signal_id;
     let outcome = case.engine.deliver_approval_signal(first).await.unwrap();
     assert!(
         matches!(outcome, SignalOutcome::Accepted { effect, .. } if effect.as_str() == "resume_condition_satisfied")
     );
     for name in [key("a"), WaitpointName::Id(waiting.primary().waitpoint_id)] {
-        let again = case.engine.deliver_approval_signal(approval(case, waiting.id, name)).await;
+        let again = case.engine.deliver_approval_signal(approval_of_ann(case, waiting.id, name)).await;
         assert_eq!(again, Ok(SignalOutcome::Duplicate { existing_signal_id }));
     }
 }
@@ -254,12 +254,20 @@ pub async fn a_key_that_names_nothing_is_refused(case: &mut Case) {
     let waiting = case.suspended(|args| args.resume_condition = by_name("a", "approved")).await;
     let running = case.leased().await.execution.execution_id;
     for (id, name) in [(waiting.id, "A"), (running, "a")] {
-        case.refused(id, case.engine.deliver_approval_signal(approval(case, id, key(name))), "waitpoint_not_found")
-            .await;
+        case.refused(
+            id,
+            case.engine.deliver_approval_signal(approval_of_ann(case, id, key(name))),
+            "waitpoint_not_found",
+        )
+        .await;
     }
     for id in [case.id(), case.id_in(case.partitions())] {
-        case.refused(id, case.engine.deliver_approval_signal(approval(case, id, key("a"))), "execution_not_found")
-            .await;
+        case.refused(
+            id,
+            case.engine.deliver_approval_signal(approval_of_ann(case, id, key("a"))),
+            "execution_not_found",
+        )
+        .await;
     }
 }
 
