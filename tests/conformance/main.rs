@@ -50,19 +50,29 @@ macro_rules! cases_of {
     ($name:ident []) => { pub mod $name; };
 }
 
-/// Declares the folder of a concern. The concern `looking` keeps its name only because that is a released OpenAPI tag.
+/// Declares the folder of a concern, and requires the file `<topic>/<operation>.rs` of each row.
 macro_rules! folder_of {
+    // These folders list their own files.
+    (executions $cases:tt) => {};
+    (leases $cases:tt) => {};
+    (suspension $cases:tt) => {};
+    (flows $cases:tt) => {};
+    (reads $cases:tt) => {};
+    (operator $cases:tt) => {};
+    (work $cases:tt) => {};
+    (maintenance $cases:tt) => {};
+    // The concern has this name because it is a tag in the OpenAPI document.
     (looking $cases:tt) => { mod search $cases };
     ($concern:ident $cases:tt) => { mod $concern $cases };
 }
 
-/// Requires the file `<topic>/<operation>.rs` of each derived operation.
 macro_rules! modules {
-    ($($(#[$about:meta])* $concern:ident: $trait:ident {
-        $($(#[$doc:meta])* $kind:ident $name:ident $args:tt -> $outcome:ident: $method:ident $path:literal $more:tt;)*
-    })*) => {
-        $(folder_of!($concern { $(cases_of!($name $more);)* });)*
+    ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
+        $(#[$doc:meta])+ $kind:ident $name:ident $parameters:tt -> $outcome:ty:
+            $method:ident $path:literal $($form:ident $(($($json:tt)*))?)? [$($attribute:tt)*];
+    )*} $(getters $getters:tt)?)*) => {
+        $(folder_of!($concern { $(cases_of!($name [$($attribute)*]);)* });)*
     };
 }
 
-leasehold_operations::derived_operations!(modules);
+leasehold_operations::operations!(modules);

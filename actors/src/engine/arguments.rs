@@ -1,6 +1,4 @@
 //! Checks the limits of arguments before a command reaches an actor, so that an invalid call costs no work there.
-//!
-//! A *grant* reserves an execution for one worker, which then claims it.
 
 use leasehold_contract::{EngineResult, LEASE_TTL_MS_MAX};
 use leasehold_core::capability::CapabilitySet;

@@ -1,11 +1,7 @@
 //! Implements the engine's traits from the table in `runtime/operations`.
 //!
-//! The operations there are *derived*: their trait methods, routes and CLI commands are generated from a row. A row of
-//! the kind `command` goes straight to its execution's partition. Any other row calls the function of the same name in
-//! the service for its topic.
-//!
-//! `EngineHandle` thus gets each new operation without any code here. In the macros, `$concern` is the row's topic. The
-//! attribute `topic(..)` names another service for a single row.
+//! A row of the kind `command` goes straight to its execution's partition. Any other row calls the function of the same
+//! name in the service for its topic, which is its concern unless the row has `topic(..)`.
 
 use super::EngineHandle;
 // Each topic of the table of operations, under its name there.
@@ -16,7 +12,7 @@ use crate::services::{
     steps, streams, upkeep, workers,
 };
 use leasehold_backend::urgency;
-use leasehold_contract::{self as contract, EngineResult};
+use leasehold_contract::table_prelude::*;
 
 /// Expands to the body of one method. The four rules handle a `command`, apply the attribute `topic(..)`, skip any
 /// other attribute, and finally call the service.
@@ -42,19 +38,34 @@ macro_rules! call {
     };
 }
 
-/// Implements each trait of the table for `EngineHandle`.
-macro_rules! implement {
-    ($($(#[$about:meta])* $concern:ident: $trait:ident {
-        $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
-            $method:ident $path:literal $attributes:tt;)*
-    })*) => {$(
+macro_rules! implement_trait {
+    // The services implement these traits themselves. Many of their methods are hot, and get no span of their own.
+    (executions $($rest:tt)*) => {};
+    (leases $($rest:tt)*) => {};
+    (suspension $($rest:tt)*) => {};
+    (flows $($rest:tt)*) => {};
+    (reads $($rest:tt)*) => {};
+    (operator $($rest:tt)*) => {};
+    (work $($rest:tt)*) => {};
+    (maintenance $($rest:tt)*) => {};
+
+    ($concern:ident $trait:ident {$(
+        $(#[$doc:meta])+ $kind:ident $name:ident($args:ident: $type:ty) -> $outcome:ty:
+            $method:ident $path:literal $($form:ident)? [$($attribute:tt)*];
+    )*}) => {
         #[leasehold_macros::async_impl]
-        impl contract::$trait for EngineHandle {$(
-            async fn $name(&self, args: contract::$args) -> EngineResult<contract::$outcome> {
-                call!($kind $attributes $concern $name, self, args).await
+        impl $trait for EngineHandle {$(
+            async fn $name(&self, $args: $type) -> EngineResult<$outcome> {
+                call!($kind [$($attribute)*] $concern $name, self, $args).await
             }
         )*}
-    )*};
+    };
 }
 
-leasehold_operations::derived_operations!(implement);
+macro_rules! implement {
+    ($($(#[$about:meta])+ $concern:ident: $trait:ident $rows:tt $(getters $getters:tt)?)*) => {
+        $(implement_trait!($concern $trait $rows);)*
+    };
+}
+
+leasehold_operations::operations!(implement);

@@ -4,7 +4,7 @@
 //!
 //! Writes go through the router to the partition's actor, which responds once they are durable. Most reads go directly
 //! to the store. The expiry of a running lease is an exception. The owner confirms renewals before it stores them, so
-//! only the owner knows the *promised* expiry, which may be later than the stored one.
+//! only the owner knows the promised expiry, which may be later than the stored one.
 //!
 //! Many helpers take `op`, the name of the public operation, which appears in the error if the store fails.
 
@@ -88,7 +88,7 @@ impl EngineHandle {
         }
     }
 
-    /// Returns the kind of store that this engine runs on. A *handle*, the token with which a worker refers to its
+    /// Returns the kind of store that this engine runs on. A handle, the token with which a worker refers to its
     /// lease, contains it.
     pub(crate) fn tag(&self) -> BackendTag {
         self.env.backend.tag()

@@ -1,6 +1,6 @@
 //! Reads records that implement the trait `Named` directly from the store, without asking their partition's actor.
 //!
-//! A *named* record is stored under its kind and a name in bytes, so that one code path in each store serves all such
+//! A named record is stored under its kind and a name in bytes, so that one code path in each store serves all such
 //! kinds. These reads see only committed changes. `op` is the public operation, which appears in the error if the store
 //! fails.
 

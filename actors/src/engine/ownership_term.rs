@@ -1,13 +1,13 @@
 //! Finds this node's ownership term for a partition, and ends the terms of partitions that another node has taken.
 //!
-//! An *ownership term* is the period in which this node is a partition's only owner. Live actors run within a term, so
-//! that no key has an actor on two nodes. A term is in one of three states (see `apps/ownership_term.rs`):
+//! Live actors run only while this node is their partition's only owner, so that no key has an actor on two nodes. That
+//! period, the ownership term, is in one of three states (see `apps/ownership_term.rs`):
 //!
-//! - It *holds* while this node serves the partition and has its *node lease*, the registration in the store that its
+//! - It holds while this node serves the partition and has its node lease, the registration in the store that its
 //!   heartbeat renews.
-//! - It is *paused* while the partition reloads or the node has lost that lease. Its actors keep their state, and
+//! - It is paused while the partition reloads or the node has lost that lease. Its actors keep their state, and
 //!   continue if this node gets the partition back with no other owner in between.
-//! - It has *ended* once another node may have the partition. That stops its actors.
+//! - It has ended once another node may have the partition. That stops its actors.
 //!
 //! Nobody tells a node that another has taken its partition. So while any term is paused, this file polls the store.
 

@@ -1,7 +1,7 @@
 //! Serves the calls and feeds that peers start in `remote_calls.rs`.
 //!
-//! Some operations, such as statistics, need data that is only in the memory of other nodes. A *call* asks one node for
-//! its part and has one response. A *feed* is a stream of items. Both are identified by name and carry JSON.
+//! Some operations, such as statistics, need data that is only in the memory of other nodes. A call asks one node for
+//! its part and has one response. A feed is a stream of items. Both are identified by name and carry JSON.
 //!
 //! By convention, a function named `here` or `*_here` uses only this node's partitions and memory.
 

@@ -1,7 +1,6 @@
 //! Calls other nodes, for operations that need their memory, such as counts, stream tails and retention.
 //!
-//! A *call* has one response, and a *feed* is a stream of items. Both are identified by name and carry JSON.
-//! `remote_answers.rs` is the receiving side.
+//! Calls and feeds are identified by name, and carry JSON. `remote_answers.rs` is the receiving side.
 
 use super::EngineHandle;
 use crate::cluster::Peer;

@@ -1,4 +1,4 @@
-//! Implements `cancel_group`, which cancels the open executions of a named *group*. Descendants inherit the name.
+//! Implements `cancel_group`, which cancels the open executions of a named group. Descendants inherit the name.
 //!
 //! It works in three stages:
 //!

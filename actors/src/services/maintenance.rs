@@ -8,20 +8,6 @@ use leasehold_macros::async_impl;
 use std::time::Duration;
 use tracing::instrument;
 
-/// The version of this build.
-const VERSION: Version = Version {
-    major: number(env!("CARGO_PKG_VERSION_MAJOR")),
-    minor: number(env!("CARGO_PKG_VERSION_MINOR")),
-    patch: number(env!("CARGO_PKG_VERSION_PATCH")),
-};
-
-const fn number(text: &str) -> u32 {
-    match u32::from_str_radix(text, 10) {
-        Ok(number) => number,
-        Err(_) => panic!("a part of the package version is not a number"),
-    }
-}
-
 #[async_impl]
 impl Maintenance for EngineHandle {
     /// The node prepared the store when it started, so this only checks that the store still matches.
@@ -52,22 +38,12 @@ impl Maintenance for EngineHandle {
 
     fn capabilities(&self) -> Capabilities {
         Capabilities {
-            identity: Identity { family: self.backend_label(), version: VERSION },
+            identity: Identity { family: self.backend_label(), version: Version::CURRENT },
             supports: leasehold_operations::all().map(|operation| (operation.name, true)).collect(),
         }
     }
 
     fn backend_label(&self) -> &'static str {
         self.tag().as_str()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_version_is_that_of_the_build() {
-        assert_eq!(format!("{}.{}.{}", VERSION.major, VERSION.minor, VERSION.patch), env!("CARGO_PKG_VERSION"));
     }
 }

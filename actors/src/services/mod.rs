@@ -6,7 +6,7 @@
 //! Some conventions hold throughout:
 //!
 //! * `id.home()` is the partition that stores a record.
-//! * A *place* is a position in a sorted list or log, and a cursor is a place in text form.
+//! * A place is a position in a sorted list or log, and a cursor is a place in text form.
 //! * `OP` and `op` name the public operation, for error messages.
 //! * A function named `here` or `*_here` uses only this node's partitions and memory. Peers call it too.
 //! * `page.get(LIMIT - 1)` is the last item of a full page, so it is `None` at the end of a scan.

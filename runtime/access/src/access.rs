@@ -4,9 +4,7 @@
 //! login cookie or a proxy's headers. [`Access::recheck`] tells a long call whether those credentials are still valid.
 //! `access/issue.rs` creates the cookies and read tokens.
 //!
-//! The *root key* is the server's own token. A *read token* is a signed, short-lived text that can read one execution
-//! or actor. A *row* is an operation's entry in the table of operations, and names the *scope* (permission) that the
-//! operation needs. Each rotation of an API key's secret starts a new *generation*.
+//! Each rotation of an API key's secret starts a new generation of that key.
 
 mod issue;
 

@@ -1,7 +1,7 @@
 //! Caches the lanes in which workers have declared each actor, for checking a tenant's messages.
 //!
-//! A *tenant* is a caller that is confined to one namespace. Its message in a lane that no worker of the actor serves
-//! would never run, and would block the actor's mailbox.
+//! A tenant's message in a lane that no worker of the actor serves would never run, and would block the actor's
+//! mailbox.
 //!
 //! The catalogue of declared tasks has no index by actor across namespaces. So a node reads the whole catalogue, and
 //! keeps the lanes for up to a minute.

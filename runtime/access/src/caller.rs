@@ -3,9 +3,7 @@
 //! `caller/checks.rs` checks a [`Caller`] against the row of an operation. The checks that depend on the arguments are
 //! in [`crate::guarded`].
 //!
-//! A *scope* is a permission, such as `read` or `submit`. A caller is *confined* if it is restricted to one namespace.
-//! The lanes named `NAMESPACE:NAME` are then *private* to it, and it may use other, *shared* lanes only if they were
-//! granted to it. A *grant* gives a role to the people in a group.
+//! A confined caller may use its private lanes, and the shared lanes that were granted to it.
 
 mod checks;
 

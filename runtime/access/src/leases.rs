@@ -3,7 +3,7 @@
 //! An execution's id can be reused in another namespace. So the cache is keyed by the lease too, and is used only for
 //! calls that the engine rejects under any other lease.
 //!
-//! A *confined* worker is restricted to one namespace, and may write only to executions in that namespace's own lanes.
+//! A confined worker may write only to executions in its private lanes.
 
 use leasehold_core::ids::{ExecutionId, LaneId, LeaseId};
 use parking_lot::Mutex;

@@ -1,6 +1,6 @@
 //! Caches the logouts of each key. They are read from the store when one of that key's cookies arrives.
 //!
-//! A login is identified by its *issuer* and its cookie's expiry. The issuer is an API key, or `None` for the root key.
+//! A login is identified by its issuer and its cookie's expiry. The issuer is an API key, or `None` for the root key.
 //!
 //! Cookies are signed and not stored, so a logout must be recorded, or a copy of the cookie would stay valid.
 

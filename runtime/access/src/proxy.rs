@@ -1,7 +1,7 @@
 //! Accepts the people whom a trusted proxy names, and gives them the roles of their groups.
 //!
 //! The proxy sets two headers, with the person's name and groups. Any client could send those too, so they count only
-//! on a connection from one of the addresses in `from`. A *grant* gives a role to the members of a group.
+//! on a connection from one of the addresses in `from`. A grant gives a role to the members of a group.
 //!
 //! `from` is compared with the connection's address, never with `X-Forwarded-For`. A request with a duplicate header is
 //! rejected.

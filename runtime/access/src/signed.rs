@@ -8,7 +8,7 @@
 //!
 //! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of the text before it.
 //!
-//! The generation counts the rotations of the key's secret. A *read token* lets a browser read one execution or actor.
+//! The generation counts the rotations of the key's secret.
 
 use crate::caller::{Credential, TokenTarget};
 use base64::Engine as _;

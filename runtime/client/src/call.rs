@@ -44,7 +44,9 @@ impl Call {
         Self { reads: row.reads, repeatable: row.repeatable, ..Self::route(row.name, method, row.path, parameters) }
     }
 
-    /// Calls a derived operation. Arguments that the path does not name become the query of a `GET`, or else the body.
+    /// Calls an operation whose types are its JSON.
+    ///
+    /// Arguments that the path does not name become the query of a `GET`, or else the body.
     pub fn with_arguments(row: &Operation, arguments: &impl Serialize) -> Self {
         if row.is_verbatim && row.path_parameters().next().is_none() {
             // Skip the conversion to a `Value`, which cannot hold every JSON text, such as 1e400.
@@ -146,6 +148,11 @@ impl Call {
 
     pub(crate) fn within(self, deadline: Option<Duration>) -> Self {
         Self { deadline, ..self }
+    }
+
+    /// Returns the path without its query.
+    pub(crate) fn bare_path(&self) -> &str {
+        self.path.split_once('?').map_or(&self.path, |(path, _)| path)
     }
 
     /// Returns the request for [`Client::send`](crate::Client::send), or refuses arguments that cannot be sent.

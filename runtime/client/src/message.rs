@@ -1,7 +1,5 @@
 //! Defines the HTTP client's request, its buffered response and its streamed download, and bounds the time and the size
 //! of a response's body.
-//!
-//! The *advice* of a 429 is the time to wait before a retry.
 
 use crate::error::Error;
 use crate::overload::retry_after_ms;
@@ -77,13 +75,13 @@ pub struct Response {
     pub bytes: Bytes,
     /// The header with the final state of an execution.
     pub(crate) state: Option<HeaderValue>,
-    /// True if a missing result was erased. An older server does not say.
-    pub(crate) is_erased: Option<bool>,
+    /// True if a missing result was erased.
+    pub(crate) is_erased: bool,
     pub(crate) retry_after_ms: Option<u64>,
 }
 
 impl Response {
-    /// Returns the error of a 429 from a node or a proxy, with the advice of its body or else of its header.
+    /// Returns the error of a 429 from a node or a proxy, with the pause that its body or else its header advises.
     #[doc(hidden)]
     pub fn too_many_requests(&self) -> Option<EngineError> {
         if self.status != StatusCode::TOO_MANY_REQUESTS {
@@ -126,7 +124,7 @@ impl Download {
     pub(crate) async fn collect(self) -> Result<Response, Error> {
         let status = self.status();
         let state = self.0.headers().get(STATE_HEADER).cloned();
-        let is_erased = self.0.headers().get(ERASED_HEADER).map(|value| value == "true");
+        let is_erased = self.0.headers().get(ERASED_HEADER).is_some_and(|value| value == "true");
         let retry_after_ms = retry_after_ms(self.0.headers());
         match Limited::new(self.0.into_body(), BODY_BYTES_MAX).collect().await {
             Ok(body) => Ok(Response { status, bytes: body.to_bytes(), state, is_erased, retry_after_ms }),

@@ -1,6 +1,6 @@
 //! Sends a call to one of several addresses, and fails over to the next.
 //!
-//! A call starts at the *preferred* address, which stays the same until a call fails there. The call moves on to the
+//! A call starts at the preferred address, which stays the same until a call fails there. The call moves on to the
 //! next address only if the failed try certainly had no effect, or if the call is safe to repeat. One pass over all
 //! addresses is a *round*, and [`Rounds`] decides whether another follows.
 //!
@@ -54,6 +54,12 @@ type Map = dyn Fn(&str, Cause<'_>, EngineError) -> EngineError + Send + Sync;
 /// The function of [`HttpEngine::map_errors`](crate::HttpEngine::map_errors).
 #[derive(Clone)]
 pub(crate) struct ErrorMap(pub Arc<Map>);
+
+impl Default for ErrorMap {
+    fn default() -> Self {
+        Self(Arc::new(|_, _, error| error))
+    }
+}
 
 impl std::fmt::Debug for ErrorMap {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -252,8 +258,7 @@ fn read_response(call: &Call, response: Response, map: &Map) -> EngineResult<Opt
     let limited = response.too_many_requests();
     let Response { status, bytes, .. } = response;
     // Do not quote a proxy's error page, because it may echo the request's headers.
-    let foreign =
-        || Envelope { error: status.canonical_reason().unwrap_or_default().to_owned(), ..Envelope::default() };
+    let foreign = || Envelope { error: foreign_refusal(call, status), ..Envelope::default() };
     let own = Envelope::read(&bytes);
     let envelope = own.clone().unwrap_or_else(foreign);
 
@@ -268,6 +273,15 @@ fn read_response(call: &Call, response: Response, map: &Map) -> EngineResult<Opt
     }
     let error = limited.unwrap_or_else(|| envelope.into_error(status.as_u16(), call.name));
     Err(map(call.name, Cause::Refused(status, own.as_ref()), error))
+}
+
+/// Describes an error response that does not come from a server.
+fn foreign_refusal(call: &Call, status: StatusCode) -> String {
+    let reason = status.canonical_reason().unwrap_or_default();
+    if matches!(status, StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) {
+        return format!("{reason} for {}; check the address, and that a proxy forwards this path", call.bare_path());
+    }
+    reason.to_owned()
 }
 
 /// Returns the error for a proxy that could not reach a server. It does not quote the proxy's page, which may echo

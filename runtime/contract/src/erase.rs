@@ -108,7 +108,7 @@ impl ExecutionsErased {
     }
 }
 
-/// Tells an erased result from an empty one, after a read has found no result. It works with older servers too.
+/// Tells an erased result from an empty one, after a read has found no result.
 ///
 /// The execution stays `completed`, and a parent that has received the result keeps its own copy. Readers of an erased
 /// result get the following:

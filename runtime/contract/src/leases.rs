@@ -1,25 +1,13 @@
-//! Defines the operations that start, renew and end leases.
-//!
-//! A *grant* reserves an execution for one worker, which claims it in a second call. Our own workers use
-//! `Work::poll_tasks` instead, which needs one call. A *reclaim* is the claim of an execution whose lease has expired
-//! or was revoked.
+//! The arguments and outcomes of the operations that start, renew and end leases.
 
-use crate::EngineResult;
-use async_trait::async_trait;
 use bytes::Bytes;
-use leasehold_core::backoff::FailureClass;
 use leasehold_core::capability::CapabilitySet;
-use leasehold_core::command::{
-    BlockExecution, BlockOutcome, ClaimExecution, ClaimResumedExecution, ClaimedExecution, CompleteExecution,
-    Completed, Delayed, FailExecution, FailOutcome, GrantIssued, IssueClaimGrant, IssueGrantAndClaim,
-    IssueReclaimGrant, MarkExpiredOutcome, MarkLeaseExpired, ReclaimExecution, RenewLease, Renewed, RevokeLease,
-    RevokeOutcome, UnblockExecution, Unblocked,
-};
+use leasehold_core::command::ClaimedExecution;
 use leasehold_core::handle::Handle;
 use leasehold_core::ids::{
     AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseId, Namespace, RequestId, WorkerId, WorkerInstanceId,
 };
-use leasehold_core::partition::{Partition, PartitionKey};
+use leasehold_core::partition::PartitionKey;
 use leasehold_core::time::TimestampMs;
 
 /// The identity of a polling worker and the duration of its leases.
@@ -215,105 +203,4 @@ pub struct ExpiredLeasesPage {
     pub entries: Vec<ExpiredLeaseEntry>,
     /// The cursor of the next page; `None` on the last page.
     pub next: Option<(TimestampMs, ExecutionId)>,
-}
-
-/// Operations around leases.
-#[async_trait]
-pub trait Leases: Send + Sync {
-    /// Finds work on a lane and takes it: a fresh attempt, the continuation
-    /// of an interrupted one or a reclaim, told apart by the handle's kind.
-    async fn claim(
-        &self,
-        lane_id: &LaneId,
-        capabilities: &CapabilitySet,
-        policy: &ClaimPolicy,
-    ) -> EngineResult<Option<Handle>>;
-
-    /// Eligible executions of one partition in their order; at most `limit`,
-    /// 1000 at most.
-    async fn scan_eligible_executions(
-        &self,
-        lane_id: &LaneId,
-        partition: Partition,
-        limit: usize,
-    ) -> EngineResult<Vec<ExecutionId>>;
-
-    /// Permits one worker to claim one execution.
-    async fn issue_claim_grant(&self, args: IssueClaimGrant) -> EngineResult<GrantIssued>;
-
-    /// Uses a grant and starts a new attempt.
-    async fn claim_execution(&self, args: ClaimExecution) -> EngineResult<Claimed>;
-
-    /// Finds work on a lane and permits the worker to claim it.
-    async fn claim_for_worker(&self, args: ClaimForWorker) -> EngineResult<Option<ClaimGrant>>;
-
-    /// An operator takes one execution.
-    async fn issue_grant_and_claim(&self, args: IssueGrantAndClaim) -> EngineResult<Claimed>;
-
-    /// Uses a grant and continues an interrupted attempt.
-    async fn claim_resumed_execution(&self, args: ClaimResumedExecution) -> EngineResult<Claimed>;
-
-    /// As [`Leases::claim_resumed_execution`] with minted ids; none when it is
-    /// no longer claimable.
-    async fn claim_from_resume_grant(&self, token: ResumeToken) -> EngineResult<Option<Handle>>;
-
-    /// Renews for the handle's time.
-    async fn renew(&self, handle: &Handle) -> EngineResult<Renewed>;
-
-    /// Renews; may shorten.
-    async fn renew_lease(&self, args: RenewLease) -> EngineResult<Renewed>;
-
-    /// Ends the execution well.
-    async fn complete(&self, handle: &Handle, result: Option<Bytes>) -> EngineResult<Completed>;
-
-    /// Ends the execution well.
-    async fn complete_execution(&self, args: CompleteExecution) -> EngineResult<Completed>;
-
-    /// Calls [`Self::complete_execution`] for each, at the same time. It has no route of its own.
-    #[doc(hidden)]
-    async fn complete_executions(&self, all: Vec<CompleteExecution>) -> Vec<EngineResult<Completed>> {
-        futures::future::join_all(all.into_iter().map(|args| self.complete_execution(args))).await
-    }
-
-    /// Returns true if every node of this engine reads the short form of a handle.
-    #[doc(hidden)]
-    fn reads_short_handles(&self) -> bool {
-        false
-    }
-
-    /// Ends the attempt in failure.
-    async fn fail(&self, handle: &Handle, reason: FailureReason, class: FailureClass) -> EngineResult<FailOutcome>;
-
-    /// Ends the attempt in failure.
-    async fn fail_execution(&self, args: FailExecution) -> EngineResult<FailOutcome>;
-
-    /// Gives the lease back until a time; the same attempt goes on then.
-    async fn delay(&self, handle: &Handle, delay_until: TimestampMs) -> EngineResult<Delayed>;
-
-    /// Gives the lease back until the children have ended.
-    async fn wait_children(&self, handle: &Handle) -> EngineResult<Delayed>;
-
-    /// Takes a lease away.
-    async fn revoke_lease(&self, args: RevokeLease) -> EngineResult<RevokeOutcome>;
-
-    /// Marks a lapsed lease.
-    async fn mark_lease_expired_if_due(&self, args: MarkLeaseExpired) -> EngineResult<MarkExpiredOutcome>;
-
-    /// Permits one worker to reclaim one execution.
-    async fn issue_reclaim_grant(&self, args: IssueReclaimGrant) -> EngineResult<ReclaimGrantOutcome>;
-
-    /// Uses a reclaim grant and starts a new attempt.
-    async fn reclaim_execution(&self, args: ReclaimExecution) -> EngineResult<ReclaimClaim>;
-
-    /// Active executions whose lease ran out.
-    async fn list_expired_leases(&self, args: ListExpiredLeases) -> EngineResult<ExpiredLeasesPage>;
-
-    /// Puts an eligible execution aside because no worker fits.
-    async fn block_route(&self, execution_id: ExecutionId, detail: Option<String>) -> EngineResult<BlockOutcome>;
-
-    /// Puts an eligible execution aside for a reason of admission.
-    async fn block_execution_for_admission(&self, args: BlockExecution) -> EngineResult<BlockOutcome>;
-
-    /// Makes a blocked execution eligible again.
-    async fn unblock_execution(&self, args: UnblockExecution) -> EngineResult<Unblocked>;
 }

@@ -1,11 +1,10 @@
 //! The contract of the engine: one trait per concern, object safe.
 //!
-//! Code asks for the narrowest trait it needs; [`Engine`] is all of them.
-//! Only a method that is newer than its trait has a default body, which answers `unavailable`.
-//! Implement the traits with `#[async_trait]`.
-//! The *handle form* of an operation takes the [`Handle`] a worker
-//! carries, the *service form* takes ids and an optional fence; both run the
-//! same rule.
+//! Code asks for the narrowest trait it needs; [`Engine`] is all of them. The traits are meant to be called, and not
+//! implemented: a release may add methods to them.
+//!
+//! Some operations have two forms, which run the same rule. One takes the [`Handle`] that a worker carries, and the
+//! other takes ids and an optional fence.
 //!
 //! # Errors
 //!
@@ -20,11 +19,9 @@ mod audit;
 mod budgets;
 mod bulk;
 mod controls;
-mod derived;
 mod erase;
 mod error_groups;
 mod events;
-mod executions;
 mod feed;
 mod flows;
 mod groups;
@@ -33,7 +30,6 @@ mod leases;
 mod looking;
 mod lookups;
 mod maintenance;
-mod method;
 mod nodes;
 mod operator;
 mod quota_keys;
@@ -49,50 +45,76 @@ mod steps;
 mod streams;
 mod supervision;
 mod suspension;
+#[doc(hidden)]
+pub mod table_prelude;
 mod tasks;
 mod terms;
 mod throughput;
+mod traits;
 mod transcript;
 mod upkeep;
 mod work;
 mod workers;
 
-pub use derived::*;
+pub use actors::*;
+pub use api_keys::*;
+pub use audit::*;
+pub use budgets::*;
+pub use bulk::*;
+pub use controls::*;
 pub use erase::{
     ERASE_COPIES_MAX, ERASE_IDS_MAX, EraseExecutions, EraseOutcome, ErasedExecution, ExecutionsErased,
     check_result_not_erased,
 };
-pub use executions::{BULK_MAX, Executions};
+pub use error_groups::*;
+pub use events::*;
 pub use feed::{Feed, Resumable};
 pub use flows::{
     EdgeDirection, EdgeGroupSnapshot, EdgeSnapshot, FlowEdgeSpec, FlowEntry, FlowMember, FlowMemberPage, FlowNodeSpec,
-    FlowPage, FlowSnapshot, FlowSpec, FlowStatus, Flows, InboundEdge, SubmitFlowOutcome,
+    FlowPage, FlowSnapshot, FlowSpec, FlowStatus, InboundEdge, SubmitFlowOutcome,
 };
+pub use groups::*;
 pub use keystore::*;
 pub use leases::{
     ClaimForWorker, ClaimGrant, ClaimPolicy, Claimed, ExpiredLeaseEntry, ExpiredLeasesPage, FailureReason, GrantKey,
-    Leases, ListExpiredLeases, ReclaimClaim, ReclaimGrant, ReclaimGrantOutcome, ResumeGrant, ResumeToken,
+    ListExpiredLeases, ReclaimClaim, ReclaimGrant, ReclaimGrantOutcome, ResumeGrant, ResumeToken,
 };
-pub use maintenance::{Capabilities, Identity, Maintenance, Prepared, Supports, Version};
+pub use looking::*;
+pub use lookups::*;
+pub use maintenance::{Capabilities, Identity, Prepared, Supports, Version};
+pub use nodes::*;
 pub use operator::{
-    DIFFERS_UNKNOWN, ExecutionStatus, MemberStatus, MemberStatusPage, Operator, ProgressView, RecentFlow,
-    RecentFlowPage,
+    DIFFERS_UNKNOWN, ExecutionStatus, MemberStatus, MemberStatusPage, ProgressView, RecentFlow, RecentFlowPage,
 };
+pub use quota_keys::*;
+pub use quotas::*;
 pub use reads::{
     AttemptPage, AttemptView, CurrentAttempt, CurrentLease, ExecutionContext, ExecutionInfo, ExecutionPage,
-    ExecutionSnapshot, LanePage, Reads,
+    ExecutionSnapshot, LanePage,
 };
+pub use replays::*;
+pub use retention::*;
+pub use schedules::*;
+pub use stats::*;
+pub use steps::*;
+pub use streams::*;
+pub use supervision::*;
 pub use suspension::{
     ClosedView, DEFAULT_HMAC_GRACE_MS, DeliverApproval, KeyedSignal, ListPendingWaitpoints, PartitionRotation,
     PendingWaitpointPage, ResumeSignal, RotateHmacSecret, SeedHmacSecret, SuspendArgs, SuspendOutcome, SuspendedPage,
-    Suspension, SuspensionView, WaitpointName, WaitpointTokenRead,
+    SuspensionView, WaitpointName, WaitpointTokenRead,
 };
+pub use tasks::*;
 pub use terms::{PREFETCH_LEASE_MS_MIN, TIMEOUTS_CAPABILITY, TaskTerms};
+pub use throughput::*;
+pub use traits::*;
 pub use transcript::{STEP_RETRY, Transcript};
+pub use upkeep::*;
 pub use work::{
-    Assignment, CREDITS_MAX, Ending, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, Work, may_be_prefetched,
+    Assignment, CREDITS_MAX, Ending, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, may_be_prefetched,
     next_timeout_ms,
 };
+pub use workers::*;
 
 pub use leasehold_core::command::flow::{
     AddOutcome, ApplyDependencyToChild, ApplyOutcome, CancelFlow, CancelFlowHeader, CancelFlowOutcome,
@@ -101,18 +123,22 @@ pub use leasehold_core::command::flow::{
     StageDependencyEdge, Staged,
 };
 pub use leasehold_core::command::{
-    AdmissionBlock, BlockExecution, BlockOutcome, CancelExecution, Cancelled, ChangePriority, Changed, ClaimExecution,
-    ClaimResumedExecution, ClaimedExecution, CloseWaitpoint, CloseWaitpointOutcome, CommandSource, CompleteExecution,
-    Completed, CreateExecution, CreateOutcome, Delayed, DeliverApprovalSignal, DeliverSignal, ExpireExecution,
-    ExpireOutcome, ExpirePhase, ExpireSuspensionOutcome, FailExecution, FailOutcome, FenceTriple, GiveUp, GrantIssued,
+    AdmissionBlock, AppendFrame, AppendFrameOutcome, BlockExecution, BlockOutcome, CancelExecution, Cancelled,
+    ChangePriority, Changed, ClaimExecution, ClaimResumedExecution, ClaimedExecution, CloseWaitpoint,
+    CloseWaitpointOutcome, CommandSource, CompleteExecution, Completed, CreateExecution, CreateOutcome, Delayed,
+    DeliverApprovalSignal, DeliverSignal, ExpireExecution, ExpireOutcome, ExpirePhase, ExpireSuspensionOutcome,
+    FailExecution, FailOutcome, FenceTriple, GiveBack, GiveUp, GivenBack, GrantIssued, HoldExecution, HoldOutcome,
     IssueClaimGrant, IssueGrantAndClaim, IssueReclaimGrant, MarkExpiredOutcome, MarkLeaseExpired, PendingWaitpoint,
-    ProgressUpdated, PromoteDelayed, PromoteOutcome, ReclaimExecution, RenewLease, Renewed, ReplayExecution, Replayed,
-    RescheduleExecution, Rescheduled, ResumeExecution, Resumed, RevokeLease, RevokeOutcome, SetExecutionTag,
-    SignalOutcome, TagSet, UnblockExecution, Unblocked,
+    ProgressUpdated, PromoteDelayed, PromoteOutcome, ReclaimExecution, ReleaseHold, ReleaseOutcome, RenewLease,
+    Renewed, ReplayExecution, Replayed, RescheduleExecution, Rescheduled, ResumeExecution, Resumed, RevokeLease,
+    RevokeOutcome, SetExecutionTag, SignalOutcome, TagSet, UnblockExecution, Unblocked,
 };
 pub use leasehold_core::error::{EngineError, RefusalCause};
 pub use leasehold_core::handle::Handle;
 pub use leasehold_core::token::SecretHex;
+
+/// The most items of one bulk create.
+pub const BULK_MAX: usize = 1000;
 
 /// Result of an engine call.
 pub type EngineResult<T> = Result<T, EngineError>;

@@ -118,8 +118,7 @@ impl ExecutionTerms {
     /// `invalid_input` if it would fail the execution instead.
     #[doc(hidden)]
     pub fn check_restart(&self) -> EngineResult<()> {
-        // A server before 0.5.0 sends only the policy.
-        if self.is_out_of_reclaims || self.policy["max_reclaim_count"] == 0 {
+        if self.is_out_of_reclaims {
             return Err(crate::EngineError::invalid_input(
                 "a restart would fail this execution, because it has reached its max_reclaim_count; \
                  cancel it, and then replay it",

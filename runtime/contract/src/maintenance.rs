@@ -1,11 +1,8 @@
-//! Operations that prepare, inspect and shut down the engine.
+//! The outcomes of the operations that prepare, inspect and shut down the engine.
 
-use crate::EngineResult;
-use async_trait::async_trait;
-use leasehold_core::time::TimestampMs;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::fmt;
 
 /// The response of `prepare`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
@@ -30,6 +27,28 @@ pub struct Version {
     pub patch: u32,
 }
 
+impl Version {
+    /// The version of this build.
+    pub const CURRENT: Self = Self {
+        major: number(env!("CARGO_PKG_VERSION_MAJOR")),
+        minor: number(env!("CARGO_PKG_VERSION_MINOR")),
+        patch: number(env!("CARGO_PKG_VERSION_PATCH")),
+    };
+}
+
+const fn number(text: &str) -> u32 {
+    match u32::from_str_radix(text, 10) {
+        Ok(number) => number,
+        Err(_) => panic!("a part of the package version is not a number"),
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
+    }
+}
+
 /// Which engine on which store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Identity {
@@ -52,31 +71,12 @@ pub struct Capabilities {
     pub supports: Supports,
 }
 
-/// Operations on the engine as a whole.
-#[async_trait]
-pub trait Maintenance: Send + Sync {
-    /// Brings the store up to date. Idempotent.
-    async fn prepare(&self) -> EngineResult<Prepared>;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// One round trip to the store.
-    async fn ping(&self) -> EngineResult<()>;
-
-    /// Stops taking new work and waits for what is under way; `timeout` when
-    /// it takes longer than `grace`.
-    async fn shutdown_prepare(&self, grace: Duration) -> EngineResult<()>;
-
-    /// The store's clock.
-    async fn server_time_ms(&self) -> EngineResult<TimestampMs>;
-
-    /// Returns the id of the store, which a codec records with its objects. Over HTTP it is part of `whoami`.
-    #[doc(hidden)]
-    async fn store_id(&self) -> EngineResult<Option<String>> {
-        Ok(None)
+    #[test]
+    fn the_version_is_that_of_the_build() {
+        assert_eq!(Version::CURRENT.to_string(), env!("CARGO_PKG_VERSION"));
     }
-
-    /// Returns the capabilities of this engine.
-    fn capabilities(&self) -> Capabilities;
-
-    /// `sqlite`, `postgres`, `valkey` or `memory`.
-    fn backend_label(&self) -> &'static str;
 }

@@ -1,19 +1,17 @@
-//! Operations for people who look after work: find out why it waits, move it, run it again.
+//! The outcomes of the operations that explain, move and repeat work.
 
-use crate::{EngineResult, ExecutionInfo, FlowMember};
-use async_trait::async_trait;
-use leasehold_core::command::flow::{ReplayFlow, ReplayedMember};
-use leasehold_core::command::{CreateExecution, RescheduleExecution, Rescheduled};
+use crate::{ExecutionInfo, FlowMember};
 use leasehold_core::flow::PublicFlowState;
-use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
-use leasehold_core::time::TimestampMs;
-use serde::Serialize;
+use leasehold_core::ids::{FlowId, Namespace};
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use utoipa::ToSchema;
 
 /// The only difference of a duplicate whose execution was removed, so that nothing can be compared.
 pub const DIFFERS_UNKNOWN: &str = "unknown";
 
 /// The progress that a worker reported last.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ProgressView {
     /// 0 to 100.
     pub percent: Option<u8>,
@@ -24,7 +22,7 @@ pub struct ProgressView {
 }
 
 /// The response of `read_execution_status`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ExecutionStatus {
     /// The response of `read_execution_info`.
     #[serde(flatten)]
@@ -50,28 +48,42 @@ pub struct ExecutionStatus {
 }
 
 /// A flow in the list of all flows.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = RecentFlowView)]
 pub struct RecentFlow {
     /// The flow.
     pub flow_id: FlowId,
-    /// Its kind.
+    /// A label chosen by the flow's creator.
     pub flow_kind: String,
-    /// Its namespace.
+    /// The tenant.
     pub namespace: Namespace,
-    /// Its state.
+    /// The state of the flow.
     pub public_flow_state: PublicFlowState,
-    /// The number of its members.
+    /// The number of members.
     pub node_count: u32,
-    /// The time of its creation.
+    /// The time of creation.
+    #[serde(serialize_with = "as_text", deserialize_with = "from_text")]
+    #[schema(value_type = Rfc3339)]
     pub created_at: TimestampMs,
 }
 
-/// A page of flows, newest first.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+fn as_text<S: Serializer>(at: &TimestampMs, to: S) -> Result<S::Ok, S::Error> {
+    Rfc3339(*at).serialize(to)
+}
+
+fn from_text<'de, D: Deserializer<'de>>(from: D) -> Result<TimestampMs, D::Error> {
+    Rfc3339::deserialize(from).map(|at| at.0)
+}
+
+/// The response of `list_recent_flows`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ListRecentFlowsAnswer)]
 pub struct RecentFlowPage {
-    /// The flows.
+    /// The entries of this page.
+    #[serde(rename = "items")]
     pub flows: Vec<RecentFlow>,
-    /// The cursor of the next page; none at the end.
+    /// The cursor of the next page; null on the last page.
+    #[serde(rename = "next")]
     pub next_cursor: Option<FlowId>,
 }
 
@@ -91,56 +103,4 @@ pub struct MemberStatusPage {
     pub members: Vec<MemberStatus>,
     /// The cursor of the next page; none at the end.
     pub next_cursor: Option<u32>,
-}
-
-/// Explains, moves and repeats work.
-#[async_trait]
-pub trait Operator: Send + Sync {
-    /// Gives a waiting or delayed execution another time. Refused as [`RescheduleExecution`] says.
-    async fn reschedule_execution(&self, args: RescheduleExecution) -> EngineResult<Rescheduled>;
-
-    /// Returns the state with its reason and the progress; none when there is no such execution.
-    async fn read_execution_status(&self, execution_id: ExecutionId) -> EngineResult<Option<ExecutionStatus>>;
-
-    /// Returns which of `kind`, `payload`, `lane` and `policy` a duplicate create asked for differently.
-    ///
-    /// Priority, tags and times may change after a create and are not compared.
-    /// Refused with `execution_not_found`.
-    async fn compare_execution(
-        &self,
-        existing: ExecutionId,
-        request: &CreateExecution,
-    ) -> EngineResult<Vec<&'static str>>;
-
-    /// Runs a flow again from where it failed, and returns the replayed members.
-    ///
-    /// Returns none where nothing failed. Refused as [`ReplayFlow`] says.
-    async fn replay_flow(&self, args: ReplayFlow) -> EngineResult<Vec<ReplayedMember>>;
-
-    /// Lists at most 1000 flows of all partitions, newest first.
-    ///
-    /// A first page reads only its own flows. One far back, or of a rare namespace, reads the header of every flow.
-    /// Refused with `invalid_input` for a cursor that names no flow.
-    async fn list_recent_flows(&self, cursor: Option<FlowId>, limit: usize) -> EngineResult<RecentFlowPage>;
-
-    /// Lists the flows of one namespace as [`Self::list_recent_flows`] does. It has no route.
-    #[doc(hidden)]
-    async fn list_recent_flows_of(
-        &self,
-        namespace: &Namespace,
-        cursor: Option<FlowId>,
-        limit: usize,
-    ) -> EngineResult<RecentFlowPage> {
-        let mut page = self.list_recent_flows(cursor, limit).await?;
-        page.flows.retain(|flow| flow.namespace == *namespace);
-        Ok(page)
-    }
-
-    /// Lists members as [`Flows::list_flow_members`](crate::Flows::list_flow_members) does, each with its reason.
-    async fn list_member_statuses(
-        &self,
-        flow_id: FlowId,
-        cursor: Option<u32>,
-        limit: usize,
-    ) -> EngineResult<MemberStatusPage>;
 }

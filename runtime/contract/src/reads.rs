@@ -1,14 +1,10 @@
-//! Reads. They never wait for an actor and see every acknowledged write; only
-//! a live lease's expiry is asked of the partition's owner.
+//! The outcomes of the reads of executions, attempts and lanes.
 
-use crate::EngineResult;
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::ids::{
     AttemptId, AttemptIndex, ExecutionId, FlowId, LaneId, LeaseEpoch, LeaseId, Namespace, WaitpointId, WorkerId,
     WorkerInstanceId,
 };
-use leasehold_core::partition::Partition;
 use leasehold_core::state::{AttemptLifecycle, AttemptType, BlockingReason, PublicState, StateVector};
 use leasehold_core::time::TimestampMs;
 use serde::Serialize;
@@ -177,65 +173,4 @@ pub struct AttemptPage {
     /// The last index on this page, as the cursor for the next page. The last page has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<AttemptIndex>,
-}
-
-/// Reads of executions, attempts and lanes.
-#[async_trait]
-pub trait Reads: Send + Sync {
-    /// A snapshot; none when there is no such execution.
-    async fn describe_execution(&self, execution_id: ExecutionId) -> EngineResult<Option<ExecutionSnapshot>>;
-
-    /// Payload, kind and tags; `invalid_input` when there is no such
-    /// execution.
-    async fn read_execution_context(&self, execution_id: ExecutionId) -> EngineResult<ExecutionContext>;
-
-    /// All dimensions; none when there is no such execution.
-    async fn read_execution_info(&self, execution_id: ExecutionId) -> EngineResult<Option<ExecutionInfo>>;
-
-    /// The public state; none when there is no such execution.
-    async fn read_execution_state(&self, execution_id: ExecutionId) -> EngineResult<Option<PublicState>>;
-
-    /// The result; none when none is stored.
-    async fn get_execution_result(&self, execution_id: ExecutionId) -> EngineResult<Option<Bytes>>;
-
-    /// The namespace; none when there is no such execution.
-    async fn get_execution_namespace(&self, execution_id: ExecutionId) -> EngineResult<Option<Namespace>>;
-
-    /// Returns fields of an execution as text, by names such as `public_state`, `retry_count` or `current_lease_epoch`.
-    /// Unknown names and a missing execution give `None`. Fails with `invalid_input` when the partition is not the
-    /// id's, or for more than 64 names.
-    async fn read_exec_core_fields(
-        &self,
-        partition: Partition,
-        execution_id: ExecutionId,
-        names: &[String],
-    ) -> EngineResult<BTreeMap<String, Option<String>>>;
-
-    /// The pointer to the live or last attempt, 0 before the first claim;
-    /// `execution_not_found`.
-    async fn read_current_attempt_index(&self, execution_id: ExecutionId) -> EngineResult<AttemptIndex>;
-
-    /// Attempts ever, the index of the next one; `execution_not_found`.
-    async fn read_total_attempt_count(&self, execution_id: ExecutionId) -> EngineResult<u32>;
-
-    /// Executions of one partition; a limit of 0 gives an empty page, 1000 is
-    /// the most.
-    async fn list_executions(
-        &self,
-        partition: Partition,
-        cursor: Option<ExecutionId>,
-        limit: usize,
-    ) -> EngineResult<ExecutionPage>;
-
-    /// Lanes; as [`Reads::list_executions`].
-    async fn list_lanes(&self, cursor: Option<LaneId>, limit: usize) -> EngineResult<LanePage>;
-
-    /// Attempts of one execution; as [`Reads::list_executions`];
-    /// `execution_not_found`.
-    async fn list_attempts(
-        &self,
-        execution_id: ExecutionId,
-        cursor: Option<AttemptIndex>,
-        limit: usize,
-    ) -> EngineResult<AttemptPage>;
 }

@@ -5,11 +5,10 @@
 
 use crate::terms::PREFETCH_TIMEOUT_MS_MIN;
 use crate::{ActorTask, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::ClaimedExecution;
-use leasehold_core::ids::{ExecutionId, LaneId, Namespace, RequestId, WorkerId, WorkerInstanceId};
+use leasehold_core::ids::{LaneId, Namespace, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use leasehold_core::record::group::GROUP_TAG;
 use leasehold_core::record::{AttemptTimeout, Execution};
@@ -256,42 +255,3 @@ impl PollTasks {
 /// The final state of an execution, and its result.
 #[doc(hidden)]
 pub type Ending = (PublicState, Option<Bytes>);
-
-/// Taking work and waiting for its end.
-#[async_trait]
-pub trait Work: Send + Sync {
-    /// Waits for work and takes as much of it as there are credits. Empty when
-    /// none came in time. Dropping the future gives back what could not be
-    /// delivered, unless a repeat has delivered it.
-    async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>>;
-
-    /// Polls as [`Self::poll_tasks`] does, and returns each task with its steps and its trace.
-    ///
-    /// The default body calls that method, so its tasks have no steps.
-    async fn poll_assignments(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
-        Ok(self.poll_tasks(args).await?.into_iter().map(|task| Assignment::new(task, None)).collect())
-    }
-
-    /// Polls as [`Self::poll_assignments`] does, for a worker that has no slot for `prefetch` of the credits.
-    ///
-    /// Those are filled only from a backlog, and only while its next executions [may wait](may_be_prefetched).
-    #[doc(hidden)]
-    async fn poll_with_prefetch(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
-        match args.without(prefetch) {
-            Some(args) => self.poll_assignments(args).await,
-            None => Ok(Vec::new()),
-        }
-    }
-
-    /// Waits as [`Self::wait_terminal`] does, and also returns the result. The default body answers `unavailable`.
-    ///
-    /// An erased result is an error with the cause `result_erased`.
-    #[doc(hidden)]
-    async fn wait_result(&self, _execution_id: ExecutionId, _max_wait: Duration) -> EngineResult<Option<Ending>> {
-        Err(EngineError::Unavailable { op: "wait_result" })
-    }
-
-    /// Waits until an execution has ended; none when `max_wait` passes first.
-    /// `execution_not_found`.
-    async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>>;
-}

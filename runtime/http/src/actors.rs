@@ -2,13 +2,12 @@
 
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids;
 use crate::trace::Traced;
 use leasehold_contract::{ActorMessage, EngineError, JsonText, SEND_ITEMS_MAX, SendToActor};
-use leasehold_wire::{Instant, SendToActorAnswer, SentItem};
+use leasehold_wire::{Instant, SendToActorAnswer, SentItem, fields};
 
 pub(crate) async fn send(api: &Api, trace: &Traced, mut args: SendToActor) -> Result<SendToActorAnswer, Refusal> {
-    ids::within("items", args.items.len() as u64, 0, SEND_ITEMS_MAX as u64)?;
+    fields::within("items", args.items.len() as u64, 0, SEND_ITEMS_MAX as u64)?;
     let given = std::mem::take(&mut args.items).into_iter();
     let checks: Vec<_> = given.map(|item| checked(item, trace).map(|item| args.items.push(item))).collect();
     let mut outcomes = api.engine.send_to_actor(args).await?.items.into_iter();
@@ -23,7 +22,7 @@ pub(crate) async fn send(api: &Api, trace: &Traced, mut args: SendToActor) -> Re
 
 /// Checks a message as strictly as a create.
 fn checked(mut item: ActorMessage, trace: &Traced) -> Result<ActorMessage, Refusal> {
-    ids::priority("priority", item.priority.unwrap_or(0).into())?;
+    fields::priority("priority", item.priority.unwrap_or(0).into())?;
     serde_json::from_value::<Option<Instant>>(serde_json::json!(item.execution_deadline_at))
         .map_err(|error| Refusal::invalid_input(format!("execution_deadline_at: {error}")))?;
     let mut policy =

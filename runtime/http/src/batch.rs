@@ -4,14 +4,10 @@
 //! Each call goes through the handler of its own route. The poll cannot wait for work, because that would delay the
 //! other responses. For the same reason, [`in_time`] stops waiting for slow calls once the response has a lease to
 //! deliver.
-//!
-//! `leasehold_wire` has released types of the same names, which cannot gain variants. The types here have the same
-//! JSON, plus the newer calls.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::leases::{complete, fail, renew};
 use crate::options::BodyLimits;
 use crate::path::Target;
@@ -19,11 +15,13 @@ use crate::verbatim::{self, RawFields};
 use crate::work::poll_tasks;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{Completed, EngineError, FinishMessages, MessagesFinished, Renewed, StepsWritten, WriteSteps};
+use leasehold_contract::{
+    Completed, EngineError, FailOutcome, FinishMessages, MessagesFinished, Renewed, StepsWritten, WriteSteps,
+};
 use leasehold_operations::{Operation, named};
 use leasehold_wire::{
-    AssignmentsAnswer, BATCH_MAX, CompleteRequest, FailAnswer, FailRequest, ItemError, PollTasksRequest,
-    PrefetchingPoll, RenewRequest,
+    AssignmentsAnswer, BATCH_MAX, BatchPoll, CompleteRequest, FailRequest, ItemError, PollTasksRequest, RenewRequest,
+    fields,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -59,7 +57,7 @@ pub(crate) enum BatchCall {
     /// Renews a lease.
     Renew(RenewRequest),
     /// Takes work that is ready.
-    PollTasks(PrefetchingPoll),
+    PollTasks(BatchPoll),
     /// Appends to the journal of an execution.
     #[schema(value_type = WriteSteps)]
     WriteSteps(RawFields),
@@ -83,7 +81,7 @@ pub(crate) enum BatchOutcome {
     /// The execution has completed.
     Completed(Completed),
     /// The failure is recorded.
-    Failed(FailAnswer),
+    Failed(FailOutcome),
     /// The lease is renewed.
     Renewed(Renewed),
     /// The tasks of the poll.
@@ -137,8 +135,8 @@ pub(crate) async fn handle(
 /// If the batch finishes messages, it is rotated left so that the poll starts first. Returns the length of that
 /// rotation, which the caller must undo on the responses.
 pub(crate) fn arrange(items: &mut [BatchCall], others: usize) -> Result<usize, Refusal> {
-    ids::within("items", (items.len() + others) as u64, 0, BATCH_MAX as u64)?;
-    ids::within("items with poll_tasks", items.iter().filter(|call| call.is_poll()).count() as u64, 0, 1)?;
+    fields::within("items", (items.len() + others) as u64, 0, BATCH_MAX as u64)?;
+    fields::within("items with poll_tasks", items.iter().filter(|call| call.is_poll()).count() as u64, 0, 1)?;
 
     // The poll must already be open when a finish frees the next message, so that one commit does both.
     let finishes = items.iter().any(|call| matches!(call, BatchCall::FinishMessages(_)));
@@ -190,17 +188,17 @@ pub(crate) async fn run(api: &Api, call: BatchCall) -> Result<BatchOutcome, Refu
     Ok(match call {
         BatchCall::Complete(mut request) => {
             let target = target(request.execution_id.take())?;
-            BatchOutcome::Completed(complete::handle(state, target, Body(request)).await?.0.into())
+            BatchOutcome::Completed(complete(state, target, Body(request)).await?.0.into())
         }
         BatchCall::Fail(mut request) => {
             let target = target(request.execution_id.take())?;
-            BatchOutcome::Failed(fail::handle(state, target, Body(request)).await?.0)
+            BatchOutcome::Failed(fail(state, target, Body(request)).await?.0)
         }
         BatchCall::Renew(mut request) => {
             let target = target(request.execution_id.take())?;
-            BatchOutcome::Renewed(renew::handle(state, target, Body(request)).await?.0.into())
+            BatchOutcome::Renewed(renew(state, target, Body(request)).await?.0.into())
         }
-        BatchCall::PollTasks(PrefetchingPoll { worker_id, mut request, prefetch, .. }) => {
+        BatchCall::PollTasks(BatchPoll { worker_id, mut request, prefetch }) => {
             forbid_wait(&mut request)?;
             BatchOutcome::Polled(poll_tasks::answer(api, &worker_id, request, prefetch, None).await?)
         }
@@ -223,7 +221,7 @@ fn arguments<A: DeserializeOwned + 'static>(row: &Operation, fields: RawFields, 
 
 fn target(execution_id: Option<String>) -> Result<Target, Refusal> {
     let text = execution_id.ok_or_else(|| Refusal::invalid_input("execution_id: required in a batch"))?;
-    ids::parse("execution_id", &text).map(Target)
+    Ok(Target(fields::parse("execution_id", &text)?))
 }
 
 #[cfg(test)]

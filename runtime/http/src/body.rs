@@ -34,10 +34,12 @@ const BYTES_PER_SECOND_MIN: u64 = 8 << 10;
 /// The bytes that are unpacked between two checks of the size.
 const UNPACK_STEP: u64 = 64 << 10;
 
+const SEND_LESS: &str = "send less at once, or store large data elsewhere and send a reference to it";
+
 /// A request that is a JSON object.
 pub(crate) trait Requested: DeserializeOwned + Send {
     /// The remedy for a body over its limit.
-    const WHEN_TOO_LARGE: &str = "send less at once, or store large data elsewhere and send a reference to it";
+    const WHEN_TOO_LARGE: &str = SEND_LESS;
 
     /// True if the request submits work. Under memory pressure it is then rejected before those of running work.
     const ADDS_WORK: bool = false;
@@ -89,18 +91,32 @@ impl<T: Requested> Body<T> {
     pub async fn within(limit: usize, request: Request, api: &Api) -> Result<Self, Refusal> {
         let is_json = is_json(request.headers());
         let bytes = read(request, api, limit, T::ADDS_WORK, T::WHEN_TOO_LARGE).await?;
-        if bytes.is_empty()
-            && let Some(request) = T::when_empty()
-        {
-            return Ok(Self(request));
-        }
-        if !is_json {
-            let error = "invalid JSON: the content type is not application/json";
-            let message = format!("{error}; send a JSON body with the header `Content-Type: application/json`");
-            return Err(Refusal::worded(StatusCode::UNSUPPORTED_MEDIA_TYPE, error, "invalid_input", message));
-        }
-        parse(&bytes).map(Self)
+        parse_body(&bytes, is_json, T::when_empty).map(Self)
     }
+}
+
+/// Reads the body of a row marked `json(..)`, which has the default limit.
+pub(crate) async fn converted<R, P>(request: Request, api: &Api) -> Result<R, Refusal>
+where
+    R: leasehold_wire::Request<P> + DeserializeOwned,
+{
+    let is_json = is_json(request.headers());
+    let bytes = read(request, api, api.limits.other, false, SEND_LESS).await?;
+    parse_body(&bytes, is_json, R::when_empty)
+}
+
+fn parse_body<T: DeserializeOwned>(bytes: &[u8], is_json: bool, when_empty: fn() -> Option<T>) -> Result<T, Refusal> {
+    if bytes.is_empty()
+        && let Some(request) = when_empty()
+    {
+        return Ok(request);
+    }
+    if !is_json {
+        let error = "invalid JSON: the content type is not application/json";
+        let message = format!("{error}; send a JSON body with the header `Content-Type: application/json`");
+        return Err(Refusal::worded(StatusCode::UNSUPPORTED_MEDIA_TYPE, error, "invalid_input", message));
+    }
+    parse(bytes)
 }
 
 /// A body in the exchange format: its JSON part, read into `T`, and the raw bytes after it.

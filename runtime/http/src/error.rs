@@ -239,7 +239,7 @@ impl From<EngineError> for Refusal {
                 Some(Details::NotActive((**at).clone()))
             }
             EngineError::Conflict { kind: ConflictKind::DependencyAlreadyExists(edge) } => {
-                Some(Details::Existing(Box::new(EdgeSnapshot::from(&**edge).into())))
+                Some(Details::Existing(Box::new(EdgeSnapshot::from(&**edge))))
             }
             _ => None,
         };

@@ -19,7 +19,7 @@ use futures::future::{join, join_all};
 use leasehold_contract::{CompleteExecution, EngineError, EngineResult};
 use leasehold_operations::{Operation, row};
 use leasehold_wire::exchange::{self, Completion, Row};
-use leasehold_wire::{CompleteRequest, PrefetchingPoll};
+use leasehold_wire::{BatchPoll, CompleteRequest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
@@ -141,7 +141,8 @@ async fn complete(
     }
 
     let calls = groups.into_values().map(|(places, group)| async move {
-        (places, in_time(has_lease, false, async { Ok(api.engine.complete_executions(group).await) }, |_| false).await)
+        let completing = async { Ok(api.engine.complete_executions(group).await?) };
+        (places, in_time(has_lease, false, completing, |_| false).await)
     });
     for (places, outcomes) in join_all(calls).await {
         for (at, outcome) in places.into_iter().zip(outcomes.into_iter().flatten()) {
@@ -149,7 +150,7 @@ async fn complete(
         }
     }
 
-    // A completion without a response was cut short by `in_time`.
+    // A completion without a response was cut short by `in_time`, or its group has failed as a whole.
     let late = || Err(EngineError::OutcomeUnknown { op: ROW.name }.into());
     answers.into_iter().map(|answer| answer.unwrap_or_else(late)).collect()
 }
@@ -160,13 +161,13 @@ async fn run(
     is_alone: bool,
     closing: Option<&Extension<Closing>>,
 ) -> Result<Answer, Refusal> {
-    let BatchCall::PollTasks(PrefetchingPoll { worker_id, mut request, prefetch, .. }) = call else {
+    let BatchCall::PollTasks(BatchPoll { worker_id, mut request, prefetch }) = call else {
         return batch::run(api, call).await.map(Answer::Other);
     };
     if !is_alone {
         batch::forbid_wait(&mut request)?;
     }
     let tasks = poll_tasks::claim(api, &worker_id, request, prefetch, closing.filter(|_| is_alone).cloned()).await?;
-    let (answer, payloads) = exchange::pack(tasks, api.tag(), api.engine.reads_short_handles());
+    let (answer, payloads) = exchange::pack(tasks, api.tag());
     Ok(Answer::Polled { outcome: "polled", answer, payloads })
 }

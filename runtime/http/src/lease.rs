@@ -2,14 +2,13 @@
 
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids;
 use leasehold_contract::EngineError;
 use leasehold_core::command::{CommandSource, FenceTriple};
 use leasehold_core::error::ValidationKind;
 use leasehold_core::handle::{Handle, HandleKind, HandlePayload};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseFence, WorkerInstanceId};
 use leasehold_operations::{LeaseFields, Operation};
-use leasehold_wire::{Base64, Fence};
+use leasehold_wire::{Base64, Fence, fields};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -55,7 +54,7 @@ impl Api {
         Ok(Held { payload: handle.decode(self.tag())?, handle })
     }
 
-    /// Adds the parameters of the path and the lease of a `handle` to the arguments of a derived operation.
+    /// Adds the parameters of the path and the lease of a `handle` to the arguments of a generated route.
     pub fn complete_fields(
         &self,
         row: &Operation,
@@ -76,7 +75,7 @@ impl Api {
         row.lease_fields.map_or(Ok(()), |form| self.unpack_handle(form, fields))
     }
 
-    /// Replaces a `handle` among the arguments of a derived operation by the fields that name its lease.
+    /// Replaces a `handle` among the arguments of a generated route by the fields that name its lease.
     fn unpack_handle(&self, form: LeaseFields, fields: &mut Map<String, Value>) -> Result<(), Refusal> {
         let Some(handle) = fields.remove("handle").filter(|handle| !handle.is_null()) else { return Ok(()) };
         let unreadable = |error| Refusal::invalid_input(format!("handle: {error}"));
@@ -90,7 +89,7 @@ impl Api {
         }
         let own = lease.execution_id;
         if let Some(given) = fields.insert("execution_id".to_owned(), json!(own)).filter(|given| !given.is_null()) {
-            let named: ExecutionId = ids::parse("execution_id", given.as_str().unwrap_or_default())?;
+            let named: ExecutionId = fields::parse("execution_id", given.as_str().unwrap_or_default())?;
             if named != own {
                 return Err(Refusal::invalid_input(format!(
                     "handle: this handle is for the execution {own}, but the request names {named}"
@@ -136,8 +135,8 @@ pub(crate) fn source(given: Option<&str>) -> CommandSource {
 /// Returns the fence as the engine takes it.
 fn triple(fence: &Fence) -> Result<FenceTriple, Refusal> {
     Ok(FenceTriple {
-        lease_id: ids::parse_optional("lease_id", fence.lease_id.as_deref())?,
+        lease_id: fields::parse_optional("lease_id", fence.lease_id.as_deref())?,
         lease_epoch: fence.lease_epoch.map(LeaseEpoch),
-        attempt_id: ids::parse_optional("attempt_id", fence.attempt_id.as_deref())?,
+        attempt_id: fields::parse_optional("attempt_id", fence.attempt_id.as_deref())?,
     })
 }

@@ -5,10 +5,9 @@
 //! [`router`] puts an [`Engine`](leasehold_contract::Engine) behind `/v1`;
 //! [`serve()`] answers a listener with it until it is told to stop.
 //!
-//! The routes are generated from the table of operations, whose entries are called *rows*. A hand-written operation has
-//! its handler in the module `concern::operation`. A handler that only calls the engine is an entry of `handlers!`, and
-//! any other has its own file. *Derived* operations need no handler (`derived.rs`). The requests and responses are the
-//! types of [`leasehold_wire`], and an error response is a `Refusal` (`error.rs`).
+//! `table.rs` generates the routes from the rows of the table of operations. A row marked `by_hand` has its handler in
+//! `concern::operation`. Requests and responses whose JSON is not that of the contract's types are in
+//! [`leasehold_wire`], and an error response is a `Refusal` (`error.rs`).
 //!
 //! # The path of a request
 //!
@@ -33,13 +32,13 @@ mod actor_token;
 mod actors;
 mod answer;
 mod api;
+mod arguments;
 mod auth;
 mod batch;
 mod body;
 mod bound;
 mod cors;
 mod credentials;
-mod derived;
 mod error;
 mod exchange;
 mod executions;
@@ -47,7 +46,6 @@ mod fallback;
 mod flows;
 mod gate;
 mod guard;
-mod handlers;
 mod health;
 mod horizon;
 mod ids;
@@ -71,6 +69,7 @@ mod secret;
 mod serve;
 mod signature;
 mod suspension;
+mod table;
 mod test_clock;
 mod throttle;
 mod trace;

@@ -1,10 +1,10 @@
 //! Extracts parameters from the path of a request.
 
 use crate::error::Refusal;
-use crate::ids;
 use axum::extract::{FromRequestParts, Path, RawPathParams};
 use axum::http::request::Parts;
-use leasehold_core::ids::{EdgeId, ExecutionId, FlowId};
+use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_wire::{agreeing, fields};
 use serde::de::DeserializeOwned;
 
 /// The execution a route is about: its segment `{execution_id}`.
@@ -15,19 +15,14 @@ impl<S: Send + Sync> FromRequestParts<S> for Target {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
-        ids::parse("execution_id", &segment(parts, state, "execution_id").await?).map(Self)
+        Ok(Self(fields::parse("execution_id", &segment(parts, state, "execution_id").await?)?))
     }
 }
 
 impl Target {
     /// The execution, if the body does not name another.
     pub fn agreeing(self, in_body: Option<&str>) -> Result<ExecutionId, Refusal> {
-        let Some(text) = in_body else { return Ok(self.0) };
-        let named: ExecutionId = ids::parse("execution_id", text)?;
-        if named == self.0 {
-            return Ok(self.0);
-        }
-        Err(Refusal::invalid_input(format!("execution_id: the body names {named}, but the path names {}", self.0)))
+        Ok(agreeing("execution_id", self.0, in_body)?)
     }
 }
 
@@ -39,36 +34,19 @@ impl<S: Send + Sync> FromRequestParts<S> for FlowTarget {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
-        ids::parse("flow_id", &segment(parts, state, "flow_id").await?).map(Self)
+        Ok(Self(fields::parse("flow_id", &segment(parts, state, "flow_id").await?)?))
     }
 }
 
 impl FlowTarget {
     /// The flow, if the body does not name another.
     pub fn agreeing(self, in_body: Option<&str>) -> Result<FlowId, Refusal> {
-        let Some(text) = in_body else { return Ok(self.0) };
-        let named: FlowId = ids::parse("flow_id", text)?;
-        if named == self.0 {
-            return Ok(self.0);
-        }
-        Err(Refusal::invalid_input(format!("flow_id: the body names {named}, but the path names {}", self.0)))
-    }
-}
-
-/// The dependency a route is about: its segment `{edge_id}`.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct EdgeTarget(pub EdgeId);
-
-impl<S: Send + Sync> FromRequestParts<S> for EdgeTarget {
-    type Rejection = Refusal;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
-        ids::parse("edge_id", &segment(parts, state, "edge_id").await?).map(Self)
+        Ok(agreeing("flow_id", self.0, in_body)?)
     }
 }
 
 /// One segment by its name; empty where the route has none of that name.
-async fn segment<S: Send + Sync>(parts: &mut Parts, state: &S, wanted: &str) -> Result<String, Refusal> {
+pub(crate) async fn segment<S: Send + Sync>(parts: &mut Parts, state: &S, wanted: &str) -> Result<String, Refusal> {
     let params = RawPathParams::from_request_parts(parts, state)
         .await
         .map_err(|rejection| Refusal::invalid_input(format!("path: {}", rejection.body_text())))?;

@@ -26,7 +26,7 @@ pub(crate) static ROW: Operation = row!(maintenance placement: GET "/v1/placemen
 pub(crate) struct PlacementAnswer {
     /// In a cluster, those that the node owns now. Any node accepts any of them as `partition_id`.
     partitions: Vec<u16>,
-    /// The number of partitions that hold executions, on all nodes together. A server before 0.6.0 omits it.
+    /// The number of partitions that hold executions, on all nodes together.
     partition_count: u16,
     /// The server's time, from which a client makes ordered ids.
     now_ms: i64,

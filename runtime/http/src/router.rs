@@ -35,7 +35,7 @@ pub fn router_with(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras
     build(engine, options, extras, UnknownPaths::All)
 }
 
-/// The unknown paths that get `route_not_found`. The SDKs recognize an older server by that code.
+/// The unknown paths that get `route_not_found`. That code makes an SDK check the server's version.
 #[derive(Clone, Copy)]
 pub(crate) enum UnknownPaths {
     All,
@@ -85,13 +85,7 @@ fn routes_with(extras: &Extras) -> Routes {
 /// Returns the routes under `/v1` that every server has.
 fn routes() -> Routes {
     let mut routes = Routes::default();
-    macro_rules! add_rows {
-        ($($concern:ident { $($name:ident: $method:ident $path:literal $attributes:tt;)* })*) => {$($(
-            routes.add(const { leasehold_operations::named(stringify!($name)) }, crate::$concern::$name::handle);
-        )*)*};
-    }
-    leasehold_operations::operations!(add_rows);
-    crate::derived::mount(&mut routes);
+    crate::table::mount(&mut routes);
 
     // Second routes of operations. The engine of their handlers checks the subject.
     routes.add(&BATCH, batch::handle);

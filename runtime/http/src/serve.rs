@@ -2,7 +2,7 @@
 //!
 //! # Connections
 //!
-//! Beyond the limit, a few *spare* connections each serve one request that does not wait. So `/healthz`, submits and
+//! Beyond the limit, a few spare connections each serve one request that does not wait. So `/healthz`, submits and
 //! results still get through while polling workers hold all the regular connections.
 //!
 //! In a cluster, a node closes each connection after 8 to 12 minutes with `Connection: close`, so that a load balancer
@@ -10,7 +10,7 @@
 //!
 //! # Shutdown
 //!
-//! 1. A *lingering* server first keeps accepting for a while. It ends the requests that are waiting, and closes each
+//! 1. A lingering server first keeps accepting for a while. It ends the requests that are waiting, and closes each
 //!    connection after its next response, so that clients move to other nodes. This phase is called *leaving*.
 //! 2. The server is then *closing*: it stops accepting, and ends all waits and feeds.
 //! 3. Requests that are still running get [`DRAIN`] to finish.

@@ -4,7 +4,7 @@ use crate::answer::{Created, Maybe, Octets, Unstored};
 use crate::api::{Api, Server};
 use crate::body::{Body, Headed, NoBody, Requested};
 use crate::error::Refusal;
-use crate::path::{EdgeTarget, FlowTarget, Segments, Target};
+use crate::path::{FlowTarget, Segments, Target};
 use crate::query::Query;
 use crate::serve::Closing;
 use axum::extract::State;
@@ -25,7 +25,6 @@ impl Part for Option<Extension<Closing>> {}
 impl Part for NoBody {}
 impl Part for Target {}
 impl Part for FlowTarget {}
-impl Part for EdgeTarget {}
 impl<T> Part for Segments<T> {}
 impl<T> Part for Headed<T> {}
 

@@ -2,11 +2,11 @@
 
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::options::{AdvanceRequest, TestClock};
 use crate::routes::Routes;
 use axum::Json;
 use leasehold_operations::{Operation, row};
+use leasehold_wire::fields;
 use leasehold_wire::openapi::Endpoint;
 use serde_json::Value;
 
@@ -26,7 +26,7 @@ pub(crate) fn mount(routes: &mut Routes, clock: TestClock) {
 }
 
 async fn advance(clock: TestClock, request: AdvanceRequest) -> Result<Json<Value>, Refusal> {
-    ids::within("wait_ms", request.wait_ms, 0, WAIT_MAX_MS)?;
+    fields::within("wait_ms", request.wait_ms, 0, WAIT_MAX_MS)?;
     if request.by_ms.is_some() && request.to_ms.is_some() {
         return Err(Refusal::invalid_input("by_ms and to_ms: give only one of them"));
     }

@@ -1,4 +1,4 @@
-//! Reads the arguments of a derived operation that hold a user's JSON, and keeps its text.
+//! Reads the arguments of a generated route that hold a user's JSON, and keeps its text.
 //!
 //! A `Value` would sort the members of an object and round large numbers.
 

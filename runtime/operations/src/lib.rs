@@ -2,16 +2,14 @@
 //!
 //! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
 //!
-//! Permits, capabilities, spans, routes, test coverage and `docs/openapi.json` derive from it.
+//! The engine's traits, the access guard, the routes and the Rust client are generated from it, and so are permits,
+//! capabilities and `docs/openapi.json`. `table.rs` has the rows and explains them.
 //!
-//! The older operations in `written.rs` have hand-written trait methods and wire types. For the *derived* operations in
-//! `table/`, the trait method, route, client method and CLI command are generated from the row.
-//!//! [`all`] returns the rows as data. [`operations!`] and [`derived_operations!`] pass them to a macro.
+//! [`all`] returns the rows as data, and [`operations!`] passes them to a macro.
 
 mod needs;
 mod operation;
 mod table;
-mod written;
 
 pub use needs::{Scope, Subject};
 pub use operation::{Class, LeaseFields, Operation, Tier};
@@ -36,43 +34,57 @@ pub use operation::{Class, LeaseFields, Operation, Tier};
 #[macro_export]
 macro_rules! row {
     ($concern:ident $name:ident: $method:ident $path:literal
-        [needs($scope:ident, $subject:ident) $(, $key:ident $(($value:tt))?)*]
-    ) => {
-        $crate::Operation::new(
-            stringify!($concern),
-            stringify!($name),
-            stringify!($method),
-            $path,
-            ($crate::Scope::$scope, $crate::Subject::$subject),
-        )
-        $(.$key($($crate::row!(@value $key $value))?))*
-    };
+        [needs($scope:ident, $subject:ident) $(, $key:ident $(($($value:tt)*))?)*]
+    ) => {{
+        let needs = ($crate::Scope::$scope, $crate::Subject::$subject);
+        let row = $crate::Operation::new(stringify!($concern), stringify!($name), stringify!($method), $path, needs);
+        $(let row = $crate::row!(@set row $key($($($value)*)?));)*
+        row
+    }};
     ($concern:ident $name:ident: $($rest:tt)*) => {
         compile_error!(concat!("the attributes of `", stringify!($name), "` must begin with `needs(Scope, Subject)`"))
     };
-    (@value topic $module:ident) => { stringify!($module) };
-    (@value or $scope:ident) => { $crate::Scope::$scope };
-    (@value and $scope:ident) => { $crate::Scope::$scope };
-    (@value $key:ident $value:expr) => { $value };
+
+    // Only the access guard reads the names.
+    (@set $row:ident names $names:tt) => { $row };
+    (@set $row:ident names_from $names:tt) => { $row };
+    (@set $row:ident topic($topic:ident)) => { $row.topic(stringify!($topic)) };
+    (@set $row:ident $key:ident($scope:ident)) => { $row.$key($crate::Scope::$scope) };
+    (@set $row:ident $key:ident($($value:literal)?)) => { $row.$key($($value)?) };
+}
+
+/// Adds the JSON form of a row to its [`Operation`].
+macro_rules! with_form {
+    ($row:expr, $(sent_by_hand)?) => {
+        $row
+    };
+    ($row:expr, like($other:ident)) => {
+        $row.like(stringify!($other))
+    };
+    ($row:expr, $($form:tt)+) => {
+        $row.own_json()
+    };
 }
 
 macro_rules! rows {
-    ($($concern:ident { $($name:ident: $method:ident $path:literal $attributes:tt;)* })*) => {
-        &[$($(row!($concern $name: $method $path $attributes),)*)*]
+    ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
+        #[doc = $summary:literal] $(#[doc = $line:literal])* $(#[doc(hidden)])?
+        $kind:ident $name:ident $parameters:tt -> $outcome:ty:
+            $method:ident $path:literal $($form:ident $(($($json:tt)*))?)? [$($attribute:tt)*];
+    )*} $(getters {$(
+        #[doc = $getter_summary:literal] $(#[doc = $getter_line:literal])*
+        $getter:ident() -> $value:ty: GET $getter_path:literal $getter_attributes:tt;
+    )*})?)*) => {
+        &[$(
+            $(with_form!(row!($concern $name: $method $path [$($attribute)*]), $($form $(($($json)*))?)?)
+                .summary($summary)
+                .details(concat!($($line, "\n"),*)),)*
+            $($(row!($concern $getter: GET $getter_path $getter_attributes).own_json().summary($getter_summary),)*)?
+        )*]
     };
 }
 
-macro_rules! derived_rows {
-    ($($(#[$about:meta])* $concern:ident: $trait:ident {
-        $(#[doc = $summary:literal] $(#[doc = $line:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
-            $method:ident $path:literal $attributes:tt;)*
-    })*) => {
-        &[$($(row!($concern $name: $method $path $attributes).summary($summary).details(concat!($($line, "\n"),*)),)*)*]
-    };
-}
-
-const WRITTEN: &[Operation] = operations!(rows);
-const DERIVED: &[Operation] = derived_operations!(derived_rows);
+const ROWS: &[Operation] = operations!(rows);
 
 /// Commands that only the engine sends.
 const INTERNAL: &[Operation] = &[
@@ -128,9 +140,9 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("seed_signing_secret"),
 ];
 
-/// Returns every operation of the contract, in the order of the table.
+/// Returns every operation of the contract, in the order of the table, without the rows marked `like`.
 pub fn all() -> impl Iterator<Item = &'static Operation> + Clone {
-    WRITTEN.iter().chain(DERIVED)
+    ROWS.iter().filter(|row| row.like.is_none())
 }
 
 /// Returns the scopes of which a request on a route needs at least one. It is empty for a route outside the table.
@@ -165,8 +177,8 @@ pub const OF_READ_TOKEN: [&str; 8] = [
 ///
 /// Panics for an unknown name. In a constant this is a compile error.
 pub const fn named(name: &str) -> &'static Operation {
-    match (find(WRITTEN, name), find(DERIVED, name), find(INTERNAL, name)) {
-        (Some(row), ..) | (_, Some(row), _) | (.., Some(row)) => row,
+    match (find(ROWS, name), find(INTERNAL, name)) {
+        (Some(row), _) | (_, Some(row)) => row,
         _ => panic!("the table of operations has no row of this name"),
     }
 }
@@ -188,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_name_finds_its_own_row() {
-        for row in all().chain(INTERNAL) {
+        for row in ROWS.iter().chain(INTERNAL) {
             assert_eq!(named(row.name), row);
         }
     }
@@ -226,8 +238,15 @@ mod tests {
     }
 
     #[test]
-    fn a_derived_operation_has_a_route_and_a_command_of_its_own() {
-        for row in DERIVED {
+    fn a_variant_has_the_needs_of_the_row_that_checks_it() {
+        for (variant, row) in ROWS.iter().filter_map(|row| Some((row, named(row.like?)))) {
+            assert_eq!((variant.scope, variant.subject, row.like), (row.scope, row.subject, None), "{}", variant.name);
+        }
+    }
+
+    #[test]
+    fn an_operation_whose_types_are_its_json_has_a_route_and_a_command_of_its_own() {
+        for row in all().filter(|row| !row.has_own_json) {
             for other in all().filter(|other| *other != row) {
                 assert_ne!((other.method, other.path), (row.method, row.path), "{}", row.name);
                 assert!(row.cli.is_none() || other.cli != row.cli, "{}", row.name);

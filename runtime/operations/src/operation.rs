@@ -66,18 +66,22 @@ pub struct Operation {
     pub tier: Tier,
     /// One sentence in the imperative, with its full stop.
     pub summary: &'static str,
-    /// The lines that follow the summary in the comment of a derived row. Each begins with a space.
+    /// The lines that follow the summary in its doc comment. Each begins with a space.
     pub details: &'static str,
-    /// The size of a body that a derived route takes even if the server's general limit is lower.
+    /// The size of a body that its route takes even if the server's general limit is lower.
     pub body_bytes: usize,
-    /// True if the arguments of a derived operation hold a user's JSON. Its route keeps that text as it is.
+    /// True if its arguments hold a user's JSON. Its route keeps that text as it is.
     pub is_verbatim: bool,
-    /// The arguments of a derived operation that name a lease.
+    /// Its arguments that name a lease.
     pub lease_fields: Option<LeaseFields>,
     /// True if its route has a body, and also takes `namespace` in the query.
     pub in_namespace: bool,
     /// True if its route has a body, and also takes a mailbox's `key` and `namespace` in the query.
     pub at_address: bool,
+    /// True if its JSON is not that of its argument and outcome types.
+    pub has_own_json: bool,
+    /// The operation of which it is a variant, and under whose row it is checked and audited.
+    pub like: Option<&'static str>,
     /// The scope that its caller needs.
     pub scope: Scope,
     /// The thing that it is about, for a caller who is confined to a namespace.
@@ -101,8 +105,7 @@ pub struct Operation {
 impl Operation {
     /// Returns the name of its heading in the manual, its service and its folder of conformance cases.
     ///
-    /// This is its concern, unless the row has a `topic`. `Engine` cannot gain a supertrait, so a newer feature
-    /// shares the trait of an older one.
+    /// This is its concern, unless the row has a `topic`.
     pub const fn topic_name(&self) -> &'static str {
         self.topic
     }
@@ -112,7 +115,7 @@ impl Operation {
         self.path.split(['{', '}']).skip(1).step_by(2)
     }
 
-    /// Returns true if a derived route takes its arguments in the query, and not in a body.
+    /// Returns true if its route takes its arguments in the query, and not in a body.
     pub fn has_no_body(&self) -> bool {
         matches!(self.method, "GET" | "DELETE")
     }
@@ -175,6 +178,8 @@ impl Operation {
             lease_fields: None,
             in_namespace: false,
             at_address: false,
+            has_own_json: false,
+            like: None,
             scope,
             subject,
             or_scope: None,
@@ -190,6 +195,14 @@ impl Operation {
     /// Returns the row of a command that only the engine sends. It has no route.
     pub(crate) const fn internal(name: &'static str) -> Self {
         Self::new("internal", name, "", "", (Scope::Admin, Subject::Server))
+    }
+
+    pub(crate) const fn own_json(self) -> Self {
+        Self { has_own_json: true, ..self }
+    }
+
+    pub(crate) const fn like(self, other: &'static str) -> Self {
+        Self { like: Some(other), ..self }
     }
 
     pub(crate) const fn or(self, scope: Scope) -> Self {

@@ -18,7 +18,7 @@ pub struct AssignmentView {
     /// Its journal at the claim, if the poll offers the capability `leasehold.steps`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<TaskSteps>,
-    /// Its limits. An older server does not send them.
+    /// Its limits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub terms: Option<TaskTerms>,
     /// Its mailbox and the actor's state, if it is a message.

@@ -1,9 +1,8 @@
 //! Defines the body of an error response, and converts it back into the engine's error for the Rust client.
 
 use crate::base64::Base64;
-use crate::flow_reads::EdgeView;
 use crate::values::Named;
-use leasehold_contract::EngineError;
+use leasehold_contract::{EdgeSnapshot, EngineError};
 use leasehold_core::error::{
     BackendErrorKind, BugKind, ConflictKind, ContentionKind, Entity, NotActive, RefusalCause, StateKind, ValidationKind,
 };
@@ -71,7 +70,7 @@ pub enum Details {
     /// The state of an execution that is not active.
     NotActive(NotActive),
     /// The dependency that is there.
-    Existing(Box<EdgeView>),
+    Existing(Box<EdgeSnapshot>),
     /// The execution that already has this idempotency key.
     Different {
         /// The execution.

@@ -22,10 +22,9 @@
 //! A poll can wait for work only if it is the only call in the request. If a request's only call fails, the whole
 //! request fails with that call's HTTP error status.
 //!
-//! The exchange has the same limits, scopes and lease checks as a batch. If a server or a proxy lacks the route, the
-//! SDKs fall back to the JSON routes for a minute.
+//! The exchange has the same limits, scopes and lease checks as a batch.
 //!
-//! In this module, the JSON header is called the *head*, and the raw bytes are the *tail*.
+//! The code here calls the JSON header the head, and the raw bytes the tail.
 
 mod tasks;
 

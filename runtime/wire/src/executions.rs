@@ -2,16 +2,19 @@
 
 use crate::base64::Base64;
 use crate::error::ItemError;
+use crate::fields;
 use crate::lease::Fence;
 use crate::payload::JsonPayload;
+use crate::request::{Request, Route};
 use crate::values::{Named, tagged};
 use leasehold_contract::{
     CancelExecution, Cancelled, ChangePriority, Changed, CreateExecution, CreateOutcome, EngineError, EngineResult,
-    ExpireExecution, ExpireOutcome, ProgressUpdated, PromoteOutcome, ReplayAnswer, ReplayExecution, TagSet,
+    ExpireExecution, ExpirePhase, ProgressUpdated, ReplayAnswer, ReplayExecution, SetExecutionTag, TagSet,
 };
 use leasehold_core::error::ValidationKind;
 use leasehold_core::ids::AttemptIndex;
 use leasehold_core::state::PublicState;
+use leasehold_core::tags::validate_tag_key;
 use leasehold_input::Instant;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -221,10 +224,25 @@ pub struct ReplayExecutionRequest {
     pub if_replays: Option<u32>,
 }
 
-impl From<ReplayExecution> for ReplayExecutionRequest {
-    fn from(args: ReplayExecution) -> Self {
+impl Request<ReplayExecution> for ReplayExecutionRequest {
+    fn write(args: ReplayExecution, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
         let ReplayExecution { requested_by, reason, force, if_replays, .. } = args;
-        Self { requested_by, reason, force, if_replays, execution_id: None }
+        Ok(Self { requested_by, reason, force, if_replays, execution_id: None })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ReplayExecution> {
+        Ok(ReplayExecution {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            requested_by: self.requested_by,
+            reason: self.reason,
+            force: self.force,
+            if_replays: self.if_replays,
+        })
+    }
+
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
     }
 }
 
@@ -240,9 +258,17 @@ pub struct ChangePriorityRequest {
     pub new_priority: i64,
 }
 
-impl From<ChangePriority> for ChangePriorityRequest {
-    fn from(args: ChangePriority) -> Self {
-        Self { new_priority: args.new_priority.into(), execution_id: None }
+impl Request<ChangePriority> for ChangePriorityRequest {
+    fn write(args: ChangePriority, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self { new_priority: args.new_priority.into(), execution_id: None })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ChangePriority> {
+        Ok(ChangePriority {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            new_priority: fields::priority("new_priority", self.new_priority)?,
+        })
     }
 }
 
@@ -285,14 +311,25 @@ pub struct ExpireExecutionRequest {
     pub attempt_index: Option<AttemptIndex>,
 }
 
-impl From<ExpireExecution> for ExpireExecutionRequest {
-    fn from(args: ExpireExecution) -> Self {
-        Self { phase: args.phase.as_str().to_owned(), attempt_index: args.attempt_index, execution_id: None }
+impl Request<ExpireExecution> for ExpireExecutionRequest {
+    fn write(args: ExpireExecution, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self { phase: args.phase.as_str().to_owned(), attempt_index: args.attempt_index, execution_id: None })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ExpireExecution> {
+        Ok(ExpireExecution {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            phase: phase(&self.phase)?,
+            attempt_index: self.attempt_index,
+        })
     }
 }
 
-/// The answer of `expire_execution`.
-pub type ExpireExecutionAnswer = ExpireOutcome;
+fn phase(text: &str) -> EngineResult<ExpirePhase> {
+    ExpirePhase::parse(text)
+        .ok_or_else(|| EngineError::invalid_input("phase: must be attempt_timeout or execution_deadline"))
+}
 
 /// The request of `promote_delayed`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -304,9 +341,6 @@ pub struct PromoteDelayedRequest {
     pub now: Value,
 }
 
-/// The answer of `promote_delayed`.
-pub type PromoteDelayedAnswer = PromoteOutcome;
-
 /// The request of `set_execution_tag`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct SetExecutionTagRequest {
@@ -314,6 +348,22 @@ pub struct SetExecutionTagRequest {
     pub execution_id: Option<String>,
     /// The value of the tag.
     pub value: String,
+}
+
+impl Request<SetExecutionTag> for SetExecutionTagRequest {
+    fn write(args: SetExecutionTag, path: &mut Vec<String>) -> EngineResult<Self> {
+        validate_tag_key(&args.key)?;
+        path.extend([args.execution_id.to_string(), args.key]);
+        Ok(Self { execution_id: None, value: args.value })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<SetExecutionTag> {
+        Ok(SetExecutionTag {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            key: route.parameter("key")?,
+            value: self.value,
+        })
+    }
 }
 
 tagged!(SetExecutionTagAnswer: TagSet(TagSet));

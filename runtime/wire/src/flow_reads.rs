@@ -1,79 +1,20 @@
 //! Queries and answers that show flows, members and dependencies.
 
-use crate::values::{Named, Times};
+use crate::fields;
+use crate::request::{Request, Route};
+use crate::values::{Named, Times, only_field};
 use leasehold_contract::{
-    EdgeGroupSnapshot, EdgeSnapshot, FlowEligibility, FlowMember, FlowMemberPage, FlowPage, FlowSnapshot, InboundEdge,
-    MemberStatus, MemberStatusPage, RecentFlow, RecentFlowPage,
+    EdgeDirection, EdgeGroupSnapshot, EdgeSnapshot, EngineError, EngineResult, FlowEligibility, FlowMember,
+    FlowMemberPage, FlowPage, FlowSnapshot, InboundEdge, MemberStatus, MemberStatusPage, RecentFlowPage,
 };
 use leasehold_core::flow::{PublicFlowState, StateCounts};
-use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, LaneId, Namespace};
+use leasehold_core::ids::{FlowId, LaneId, Namespace};
 use leasehold_core::record::flow::{CancellationPolicy, FlowCancellation};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::{Rfc3339, TimestampMs};
-use leasehold_core::wire::intern;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
-
-/// A dependency.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct EdgeView {
-    /// The dependency.
-    pub edge_id: EdgeId,
-    /// The flow.
-    pub flow_id: FlowId,
-    /// The member that must succeed.
-    pub upstream_execution_id: ExecutionId,
-    /// The member that waits.
-    pub downstream_execution_id: ExecutionId,
-    /// Always `success_only`.
-    pub dependency_kind: String,
-    /// Always `all_required`.
-    pub satisfaction_condition: String,
-    /// If not empty, the upstream's result becomes the downstream's payload.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub data_passing_ref: Option<String>,
-    /// Always `pending`; the list of members shows the actual state.
-    pub edge_state: String,
-    /// The time of creation.
-    pub created_at: TimestampMs,
-    /// Always `engine`.
-    pub created_by: String,
-}
-
-impl From<EdgeSnapshot> for EdgeView {
-    fn from(edge: EdgeSnapshot) -> Self {
-        Self {
-            edge_id: edge.edge_id,
-            flow_id: edge.flow_id,
-            upstream_execution_id: edge.upstream_execution_id,
-            downstream_execution_id: edge.downstream_execution_id,
-            dependency_kind: edge.dependency_kind.to_owned(),
-            satisfaction_condition: edge.satisfaction_condition.to_owned(),
-            data_passing_ref: edge.data_passing_ref,
-            edge_state: edge.edge_state.to_owned(),
-            created_at: edge.created_at,
-            created_by: edge.created_by.to_owned(),
-        }
-    }
-}
-
-impl From<EdgeView> for EdgeSnapshot {
-    fn from(edge: EdgeView) -> Self {
-        Self {
-            edge_id: edge.edge_id,
-            flow_id: edge.flow_id,
-            upstream_execution_id: edge.upstream_execution_id,
-            downstream_execution_id: edge.downstream_execution_id,
-            dependency_kind: intern(&edge.dependency_kind),
-            satisfaction_condition: intern(&edge.satisfaction_condition),
-            data_passing_ref: edge.data_passing_ref,
-            edge_state: intern(&edge.edge_state),
-            created_at: edge.created_at,
-            created_by: intern(&edge.created_by),
-        }
-    }
-}
 
 /// The query of `list_edges`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -84,12 +25,33 @@ pub struct ListEdgesQuery {
     pub incoming: Option<String>,
 }
 
+impl Request<(FlowId, EdgeDirection)> for ListEdgesQuery {
+    fn write((flow_id, direction): (FlowId, EdgeDirection), path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(flow_id.to_string());
+        Ok(match direction {
+            EdgeDirection::Outgoing(id) => Self { outgoing: Some(id.plain()), incoming: None },
+            EdgeDirection::Incoming(id) => Self { outgoing: None, incoming: Some(id.plain()) },
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<(FlowId, EdgeDirection)> {
+        let direction = match (&self.outgoing, &self.incoming) {
+            (Some(id), None) => EdgeDirection::Outgoing(fields::parse("outgoing", id)?),
+            (None, Some(id)) => EdgeDirection::Incoming(fields::parse("incoming", id)?),
+            _ => return Err(EngineError::invalid_input("outgoing and incoming: give exactly one of them")),
+        };
+        Ok((route.flow_id(None)?, direction))
+    }
+}
+
 /// The response of `list_edges`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListEdgesAnswer {
     /// The dependencies.
-    pub edges: Vec<EdgeView>,
+    pub edges: Vec<EdgeSnapshot>,
 }
+
+only_field!(ListEdgesAnswer.edges: Vec<EdgeSnapshot>);
 
 /// The response of `describe_flow`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -307,51 +269,6 @@ impl From<ListFlowMembersAnswer> for MemberStatusPage {
     }
 }
 
-/// A flow in the list of all flows.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct RecentFlowView {
-    /// The flow.
-    pub flow_id: FlowId,
-    /// A label chosen by the flow's creator.
-    pub flow_kind: String,
-    /// The tenant.
-    pub namespace: Namespace,
-    /// The state of the flow.
-    pub public_flow_state: PublicFlowState,
-    /// The number of members.
-    pub node_count: u32,
-    /// The time of creation.
-    pub created_at: Rfc3339,
-}
-
-impl From<RecentFlowView> for RecentFlow {
-    fn from(flow: RecentFlowView) -> Self {
-        Self {
-            flow_id: flow.flow_id,
-            flow_kind: flow.flow_kind,
-            namespace: flow.namespace,
-            public_flow_state: flow.public_flow_state,
-            node_count: flow.node_count,
-            created_at: flow.created_at.0,
-        }
-    }
-}
-
-/// The response of `list_recent_flows`.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct ListRecentFlowsAnswer {
-    /// The entries of this page.
-    pub items: Vec<RecentFlowView>,
-    /// The cursor of the next page; null on the last page.
-    pub next: Option<FlowId>,
-}
-
-impl From<ListRecentFlowsAnswer> for RecentFlowPage {
-    fn from(page: ListRecentFlowsAnswer) -> Self {
-        Self { flows: page.items.into_iter().map(Into::into).collect(), next_cursor: page.next }
-    }
-}
-
 /// The query of `list_flows`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ListFlowsQuery {
@@ -370,7 +287,7 @@ pub enum ListFlowsAnswer {
     /// The flows of one partition, by id.
     OfPartition(FlowPage),
     /// All flows, newest first.
-    Recent(ListRecentFlowsAnswer),
+    Recent(RecentFlowPage),
 }
 
 /// The response of `evaluate_flow_eligibility`.
@@ -380,6 +297,8 @@ pub struct EvaluateFlowEligibilityAnswer {
     pub status: FlowEligibility,
 }
 
+only_field!(EvaluateFlowEligibilityAnswer.status: FlowEligibility);
+
 /// The response of `project_flow_summary`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ProjectFlowSummaryAnswer {
@@ -387,9 +306,13 @@ pub struct ProjectFlowSummaryAnswer {
     pub projected: bool,
 }
 
+only_field!(ProjectFlowSummaryAnswer.projected: bool);
+
 /// The response of `resolve_execution_flow_id`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ResolveExecutionFlowIdAnswer {
     /// The flow.
     pub flow_id: Option<FlowId>,
 }
+
+only_field!(ResolveExecutionFlowIdAnswer.flow_id: Option<FlowId>);

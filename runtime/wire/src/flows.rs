@@ -2,16 +2,21 @@
 
 use crate::base64::Base64;
 use crate::executions::policy;
+use crate::fields;
 use crate::payload::JsonPayload;
-use crate::values::{tagged, unreadable};
+use crate::request::{Request, Route};
+use crate::values::{only_field, tagged, unreadable};
 use leasehold_contract::{
-    AddOutcome, ApplyDependencyToChild, ApplyOutcome, CancelFlow, CancelFlowHeader, CancelFlowOutcome,
-    CancelHeaderOutcome, CascadeOutcome, CreateFlowOutcome, DrainOutcome, EngineError, EngineResult, FlowEdgeSpec,
-    FlowNodeSpec, FlowSpec, FlowTagSet, ReconcileOutcome, ResolveDependency, SetPolicyOutcome, StageDependencyEdge,
-    Staged, SubmitFlowOutcome,
+    ApplyDependencyToChild, CancelFlow, CancelFlowHeader, CreateFlowOutcome, DrainOutcome, EngineError, EngineResult,
+    FlowEdgeSpec, FlowNodeSpec, FlowSpec, FlowTagSet, ReconcileOutcome, ResolveDependency, SetEdgeGroupPolicy,
+    SetFlowTag, StageDependencyEdge, Staged, SubmitFlowOutcome,
 };
-use leasehold_core::flow::{PolicySpec, Resolution};
+use leasehold_core::command::flow::CANCEL_GRACE_MS;
+use leasehold_core::flow::{PolicySpec, SUCCESS_ONLY};
 use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_core::record::flow::CancellationPolicy;
+use leasehold_core::state::TerminalOutcome;
+use leasehold_core::tags::validate_tag_key;
 use leasehold_input::Instant;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -226,9 +231,6 @@ pub struct AddExecutionToFlowRequest {
     pub execution_id: String,
 }
 
-/// The answer of `add_execution_to_flow`.
-pub type AddExecutionToFlowAnswer = AddOutcome;
-
 /// The request of `stage_dependency_edge`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct StageDependencyEdgeRequest {
@@ -287,9 +289,10 @@ pub struct ApplyDependencyToChildRequest {
     pub expected_graph_revision: Option<u64>,
 }
 
-impl From<ApplyDependencyToChild> for ApplyDependencyToChildRequest {
-    fn from(args: ApplyDependencyToChild) -> Self {
-        Self {
+impl Request<ApplyDependencyToChild> for ApplyDependencyToChildRequest {
+    fn write(args: ApplyDependencyToChild, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.flow_id.to_string());
+        Ok(Self {
             edge_id: args.edge_id.to_string(),
             upstream_execution_id: args.upstream_execution_id.to_string(),
             downstream_execution_id: args.downstream_execution_id.to_string(),
@@ -297,18 +300,40 @@ impl From<ApplyDependencyToChild> for ApplyDependencyToChildRequest {
             data_passing_ref: args.data_passing_ref,
             graph_revision: args.graph_revision,
             ..Self::default()
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ApplyDependencyToChild> {
+        Ok(ApplyDependencyToChild {
+            flow_id: route.flow_id(self.flow_id.as_deref())?,
+            edge_id: fields::parse("edge_id", &self.edge_id)?,
+            downstream_execution_id: fields::parse("downstream_execution_id", &self.downstream_execution_id)?,
+            upstream_execution_id: fields::parse("upstream_execution_id", &self.upstream_execution_id)?,
+            graph_revision: self.graph_revision,
+            dependency_kind: self.dependency_kind.unwrap_or_else(|| SUCCESS_ONLY.to_owned()),
+            data_passing_ref: self.data_passing_ref,
+        })
     }
 }
-
-/// The answer of `apply_dependency_to_child`.
-pub type ApplyDependencyToChildAnswer = ApplyOutcome;
 
 /// The request of `set_edge_group_policy`.
 pub type SetEdgeGroupPolicyRequest = PolicySpec;
 
-/// The answer of `set_edge_group_policy`.
-pub type SetEdgeGroupPolicyAnswer = SetPolicyOutcome;
+impl Request<SetEdgeGroupPolicy> for SetEdgeGroupPolicyRequest {
+    fn write(args: SetEdgeGroupPolicy, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.flow_id.to_string());
+        path.push(args.downstream_execution_id.to_string());
+        Ok(args.policy)
+    }
+
+    fn read(self, route: &Route) -> EngineResult<SetEdgeGroupPolicy> {
+        Ok(SetEdgeGroupPolicy {
+            flow_id: route.flow_id(None)?,
+            downstream_execution_id: route.execution_id(None)?,
+            policy: self,
+        })
+    }
+}
 
 /// The request of `resolve_dependency`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -323,19 +348,40 @@ pub struct ResolveDependencyRequest {
     pub upstream_outcome: String,
 }
 
-impl From<ResolveDependency> for ResolveDependencyRequest {
-    fn from(args: ResolveDependency) -> Self {
-        Self {
+impl Request<ResolveDependency> for ResolveDependencyRequest {
+    fn write(args: ResolveDependency, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.flow_id.to_string());
+        path.push(args.edge_id.to_string());
+        Ok(Self {
             upstream_execution_id: args.upstream_execution_id.to_string(),
             downstream_execution_id: args.downstream_execution_id.to_string(),
             upstream_outcome: args.upstream_outcome.to_string(),
             flow_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ResolveDependency> {
+        Ok(ResolveDependency {
+            flow_id: route.flow_id(self.flow_id.as_deref())?,
+            edge_id: route.parameter("edge_id")?,
+            downstream_execution_id: fields::parse("downstream_execution_id", &self.downstream_execution_id)?,
+            upstream_execution_id: fields::parse("upstream_execution_id", &self.upstream_execution_id)?,
+            upstream_outcome: outcome(&self.upstream_outcome)?,
+        })
     }
 }
 
-/// The answer of `resolve_dependency`.
-pub type ResolveDependencyAnswer = Resolution;
+/// Parses the outcome of an upstream. `failure` is another word for `failed`.
+fn outcome(text: &str) -> EngineResult<TerminalOutcome> {
+    let text = if text == "failure" { "failed" } else { text };
+    let unknown = || {
+        EngineError::invalid_input(format!(
+            "upstream_outcome: {} is not a known outcome; use success, failed, cancelled, expired or skipped",
+            text.escape_debug()
+        ))
+    };
+    TerminalOutcome::parse(text).ok_or_else(unknown)
+}
 
 /// The request of `cascade_completion`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -348,9 +394,6 @@ pub struct CascadeCompletionRequest {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub without_flow: bool,
 }
-
-/// The answer of `cascade_completion`.
-pub type CascadeCompletionAnswer = CascadeOutcome;
 
 /// The query of `cancel_flow`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -387,9 +430,6 @@ impl From<CancelFlow> for CancelFlowRequest {
     }
 }
 
-/// The answer of `cancel_flow`.
-pub type CancelFlowAnswer = CancelFlowOutcome;
-
 /// The request of `cancel_flow_header`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct CancelFlowHeaderRequest {
@@ -404,19 +444,31 @@ pub struct CancelFlowHeaderRequest {
     pub grace_ms: Option<u64>,
 }
 
-impl From<CancelFlowHeader> for CancelFlowHeaderRequest {
-    fn from(args: CancelFlowHeader) -> Self {
-        Self {
+impl Request<CancelFlowHeader> for CancelFlowHeaderRequest {
+    fn write(args: CancelFlowHeader, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.flow_id.to_string());
+        Ok(Self {
             reason: args.reason,
             cancellation_policy: Some(args.cancellation_policy.as_str().to_owned()),
             grace_ms: Some(args.grace_ms),
             flow_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<CancelFlowHeader> {
+        Ok(CancelFlowHeader {
+            flow_id: route.flow_id(self.flow_id.as_deref())?,
+            reason: self.reason,
+            cancellation_policy: cancellation_policy(self.cancellation_policy.as_deref())?,
+            grace_ms: self.grace_ms.unwrap_or(CANCEL_GRACE_MS),
+        })
     }
 }
 
-/// The answer of `cancel_flow_header`.
-pub type CancelFlowHeaderAnswer = CancelHeaderOutcome;
+/// Parses the policy of a cancel, which selects all members by default.
+pub fn cancellation_policy(given: Option<&str>) -> EngineResult<CancellationPolicy> {
+    given.map_or(Ok(CancellationPolicy::CancelAll), CancellationPolicy::parse)
+}
 
 /// The response of `drain_sibling_cancel_group`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -425,12 +477,16 @@ pub struct DrainSiblingCancelGroupAnswer {
     pub outcome: DrainOutcome,
 }
 
+only_field!(DrainSiblingCancelGroupAnswer.outcome: DrainOutcome);
+
 /// The response of `reconcile_sibling_cancel_group`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReconcileSiblingCancelGroupAnswer {
     /// The effect of the call.
     pub outcome: ReconcileOutcome,
 }
+
+only_field!(ReconcileSiblingCancelGroupAnswer.outcome: ReconcileOutcome);
 
 /// The request of `set_flow_tag`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -439,6 +495,22 @@ pub struct SetFlowTagRequest {
     pub flow_id: Option<String>,
     /// The value of the tag.
     pub value: String,
+}
+
+impl Request<SetFlowTag> for SetFlowTagRequest {
+    fn write(args: SetFlowTag, path: &mut Vec<String>) -> EngineResult<Self> {
+        validate_tag_key(&args.key)?;
+        path.extend([args.flow_id.to_string(), args.key]);
+        Ok(Self { flow_id: None, value: args.value })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<SetFlowTag> {
+        Ok(SetFlowTag {
+            flow_id: route.flow_id(self.flow_id.as_deref())?,
+            key: route.parameter("key")?,
+            value: self.value,
+        })
+    }
 }
 
 tagged!(SetFlowTagAnswer: TagSet(FlowTagSet));

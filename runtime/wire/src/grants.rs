@@ -1,18 +1,24 @@
 //! Requests and answers of the grant cycle.
 
+use crate::fields;
 use crate::lease::LeaseView;
+use crate::request::{Request, Route};
 use crate::values::{Named, tagged};
 use leasehold_contract::{
     ClaimExecution, ClaimForWorker, ClaimGrant, ClaimResumedExecution, EngineError, EngineResult, GrantIssued,
-    IssueClaimGrant, IssueGrantAndClaim, IssueReclaimGrant, ReclaimClaim, ReclaimExecution, ReclaimGrantOutcome,
-    ResumeToken,
+    IssueClaimGrant, IssueGrantAndClaim, IssueReclaimGrant, ReclaimClaim, ReclaimExecution, ResumeToken,
 };
-use leasehold_core::ids::{AttemptIndex, ExecutionId};
+use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::PartitionKey;
 use leasehold_core::time::TimestampMs;
 use leasehold_input::Instant;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+/// Checks the lifetime of a grant, in milliseconds.
+pub fn grant_ttl(given_ms: u64) -> EngineResult<u64> {
+    fields::within("grant_ttl_ms", given_ms, 1, 60_000)
+}
 
 /// The query of `scan_eligible_executions`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -54,9 +60,10 @@ pub struct IssueClaimGrantRequest {
     pub grant_ttl_ms: u64,
 }
 
-impl From<IssueClaimGrant> for IssueClaimGrantRequest {
-    fn from(args: IssueClaimGrant) -> Self {
-        Self {
+impl Request<IssueClaimGrant> for IssueClaimGrantRequest {
+    fn write(args: IssueClaimGrant, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
             lane_id: args.lane_id.to_string(),
             worker_id: args.worker_id.to_string(),
             worker_instance_id: args.worker_instance_id.to_string(),
@@ -66,7 +73,21 @@ impl From<IssueClaimGrant> for IssueClaimGrantRequest {
             admission_summary: args.admission_summary,
             grant_ttl_ms: args.grant_ttl_ms,
             execution_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<IssueClaimGrant> {
+        Ok(IssueClaimGrant {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            lane_id: fields::parse("lane_id", &self.lane_id)?,
+            worker_id: fields::worker("worker_id", &self.worker_id)?,
+            worker_instance_id: fields::worker("worker_instance_id", &self.worker_instance_id)?,
+            capabilities: fields::offered(&self.worker_capabilities)?,
+            capability_hash: self.capability_hash,
+            route_snapshot_json: self.route_snapshot_json,
+            admission_summary: self.admission_summary,
+            grant_ttl_ms: grant_ttl(self.grant_ttl_ms)?,
+        })
     }
 }
 
@@ -99,9 +120,10 @@ pub struct ClaimExecutionRequest {
     pub execution_deadline_at: Option<Instant>,
 }
 
-impl From<ClaimExecution> for ClaimExecutionRequest {
-    fn from(args: ClaimExecution) -> Self {
-        Self {
+impl Request<ClaimExecution> for ClaimExecutionRequest {
+    fn write(args: ClaimExecution, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
             worker_id: args.worker_id.to_string(),
             worker_instance_id: args.worker_instance_id.to_string(),
             lane_id: args.lane_id.to_string(),
@@ -113,7 +135,23 @@ impl From<ClaimExecution> for ClaimExecutionRequest {
             attempt_timeout_ms: args.attempt_timeout_ms,
             execution_deadline_at: args.execution_deadline_at.map(Instant),
             execution_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ClaimExecution> {
+        Ok(ClaimExecution {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            worker_id: fields::worker("worker_id", &self.worker_id)?,
+            worker_instance_id: fields::worker("worker_instance_id", &self.worker_instance_id)?,
+            lane_id: fields::parse("lane_id", &self.lane_id)?,
+            lease_id: route.id_or_new("lease_id", self.lease_id.as_deref())?,
+            lease_ttl_ms: self.lease_ttl_ms,
+            attempt_id: route.id_or_new("attempt_id", self.attempt_id.as_deref())?,
+            expected_attempt_index: self.expected_attempt_index,
+            attempt_policy_json: self.attempt_policy_json,
+            attempt_timeout_ms: self.attempt_timeout_ms,
+            execution_deadline_at: self.execution_deadline_at.map(Into::into),
+        })
     }
 }
 
@@ -138,9 +176,10 @@ pub struct ClaimResumedExecutionRequest {
     pub remaining_attempt_timeout_ms: Option<u64>,
 }
 
-impl From<ClaimResumedExecution> for ClaimResumedExecutionRequest {
-    fn from(args: ClaimResumedExecution) -> Self {
-        Self {
+impl Request<ClaimResumedExecution> for ClaimResumedExecutionRequest {
+    fn write(args: ClaimResumedExecution, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
             worker_id: args.worker_id.to_string(),
             worker_instance_id: args.worker_instance_id.to_string(),
             lane_id: args.lane_id.to_string(),
@@ -149,7 +188,20 @@ impl From<ClaimResumedExecution> for ClaimResumedExecutionRequest {
             current_attempt_index: args.current_attempt_index,
             remaining_attempt_timeout_ms: args.remaining_attempt_timeout_ms,
             execution_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ClaimResumedExecution> {
+        Ok(ClaimResumedExecution {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            worker_id: fields::worker("worker_id", &self.worker_id)?,
+            worker_instance_id: fields::worker("worker_instance_id", &self.worker_instance_id)?,
+            lane_id: fields::parse("lane_id", &self.lane_id)?,
+            lease_id: route.id_or_new("lease_id", self.lease_id.as_deref())?,
+            lease_ttl_ms: self.lease_ttl_ms,
+            current_attempt_index: self.current_attempt_index,
+            remaining_attempt_timeout_ms: self.remaining_attempt_timeout_ms,
+        })
     }
 }
 
@@ -168,15 +220,26 @@ pub struct IssueGrantAndClaimRequest {
     pub lease_duration_ms: u64,
 }
 
-impl From<IssueGrantAndClaim> for IssueGrantAndClaimRequest {
-    fn from(args: IssueGrantAndClaim) -> Self {
-        Self {
+impl Request<IssueGrantAndClaim> for IssueGrantAndClaimRequest {
+    fn write(args: IssueGrantAndClaim, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
             lane_id: args.lane_id.to_string(),
             lease_id: Some(args.lease_id.to_string()),
             attempt_id: Some(args.attempt_id.to_string()),
             lease_duration_ms: args.lease_duration_ms,
             execution_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<IssueGrantAndClaim> {
+        Ok(IssueGrantAndClaim {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            lane_id: fields::parse("lane_id", &self.lane_id)?,
+            lease_id: route.id_or_new("lease_id", self.lease_id.as_deref())?,
+            attempt_id: route.id_or_new("attempt_id", self.attempt_id.as_deref())?,
+            lease_duration_ms: self.lease_duration_ms,
+        })
     }
 }
 
@@ -304,9 +367,10 @@ pub struct IssueReclaimGrantRequest {
     pub grant_ttl_ms: u64,
 }
 
-impl From<IssueReclaimGrant> for IssueReclaimGrantRequest {
-    fn from(args: IssueReclaimGrant) -> Self {
-        Self {
+impl Request<IssueReclaimGrant> for IssueReclaimGrantRequest {
+    fn write(args: IssueReclaimGrant, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
             worker_id: args.worker_id.to_string(),
             worker_instance_id: args.worker_instance_id.to_string(),
             worker_capabilities: args.capabilities.iter().map(str::to_owned).collect(),
@@ -315,12 +379,23 @@ impl From<IssueReclaimGrant> for IssueReclaimGrantRequest {
             admission_summary: args.admission_summary,
             grant_ttl_ms: args.grant_ttl_ms,
             ..Self::default()
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<IssueReclaimGrant> {
+        fields::parse_optional::<LaneId>("lane_id", self.lane_id.as_deref())?;
+        Ok(IssueReclaimGrant {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            worker_id: fields::worker("worker_id", &self.worker_id)?,
+            worker_instance_id: fields::worker("worker_instance_id", &self.worker_instance_id)?,
+            capabilities: fields::offered(&self.worker_capabilities)?,
+            capability_hash: self.capability_hash,
+            route_snapshot_json: self.route_snapshot_json,
+            admission_summary: self.admission_summary,
+            grant_ttl_ms: grant_ttl(self.grant_ttl_ms)?,
+        })
     }
 }
-
-/// The answer of `issue_reclaim_grant`.
-pub type IssueReclaimGrantAnswer = ReclaimGrantOutcome;
 
 /// The request of `reclaim_execution`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -345,9 +420,10 @@ pub struct ReclaimExecutionRequest {
     pub max_reclaim_count: Option<u32>,
 }
 
-impl From<ReclaimExecution> for ReclaimExecutionRequest {
-    fn from(args: ReclaimExecution) -> Self {
-        Self {
+impl Request<ReclaimExecution> for ReclaimExecutionRequest {
+    fn write(args: ReclaimExecution, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
             worker_id: args.worker_id.to_string(),
             worker_instance_id: args.worker_instance_id.to_string(),
             lease_id: Some(args.lease_id.to_string()),
@@ -356,7 +432,20 @@ impl From<ReclaimExecution> for ReclaimExecutionRequest {
             attempt_policy_json: args.attempt_policy_json,
             max_reclaim_count: args.max_reclaim_count,
             ..Self::default()
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ReclaimExecution> {
+        Ok(ReclaimExecution {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            worker_id: fields::worker("worker_id", &self.worker_id)?,
+            worker_instance_id: fields::worker("worker_instance_id", &self.worker_instance_id)?,
+            lease_id: route.id_or_new("lease_id", self.lease_id.as_deref())?,
+            lease_ttl_ms: self.lease_ttl_ms,
+            attempt_id: route.id_or_new("attempt_id", self.attempt_id.as_deref())?,
+            attempt_policy_json: self.attempt_policy_json,
+            max_reclaim_count: self.max_reclaim_count,
+        })
     }
 }
 
@@ -381,6 +470,19 @@ pub enum ReclaimExecutionAnswer {
     },
     /// No live grant names this worker.
     GrantNotFound,
+}
+
+impl From<ReclaimClaim> for ReclaimExecutionAnswer {
+    fn from(outcome: ReclaimClaim) -> Self {
+        match outcome {
+            ReclaimClaim::Claimed(claimed) => Self::Claimed(Box::new((*claimed).into())),
+            ReclaimClaim::NotReclaimable { execution_id, detail } => Self::NotReclaimable { execution_id, detail },
+            ReclaimClaim::ReclaimCapExceeded { execution_id, reclaim_count } => {
+                Self::ReclaimCapExceeded { execution_id, reclaim_count }
+            }
+            ReclaimClaim::GrantNotFound => Self::GrantNotFound,
+        }
+    }
 }
 
 impl TryFrom<ReclaimExecutionAnswer> for ReclaimClaim {

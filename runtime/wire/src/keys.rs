@@ -1,8 +1,11 @@
 //! Requests and answers about the keys that sign waitpoint tokens.
 
 use crate::error::ItemError;
-use leasehold_contract::{PartitionRotation, RotateHmacSecret, SecretHex, SeedHmacSecret};
-use leasehold_core::token::{Kids, Rotated, Seeded};
+use crate::request::{Request, Route};
+use crate::values::partition_number;
+use leasehold_contract::{EngineResult, PartitionRotation, RotateHmacSecret, SecretHex, SeedHmacSecret};
+use leasehold_core::partition::Partition;
+use leasehold_core::token::Rotated;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
@@ -31,9 +34,6 @@ impl From<SeedHmacSecret> for SeedWaitpointHmacSecretRequest {
         Self { kid: args.kid, secret_hex: args.secret_hex }
     }
 }
-
-/// The answer of `seed_waitpoint_hmac_secret`.
-pub type SeedWaitpointHmacSecretAnswer = Seeded;
 
 /// The request of `rotate_waitpoint_hmac_secret_all`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -115,5 +115,12 @@ pub struct ListWaitpointHmacKidsQuery {
     pub partition: u16,
 }
 
-/// The answer of `list_waitpoint_hmac_kids`.
-pub type ListWaitpointHmacKidsAnswer = Kids;
+impl Request<Partition> for ListWaitpointHmacKidsQuery {
+    fn write(partition: Partition, _: &mut Vec<String>) -> EngineResult<Self> {
+        Ok(Self { partition: partition_number(partition)? })
+    }
+
+    fn read(self, _: &Route) -> EngineResult<Partition> {
+        Ok(Partition::flow(self.partition))
+    }
+}

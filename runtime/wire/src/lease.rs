@@ -165,3 +165,17 @@ impl TryFrom<LeaseView> for ClaimedExecution {
 }
 
 tagged!(ClaimAnswer: Claimed(LeaseView));
+
+impl From<Claimed> for ClaimAnswer {
+    fn from(claimed: Claimed) -> Self {
+        Self::Claimed(claimed.into())
+    }
+}
+
+impl TryFrom<ClaimAnswer> for Claimed {
+    type Error = EngineError;
+
+    fn try_from(ClaimAnswer::Claimed(lease): ClaimAnswer) -> EngineResult<Self> {
+        lease.try_into()
+    }
+}

@@ -1,15 +1,19 @@
 //! Requests and answers that take, keep and end leases.
 
 use crate::base64::Base64;
+use crate::fields;
 use crate::lease::Fence;
 use crate::payload::JsonPayload;
+use crate::request::{Request, Route};
 use crate::values::{Named, read_cursor, tagged};
 use leasehold_contract::{
-    BlockExecution, BlockOutcome, CompleteExecution, Completed, Delayed, EngineError, EngineResult, ExpiredLeaseEntry,
-    ExpiredLeasesPage, FailExecution, FailOutcome, ListExpiredLeases, MarkExpiredOutcome, RenewLease, Renewed,
+    BlockExecution, CompleteExecution, Completed, Delayed, EngineError, EngineResult, ExpiredLeaseEntry,
+    ExpiredLeasesPage, FailExecution, ListExpiredLeases, MarkExpiredOutcome, MarkLeaseExpired, RenewLease, Renewed,
     RevokeLease, RevokeOutcome, UnblockExecution, Unblocked,
 };
+use leasehold_core::error::ValidationKind;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId, WorkerInstanceId};
+use leasehold_core::state::BlockingReason;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::wire::intern;
 use leasehold_input::Instant;
@@ -170,9 +174,6 @@ fn any_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Err
     deserializer.deserialize_option(Lossy)
 }
 
-/// The answer of `fail`.
-pub type FailAnswer = FailOutcome;
-
 /// The request of `delay`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DelayRequest {
@@ -203,14 +204,29 @@ pub struct RevokeLeaseRequest {
     pub reason: Option<String>,
 }
 
-impl From<RevokeLease> for RevokeLeaseRequest {
-    fn from(args: RevokeLease) -> Self {
-        Self {
+impl Request<RevokeLease> for RevokeLeaseRequest {
+    fn write(args: RevokeLease, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
             expected_lease_id: args.expected_lease_id.as_ref().map(ToString::to_string),
             worker_instance_id: args.worker_instance_id.as_ref().map(ToString::to_string).unwrap_or_default(),
             reason: Some(args.reason),
             execution_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<RevokeLease> {
+        let instance = Some(self.worker_instance_id.as_str()).filter(|instance| !instance.is_empty());
+        Ok(RevokeLease {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            expected_lease_id: fields::parse_optional("expected_lease_id", self.expected_lease_id.as_deref())?,
+            worker_instance_id: fields::parse_optional("worker_instance_id", instance)?,
+            reason: self.reason.unwrap_or_else(|| "operator_revoke".to_owned()),
+        })
+    }
+
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
     }
 }
 
@@ -231,6 +247,15 @@ pub enum RevokeLeaseAnswer {
     },
 }
 
+impl From<RevokeOutcome> for RevokeLeaseAnswer {
+    fn from(outcome: RevokeOutcome) -> Self {
+        match outcome {
+            RevokeOutcome::Revoked { lease_id, lease_epoch } => Self::Revoked { lease_id, lease_epoch },
+            RevokeOutcome::AlreadySatisfied { reason } => Self::AlreadySatisfied { reason: reason.to_owned() },
+        }
+    }
+}
+
 impl From<RevokeLeaseAnswer> for RevokeOutcome {
     fn from(answer: RevokeLeaseAnswer) -> Self {
         match answer {
@@ -247,6 +272,21 @@ pub struct MarkLeaseExpiredIfDueRequest {
     pub execution_id: Option<String>,
 }
 
+impl Request<MarkLeaseExpired> for MarkLeaseExpiredIfDueRequest {
+    fn write(args: MarkLeaseExpired, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self::default())
+    }
+
+    fn read(self, route: &Route) -> EngineResult<MarkLeaseExpired> {
+        Ok(MarkLeaseExpired { execution_id: route.execution_id(self.execution_id.as_deref())? })
+    }
+
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
+    }
+}
+
 /// The response of `mark_lease_expired_if_due`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum MarkLeaseExpiredIfDueAnswer {
@@ -257,6 +297,15 @@ pub enum MarkLeaseExpiredIfDueAnswer {
         /// A code such as `not_yet_expired`.
         reason: String,
     },
+}
+
+impl From<MarkExpiredOutcome> for MarkLeaseExpiredIfDueAnswer {
+    fn from(outcome: MarkExpiredOutcome) -> Self {
+        match outcome {
+            MarkExpiredOutcome::MarkedExpired => Self::MarkedExpired,
+            MarkExpiredOutcome::AlreadySatisfied { reason } => Self::AlreadySatisfied { reason: reason.to_owned() },
+        }
+    }
 }
 
 impl From<MarkLeaseExpiredIfDueAnswer> for MarkExpiredOutcome {
@@ -283,14 +332,23 @@ pub struct ListExpiredLeasesQuery {
     pub namespace: Option<String>,
 }
 
-impl From<ListExpiredLeases> for ListExpiredLeasesQuery {
-    fn from(args: ListExpiredLeases) -> Self {
-        Self {
+impl Request<ListExpiredLeases> for ListExpiredLeasesQuery {
+    fn write(args: ListExpiredLeases, _: &mut Vec<String>) -> EngineResult<Self> {
+        Ok(Self {
             as_of: args.as_of.map(Instant),
             cursor: args.after.map(lease_cursor),
             limit: args.limit,
             namespace: args.namespace.as_ref().map(ToString::to_string),
-        }
+        })
+    }
+
+    fn read(self, _: &Route) -> EngineResult<ListExpiredLeases> {
+        Ok(ListExpiredLeases {
+            as_of: self.as_of.map(Into::into),
+            after: self.cursor.as_deref().map(read_lease_cursor).transpose()?,
+            limit: self.limit,
+            namespace: fields::parse_optional("namespace", self.namespace.as_deref())?,
+        })
     }
 }
 
@@ -370,7 +428,7 @@ fn lease_cursor((at, id): (TimestampMs, ExecutionId)) -> String {
 }
 
 /// Reads a place in the list of expired leases.
-pub fn read_lease_cursor(text: &str) -> EngineResult<(TimestampMs, ExecutionId)> {
+fn read_lease_cursor(text: &str) -> EngineResult<(TimestampMs, ExecutionId)> {
     read_cursor(text, ':')
 }
 
@@ -391,9 +449,6 @@ impl From<BlockExecution> for BlockRequest {
     }
 }
 
-/// The answer of both ways to block.
-pub type BlockAnswer = BlockOutcome;
-
 /// The request of `unblock_execution`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct UnblockExecutionRequest {
@@ -403,10 +458,29 @@ pub struct UnblockExecutionRequest {
     pub expected_reason: Option<String>,
 }
 
-impl From<UnblockExecution> for UnblockExecutionRequest {
-    fn from(args: UnblockExecution) -> Self {
-        Self { expected_reason: args.expected_reason.as_ref().map(ToString::to_string), execution_id: None }
+impl Request<UnblockExecution> for UnblockExecutionRequest {
+    fn write(args: UnblockExecution, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self { expected_reason: args.expected_reason.as_ref().map(ToString::to_string), execution_id: None })
     }
+
+    fn read(self, route: &Route) -> EngineResult<UnblockExecution> {
+        Ok(UnblockExecution {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            expected_reason: self.expected_reason.as_deref().map(reason).transpose()?,
+        })
+    }
+
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
+    }
+}
+
+fn reason(text: &str) -> EngineResult<BlockingReason> {
+    BlockingReason::parse(text).ok_or_else(|| {
+        let shown: String = text.chars().take(64).collect();
+        EngineError::validation(ValidationKind::InvalidBlockingReason, shown)
+    })
 }
 
 tagged!(UnblockExecutionAnswer: Unblocked(Unblocked));

@@ -2,13 +2,13 @@
 //!
 //! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
 //!
-//! * A request holds ids and words as text. The server parses them, so that a refusal names its field.
+//! * A request holds ids and words as text. [`Request::read`] or the handler parses them, so that a refusal names its
+//!   field.
 //! * An answer is the contract's own type where their JSON is the same.
 //! * An existing answer may gain fields, but never loses or changes one. Most tag their outcome
 //!   externally (`{"Created": {…}}`); states are snake_case.
 //! * A new answer has instants as RFC 3339 named `…_at`, durations named `…_ms`, its outcome as
 //!   `{"outcome": …}` and lists as `{"items": […], "next": …}`.
-//! * A new field of a request is left out while unset, because an older server refuses unknown fields.
 
 mod access;
 mod actors;
@@ -20,6 +20,7 @@ mod error;
 #[doc(hidden)]
 pub mod exchange;
 mod executions;
+pub mod fields;
 mod flow_reads;
 mod flows;
 mod grants;
@@ -31,6 +32,7 @@ pub mod openapi;
 mod operator;
 mod payload;
 mod reads;
+mod request;
 mod signals;
 mod suspension;
 mod trace;
@@ -55,6 +57,7 @@ pub use self::maintenance::*;
 pub use self::operator::*;
 pub use self::payload::*;
 pub use self::reads::*;
+pub use self::request::*;
 pub use self::signals::*;
 pub use self::suspension::*;
 pub use self::values::*;

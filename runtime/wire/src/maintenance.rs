@@ -1,15 +1,13 @@
 //! Requests and answers about the engine as a whole.
 
-use leasehold_contract::{Capabilities, Identity, Prepared, Version};
+use crate::values::only_field;
+use leasehold_contract::{Capabilities, Identity, Version};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::wire::intern;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
-
-/// The answer of `prepare`.
-pub type PrepareAnswer = Prepared;
 
 /// The response of `ping`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -24,6 +22,8 @@ pub struct ServerTimeMsAnswer {
     /// The time on the store's clock.
     pub server_time_ms: TimestampMs,
 }
+
+only_field!(ServerTimeMsAnswer.server_time_ms: TimestampMs);
 
 /// The request of `shutdown_prepare`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]

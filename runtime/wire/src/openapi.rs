@@ -9,6 +9,7 @@ mod values;
 
 use crate::actors::AddressQuery;
 use crate::error::{Envelope, Fault};
+use crate::request::Request;
 use leasehold_operations::Operation;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
@@ -99,6 +100,16 @@ impl Endpoint {
     pub fn typed<A: ToSchema, O: ToSchema>(mut self) -> Self {
         *(if matches!(self.method, "GET" | "DELETE") { &mut self.query } else { &mut self.body }) =
             Some(Shape::of::<A>());
+        self.answering::<O>()
+    }
+
+    /// Like [`Self::typed`], for a request `R` that converts to the parameters `P`.
+    pub fn converted<R: Request<P> + ToSchema, P, O: ToSchema>(self) -> Self {
+        Self { is_body_required: R::when_empty().is_none(), ..self.typed::<R, O>() }
+    }
+
+    /// Sets the answer `O`.
+    pub fn answering<O: ToSchema>(mut self) -> Self {
         self.answers.push((200, Content::Json(Shape::of::<O>())));
         self
     }

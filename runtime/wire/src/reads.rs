@@ -1,12 +1,15 @@
 //! Queries and answers of the reads of executions, attempts and lanes.
 
 use crate::base64::Base64;
-use crate::values::Times;
+use crate::fields;
+use crate::payload::as_json;
+use crate::request::{Request, Route};
+use crate::values::{PageQuery, Times, only_field};
 use leasehold_contract::{
-    AttemptPage, EngineError, EngineResult, ExecutionContext, ExecutionPage, ExecutionSnapshot, ExecutionStatus,
-    LanePage,
+    EngineError, EngineResult, ExecutionContext, ExecutionPage, ExecutionSnapshot, ExecutionStatus,
 };
-use leasehold_core::ids::{AttemptIndex, ExecutionId, Namespace};
+use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, Namespace};
+use leasehold_core::time::Rfc3339;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -22,6 +25,23 @@ pub struct DescribeExecutionAnswer {
     pub id: String,
     /// The timestamps of this response in RFC 3339 format.
     pub times: Times,
+}
+
+impl From<ExecutionSnapshot> for DescribeExecutionAnswer {
+    fn from(snapshot: ExecutionSnapshot) -> Self {
+        let times = Times {
+            created_at: Some(Rfc3339(snapshot.created_at)),
+            last_mutation_at: Some(Rfc3339(snapshot.last_mutation_at)),
+            ..Times::default()
+        };
+        Self { id: snapshot.execution_id.plain(), snapshot, times }
+    }
+}
+
+impl From<DescribeExecutionAnswer> for ExecutionSnapshot {
+    fn from(answer: DescribeExecutionAnswer) -> Self {
+        answer.snapshot
+    }
 }
 
 /// The response of `read_execution_info`.
@@ -49,6 +69,17 @@ pub struct ReadExecutionContextAnswer {
     pub tags: BTreeMap<String, String>,
 }
 
+impl From<ExecutionContext> for ReadExecutionContextAnswer {
+    fn from(context: ExecutionContext) -> Self {
+        Self {
+            payload_json: as_json(&context.input_payload),
+            input_payload: context.input_payload.into(),
+            execution_kind: context.execution_kind,
+            tags: context.tags,
+        }
+    }
+}
+
 impl TryFrom<ReadExecutionContextAnswer> for ExecutionContext {
     type Error = EngineError;
 
@@ -68,6 +99,8 @@ pub struct GetExecutionNamespaceAnswer {
     pub namespace: Namespace,
 }
 
+only_field!(GetExecutionNamespaceAnswer.namespace: Namespace);
+
 /// The response of `read_current_attempt_index`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadCurrentAttemptIndexAnswer {
@@ -75,12 +108,16 @@ pub struct ReadCurrentAttemptIndexAnswer {
     pub current_attempt_index: AttemptIndex,
 }
 
+only_field!(ReadCurrentAttemptIndexAnswer.current_attempt_index: AttemptIndex);
+
 /// The response of `read_total_attempt_count`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadTotalAttemptCountAnswer {
     /// The number of attempts so far.
     pub total_attempt_count: u32,
 }
+
+only_field!(ReadTotalAttemptCountAnswer.total_attempt_count: u32);
 
 /// The response of `list_executions`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -113,8 +150,30 @@ pub struct ReadExecCoreFieldsQuery {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadExecCoreFieldsAnswer(pub BTreeMap<String, Option<String>>);
 
-/// The answer of `list_lanes`.
-pub type ListLanesAnswer = LanePage;
+/// The parameters of `list_lanes`.
+type Lanes = (Option<LaneId>, usize);
 
-/// The answer of `list_attempts`.
-pub type ListAttemptsAnswer = AttemptPage;
+impl Request<Lanes> for PageQuery {
+    fn write((cursor, limit): Lanes, _: &mut Vec<String>) -> EngineResult<Self> {
+        Ok(Self { cursor: cursor.map(|lane| lane.to_string()), limit: Some(limit) })
+    }
+
+    fn read(self, _: &Route) -> EngineResult<Lanes> {
+        Ok((fields::parse_optional("cursor", self.cursor.as_deref())?, self.limit.unwrap_or(fields::PAGE_DEFAULT)))
+    }
+}
+
+/// The parameters of `list_attempts`.
+type Attempts = (ExecutionId, Option<AttemptIndex>, usize);
+
+impl Request<Attempts> for PageQuery {
+    fn write((execution_id, cursor, limit): Attempts, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(execution_id.to_string());
+        Ok(Self { cursor: cursor.map(|index| index.to_string()), limit: Some(limit) })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<Attempts> {
+        let cursor = fields::parse_optional("cursor", self.cursor.as_deref())?.map(AttemptIndex);
+        Ok((route.execution_id(None)?, cursor, self.limit.unwrap_or(fields::PAGE_DEFAULT)))
+    }
+}

@@ -4,9 +4,7 @@ use crate::base64::Base64;
 use crate::payload::{JsonPayload, as_json};
 use crate::values::unreadable;
 use bytes::Bytes;
-use leasehold_contract::{
-    DeliverApproval, DeliverSignal, EngineError, EngineResult, KeyedSignal, ResumeSignal, SignalOutcome,
-};
+use leasehold_contract::{DeliverApproval, DeliverSignal, EngineError, EngineResult, KeyedSignal, ResumeSignal};
 use leasehold_core::ids::SignalId;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::WaitpointToken;
@@ -91,9 +89,6 @@ impl TryFrom<DeliverSignal> for DeliverSignalRequest {
         })
     }
 }
-
-/// The answer of `deliver_signal`.
-pub type DeliverSignalAnswer = SignalOutcome;
 
 fn base64_text(bytes: Bytes) -> EngineResult<Box<RawValue>> {
     serde_json::value::to_raw_value(&Base64::from(bytes))

@@ -2,18 +2,19 @@
 
 use crate::base64::Base64;
 use crate::condition::Condition;
+use crate::fields;
 use crate::lease::{Fence, issued};
+use crate::request::{Request, Route};
 use crate::signals::SignalView;
 use crate::values::{Named, read_cursor, tagged, unreadable};
 use leasehold_contract::{
-    CloseWaitpoint, CloseWaitpointOutcome, ClosedView, EngineError, EngineResult, ExpireSuspensionOutcome, GiveUp,
-    ListPendingWaitpoints, PendingWaitpoint, ResumeExecution, Resumed, SuspendArgs, SuspendOutcome, SuspensionView,
-    WaitpointTokenRead,
+    CloseWaitpoint, ClosedView, EngineError, EngineResult, ExpireSuspensionOutcome, GiveUp, ListPendingWaitpoints,
+    PendingWaitpoint, PendingWaitpointPage, ResumeExecution, Resumed, SuspendArgs, SuspendOutcome, SuspensionView,
 };
 use leasehold_core::handle::HandleKind;
-use leasehold_core::ids::{AttemptIndex, ExecutionId, SuspensionId, WaitpointId};
+use leasehold_core::ids::{AttemptIndex, SuspensionId, WaitpointId};
 use leasehold_core::record::{
-    Requester, ResumePolicy, SuspendDetails, SuspensionReason, SuspensionTimeout, TimeoutBehavior,
+    Requester, ResumePolicy, ResumeTrigger, SuspendDetails, SuspensionReason, SuspensionTimeout, TimeoutBehavior,
 };
 use leasehold_core::suspension::WaitpointBinding;
 use leasehold_core::suspension::note::{Note, Notification};
@@ -133,7 +134,7 @@ pub struct SuspendRequest {
     ///
     /// If a worker stops between the calls, the next worker may get a `suspension` without a `closed` field. Repeat
     /// both calls with that `suspension_id`: tokens and signals stay valid. If the attempt fails instead, the server
-    /// closes the suspension, unless `is_step` is set. This field needs store format 7.
+    /// closes the suspension, unless `is_step` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub notification: Option<Notification>,
     /// Makes a repeat safe.
@@ -298,10 +299,37 @@ pub struct ResumeExecutionRequest {
     pub resume_delay_ms: u64,
 }
 
-impl From<ResumeExecution> for ResumeExecutionRequest {
-    fn from(args: ResumeExecution) -> Self {
-        Self { trigger_type: Some(args.trigger.to_string()), resume_delay_ms: args.resume_delay_ms, execution_id: None }
+impl Request<ResumeExecution> for ResumeExecutionRequest {
+    fn write(args: ResumeExecution, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
+            trigger_type: Some(args.trigger.to_string()),
+            resume_delay_ms: args.resume_delay_ms,
+            execution_id: None,
+        })
     }
+
+    fn read(self, route: &Route) -> EngineResult<ResumeExecution> {
+        Ok(ResumeExecution {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            trigger: self.trigger_type.as_deref().map_or(Ok(ResumeTrigger::Signal), trigger)?,
+            resume_delay_ms: self.resume_delay_ms,
+        })
+    }
+
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
+    }
+}
+
+fn trigger(text: &str) -> EngineResult<ResumeTrigger> {
+    let unknown = || {
+        EngineError::invalid_input(format!(
+            "trigger_type: {} is not a known trigger; use signal, operator or auto_resume",
+            text.escape_debug()
+        ))
+    };
+    ResumeTrigger::parse(text).ok_or_else(unknown)
 }
 
 tagged!(ResumeExecutionAnswer: Resumed(Resumed));
@@ -313,21 +341,6 @@ pub struct TokenAnswer {
     pub token: WaitpointToken,
 }
 
-/// The response of `read_waitpoint_token`.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct ReadWaitpointTokenAnswer {
-    /// The execution.
-    pub execution_id: ExecutionId,
-    /// The secret that permits signals to the waitpoint.
-    pub token: WaitpointToken,
-}
-
-impl From<ReadWaitpointTokenAnswer> for WaitpointTokenRead {
-    fn from(read: ReadWaitpointTokenAnswer) -> Self {
-        Self { execution_id: read.execution_id, token: read.token }
-    }
-}
-
 /// The query of `list_pending_waitpoints`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ListPendingWaitpointsQuery {
@@ -337,9 +350,18 @@ pub struct ListPendingWaitpointsQuery {
     pub limit: Option<usize>,
 }
 
-impl From<ListPendingWaitpoints> for ListPendingWaitpointsQuery {
-    fn from(args: ListPendingWaitpoints) -> Self {
-        Self { after: args.after.as_ref().map(ToString::to_string), limit: args.limit }
+impl Request<ListPendingWaitpoints> for ListPendingWaitpointsQuery {
+    fn write(args: ListPendingWaitpoints, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self { after: args.after.as_ref().map(ToString::to_string), limit: args.limit })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<ListPendingWaitpoints> {
+        Ok(ListPendingWaitpoints {
+            execution_id: route.execution_id(None)?,
+            after: fields::parse_optional("after", self.after.as_deref())?,
+            limit: self.limit,
+        })
     }
 }
 
@@ -351,6 +373,18 @@ pub struct ListPendingWaitpointsAnswer {
     /// The cursor of the next page; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<WaitpointId>,
+}
+
+impl From<PendingWaitpointPage> for ListPendingWaitpointsAnswer {
+    fn from(page: PendingWaitpointPage) -> Self {
+        Self { waitpoints: page.entries, next_cursor: page.next_cursor }
+    }
+}
+
+impl From<ListPendingWaitpointsAnswer> for PendingWaitpointPage {
+    fn from(page: ListPendingWaitpointsAnswer) -> Self {
+        Self { entries: page.waitpoints, next_cursor: page.next_cursor }
+    }
 }
 
 /// A suspended execution.
@@ -426,26 +460,46 @@ pub struct CloseWaitpointRequest {
     pub because: Because,
 }
 
-impl From<CloseWaitpoint> for CloseWaitpointRequest {
-    fn from(args: CloseWaitpoint) -> Self {
-        Self {
+impl Request<CloseWaitpoint> for CloseWaitpointRequest {
+    fn write(args: CloseWaitpoint, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        path.push(args.waitpoint_id.to_string());
+        Ok(Self {
             because: match args.because {
                 GiveUp::Abandonment => Because::Abandonment,
                 GiveUp::Expiry => Because::Expiry,
             },
             execution_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<CloseWaitpoint> {
+        Ok(CloseWaitpoint {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            waitpoint_id: route.parameter("waitpoint_id")?,
+            because: match self.because {
+                Because::Abandonment => GiveUp::Abandonment,
+                Because::Expiry => GiveUp::Expiry,
+            },
+        })
+    }
+
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
     }
 }
-
-/// The answer of `close_waitpoint`.
-pub type CloseWaitpointAnswer = CloseWaitpointOutcome;
 
 /// The response of `expire_suspension`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ExpireSuspensionAnswer {
     /// The timeout behavior that acted, or the reason why none did.
     pub outcome: String,
+}
+
+impl From<ExpireSuspensionOutcome> for ExpireSuspensionAnswer {
+    fn from(outcome: ExpireSuspensionOutcome) -> Self {
+        Self { outcome: outcome.as_str().to_owned() }
+    }
 }
 
 impl TryFrom<ExpireSuspensionAnswer> for ExpireSuspensionOutcome {

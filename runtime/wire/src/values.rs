@@ -3,6 +3,7 @@
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -82,6 +83,14 @@ pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Returns the number by which routes name a partition of executions.
+pub fn partition_number(partition: Partition) -> EngineResult<u16> {
+    if matches!(partition.family, PartitionFamily::Flow | PartitionFamily::Execution) {
+        return Ok(partition.index);
+    }
+    Err(EngineError::invalid_input(format!("partition {partition} does not store executions")))
+}
+
 /// Refuses an answer that breaks the protocol.
 pub fn unreadable(cause: impl std::fmt::Display) -> EngineError {
     let message = format!("the server's response cannot be read: {cause}");
@@ -113,7 +122,24 @@ macro_rules! tagged {
     };
 }
 
-pub(crate) use tagged;
+/// Converts between an answer and the outcome that is its only field.
+macro_rules! only_field {
+    ($answer:ident.$field:ident: $outcome:ty) => {
+        impl From<$outcome> for $answer {
+            fn from($field: $outcome) -> Self {
+                Self { $field }
+            }
+        }
+
+        impl From<$answer> for $outcome {
+            fn from(answer: $answer) -> Self {
+                answer.$field
+            }
+        }
+    };
+}
+
+pub(crate) use {only_field, tagged};
 
 /// Reads a cursor that consists of a time and an execution.
 pub(crate) fn read_cursor(text: &str, separator: char) -> EngineResult<(TimestampMs, ExecutionId)> {

@@ -1,7 +1,6 @@
 //! Requests and answers that hand out tasks and wait for their end.
 
 use crate::base64::Base64;
-use crate::grants::ClaimForWorkerAnswer;
 use crate::lease::LeaseView;
 use crate::payload::as_json;
 use crate::suspension::SuspensionAnswer;
@@ -134,7 +133,7 @@ impl TaskView {
         }
     }
 
-    /// Makes `suspension` null in JSON, where `None` leaves it out. The released field has no third state.
+    /// Makes `suspension` null in JSON, where `None` leaves it out.
     #[doc(hidden)]
     pub fn deny_suspension(&mut self) {
         self.suspension = Some(Box::new(SuspensionAnswer {
@@ -177,13 +176,6 @@ impl TryFrom<TaskView> for Task {
     }
 }
 
-/// The response of `poll_tasks`.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct PollTasksAnswer {
-    /// The claimed work; empty if none came in time.
-    pub tasks: Vec<TaskView>,
-}
-
 /// The request of `poll_tasks` if it has `credits`, or of `claim_for_worker` if it has `grant_ttl_ms`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ClaimOrPollRequest {
@@ -209,16 +201,6 @@ pub struct ClaimOrPollRequest {
     pub lane_id: Option<String>,
     /// The lifetime of the grant, 1 to 60,000.
     pub grant_ttl_ms: Option<u64>,
-}
-
-/// The response of the operation that the request selects.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[serde(untagged)]
-pub enum ClaimOrPollAnswer {
-    /// The response to a request with `credits`.
-    Tasks(PollTasksAnswer),
-    /// The response to a request with `grant_ttl_ms`.
-    Grant(ClaimForWorkerAnswer),
 }
 
 /// The longest wait of one `wait_terminal` request.

@@ -2,22 +2,9 @@
 
 use crate::held::Held;
 use crate::shapes::Declared;
-use bytes::Bytes;
-#[cfg_attr(not(test), expect(clippy::wildcard_imports, reason = "a derived operation needs no line here"))]
-use leasehold_contract::*;
-use leasehold_core::backoff::FailureClass;
-use leasehold_core::capability::CapabilitySet;
+use leasehold_contract::table_prelude::*;
 use leasehold_core::command::{Command, Operation};
-use leasehold_core::flow::Resolution;
 use leasehold_core::handle::BackendTag;
-use leasehold_core::ids::{AttemptIndex, EdgeId, ExecutionId, FlowId, LaneId, Namespace, WaitpointId};
-use leasehold_core::partition::Partition;
-use leasehold_core::state::PublicState;
-use leasehold_core::time::TimestampMs;
-use leasehold_core::token::{Kids, Seeded};
-use leasehold_core::wait_lists::SuspendedCursor;
-use std::collections::BTreeMap;
-use std::time::Duration;
 
 macro_rules! command_of {
     (call finish_messages) => {
@@ -101,51 +88,21 @@ macro_rules! calls {
     };
 }
 
-macro_rules! with_derived {
-    ($($(#[$about:meta])* $concern:ident: $trait:ident {
-        $($(#[$doc:meta])* $kind:ident $name:ident $args:tt -> $outcome:ident: $method:ident $path:literal $more:tt;)*
-    })*) => {
-        calls! { [
-            $($($kind $name $args -> $outcome;)*)*
-            command create_execution(CreateExecution) -> CreateOutcome;
-            command cancel_execution(CancelExecution) -> Cancelled;
-            command replay_execution(ReplayExecution) -> ReplayAnswer;
-            command change_priority(ChangePriority) -> Changed;
-            command expire_execution(ExpireExecution) -> ExpireOutcome;
-            command promote_delayed(PromoteDelayed) -> PromoteOutcome;
-            command set_execution_tag(SetExecutionTag) -> TagSet;
-            command issue_claim_grant(IssueClaimGrant) -> GrantIssued;
-            command claim_execution(ClaimExecution) -> Claimed;
-            other claim_for_worker(ClaimForWorker) -> Option<ClaimGrant>;
-            command issue_grant_and_claim(IssueGrantAndClaim) -> Claimed;
-            command claim_resumed_execution(ClaimResumedExecution) -> Claimed;
-            command renew_lease(RenewLease) -> Renewed;
-            command complete_execution(CompleteExecution) -> Completed;
-            command fail_execution(FailExecution) -> FailOutcome;
-            command revoke_lease(RevokeLease) -> RevokeOutcome;
-            command mark_lease_expired_if_due(MarkLeaseExpired) -> MarkExpiredOutcome;
-            command issue_reclaim_grant(IssueReclaimGrant) -> ReclaimGrantOutcome;
-            command reclaim_execution(ReclaimExecution) -> ReclaimClaim;
-            other list_expired_leases(ListExpiredLeases) -> ExpiredLeasesPage;
-            command block_execution_for_admission(BlockExecution) -> BlockOutcome;
-            command unblock_execution(UnblockExecution) -> Unblocked;
-            command deliver_signal(DeliverSignal) -> SignalOutcome;
-            command deliver_approval_signal(DeliverApprovalSignal) -> SignalOutcome;
-            command resume_execution(ResumeExecution) -> Resumed;
-            other list_pending_waitpoints(ListPendingWaitpoints) -> PendingWaitpointPage;
-            command close_waitpoint(CloseWaitpoint) -> CloseWaitpointOutcome;
-            other seed_waitpoint_hmac_secret(SeedHmacSecret) -> Seeded;
-            other rotate_waitpoint_hmac_secret_all(RotateHmacSecret) -> Vec<PartitionRotation>;
-            other stage_dependency_edge(StageDependencyEdge) -> Staged;
-            other apply_dependency_to_child(ApplyDependencyToChild) -> ApplyOutcome;
-            other set_edge_group_policy(SetEdgeGroupPolicy) -> SetPolicyOutcome;
-            other resolve_dependency(ResolveDependency) -> Resolution;
-            other cancel_flow_header(CancelFlowHeader) -> CancelHeaderOutcome;
-            other set_flow_tag(SetFlowTag) -> FlowTagSet;
-            command reschedule_execution(RescheduleExecution) -> Rescheduled;
-            other replay_flow(ReplayFlow) -> Vec<ReplayedMember>;
-            other poll_tasks(PollTasks) -> Vec<Task>;
-        ] [
+/// Keeps the rows of the table that take one struct, `args`, and passes them to `calls!` with the other operations.
+macro_rules! select {
+    ($kept:tt {$kind:ident $name:ident $parameters:tt -> $outcome:ty, like} $($rows:tt)*) => {
+        select!($kept $($rows)*);
+    };
+    // The programs also run this call as a command of the core, so they draw that command.
+    ([$($kept:tt)*] {call deliver_approval_signal $($row:tt)*} $($rows:tt)*) => {
+        select!([$($kept)* command deliver_approval_signal(DeliverApprovalSignal) -> SignalOutcome;] $($rows)*);
+    };
+    ([$($kept:tt)*] {$kind:ident $name:ident(args: $args:ident) -> $outcome:ty, $($form:ident)?} $($rows:tt)*) => {
+        select!([$($kept)* $kind $name($args) -> $outcome;] $($rows)*);
+    };
+    ($kept:tt $other:tt $($rows:tt)*) => { select!($kept $($rows)*); };
+    ($kept:tt) => {
+        calls! { $kept [
             CreateExecutions(args: Vec<CreateExecution>) -> Vec<EngineResult<CreateOutcome>> = create_executions(args);
             Cancel(held: Held, reason: String) -> Cancelled = cancel(&held.handle, reason);
             Progress(held: Held, percent: Option<u8>, message: Option<String>) -> ProgressUpdated
@@ -229,7 +186,16 @@ macro_rules! with_derived {
     };
 }
 
-leasehold_operations::derived_operations!(with_derived);
+macro_rules! rows {
+    ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
+        $(#[$doc:meta])+ $kind:ident $name:ident $parameters:tt -> $outcome:ty:
+            $method:ident $path:literal $($form:ident $(($($json:tt)*))?)? [$($attribute:tt)*];
+    )*} $(getters $getters:tt)?)*) => {
+        select!([] $($({$kind $name $parameters -> $outcome, $($form)?})*)*);
+    };
+}
+
+leasehold_operations::operations!(rows);
 
 impl Call {
     /// Returns the handle that the call presents.

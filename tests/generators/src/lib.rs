@@ -3,7 +3,10 @@
 //! A [`Chooser`] draws the next [`Call`]s from a [`Model`] of earlier results. The runner carries them out and
 //! updates the model. A [`Profile`] sets the mix. The same seed and the same results give the same program.
 //!
-//! A derived operation needs one entry in `choose/derived.rs`, and nothing in the runners.
+//! A new operation needs one entry in `choose/derived.rs`, and nothing in the runners.
+
+// `select!` takes one step for each row of the table of operations.
+#![recursion_limit = "512"]
 
 pub mod arguments;
 mod call;

@@ -1,8 +1,6 @@
 //! Implements `delete_actors` and `forget_reminder`, which change many actors of one name.
 //!
 //! Each actor is changed by its own command, so one rejection does not affect the others.
-//!
-//! A *reminder* is a message that an actor schedules for itself.
 
 use super::order::submit_all;
 use super::pages::{self, Cursor};

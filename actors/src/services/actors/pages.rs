@@ -1,8 +1,8 @@
 //! Pages through the mailboxes of all partitions.
 //!
-//! The mailboxes with one namespace and name form a *group*. Within a partition, a group's records are adjacent and
-//! sorted by key. When a scan meets an unwanted mailbox, it skips to the wanted prefix or to the end of that group. So
-//! a filtered list stays fast beside a million other mailboxes, and a cursor never reveals the key of an unwanted one.
+//! Within a partition, the records of the mailboxes with one namespace and name are adjacent and sorted by key. When a
+//! scan meets an unwanted mailbox, it skips to the wanted prefix or past that name. So a filtered list stays fast
+//! beside a million other mailboxes, and a cursor never reveals the key of an unwanted one.
 
 use crate::engine::EngineHandle;
 use crate::services::limits::pages::page_limit;

@@ -1,6 +1,4 @@
 //! Reads an actor's state from its partition's owner, which usually has it cached, and the timers of its reminders.
-//!
-//! A *reminder* is a message that an actor schedules for itself.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{ActorSnapshot, ActorTask, EngineResult, MailboxAddress, ReminderView};

@@ -4,7 +4,7 @@
 //! only reports that the state may have changed, and the reader then reads it. Reads never overlap, so watchers see
 //! versions in order, even if the partition moves.
 //!
-//! A new watcher *joins* the relay, which triggers another read. Each read is labelled with the number of joins before
+//! A new watcher joins the relay, which triggers another read. Each read is labelled with the number of joins before
 //! it, so a watcher never starts with a state that was read before it arrived.
 
 use super::records::state_of;

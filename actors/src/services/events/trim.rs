@@ -1,6 +1,6 @@
 //! Trims the old end of the event logs, by age and by their total length.
 //!
-//! One call of `trim_log` is a *turn*, which removes a bounded number of entries. A log's length follows from its ids,
+//! One call of `trim_log` is a turn, which removes a bounded number of entries. A log's length follows from its ids,
 //! because the entries of an epoch are numbered without gaps. The length and the time of the oldest entry stay in
 //! memory as an `Extent`, so a turn with nothing to remove does not call the store.
 //!

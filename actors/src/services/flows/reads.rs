@@ -1,7 +1,6 @@
 //! Reads flows directly from the store.
 //!
-//! A flow's *header* is the `Flow` record. Its summary, its members and its dependencies (*edges*) are separate records
-//! in the same partition.
+//! A flow's `Flow` record, its summary, its members and its dependencies are separate records in the same partition.
 
 use super::views::{flow_snapshot, group};
 use crate::engine::records::{required, typed, unless_removed};

@@ -1,8 +1,8 @@
-//! Asks an execution's budgets and quota for *admission*, for the grants and claims that name one execution.
+//! Asks an execution's budgets and quota for admission, for the grants and claims that name one execution.
 //!
 //! The command is first sent without admission, which is enough for an execution without limits. Otherwise the
 //! partition responds with `NEEDS_ADMISSION`. This module then asks the limits, and sends the command again with the
-//! quota's *ticket*, the proof that a slot is stored for it.
+//! quota's ticket, the proof that a slot is stored for it.
 
 use crate::engine::EngineHandle;
 use crate::write::limits::ask;

@@ -1,4 +1,4 @@
-//! Implements claiming in two steps: a scheduler issues a *grant*, which reserves an execution, and a worker claims it.
+//! Implements claiming in two steps: a scheduler issues a grant, which reserves an execution, and a worker claims it.
 //!
 //! No fleet uses grants. `claim` and `poll_tasks` do both steps in one commit.
 

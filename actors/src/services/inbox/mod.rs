@@ -1,6 +1,6 @@
-//! Turns the rows of the store's *inbox* table into executions.
+//! Turns the rows of the store's inbox table into executions.
 //!
-//! An *outside writer* is an application that submits work by inserting such a row in its own database transaction.
+//! An outside writer is an application that submits work by inserting such a row in its own database transaction.
 //! `actor.rs` sweeps the table in the background, and this file admits single entries on demand.
 //!
 //! The application may use an execution right after its commit. So if an execution is not found, the engine looks in

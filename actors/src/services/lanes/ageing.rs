@@ -4,7 +4,7 @@
 //! priority above the lowest, the lane may age one execution. So an idle lane, or one without priorities, costs
 //! nothing.
 //!
-//! A *walk* spends that share. It visits each priority of each queue in turn, and ages the first executions that have
+//! A walk spends that share. It visits each priority of each queue in turn, and ages the first executions that have
 //! waited long enough. If the share runs out, the next walk continues at the same place.
 
 use crate::engine::EngineHandle;

@@ -1,6 +1,6 @@
 //! Turns fair sharing on or off for a lane.
 //!
-//! A fair lane orders its queue by *round* instead of by age, and each fair key gets its share of a round. Work that
+//! A fair lane orders its queue by round instead of by age, and each fair key gets its share of a round. Work that
 //! was ready before the lane became fair has no round, so this module rewrites those executions to give them one.
 
 use super::{PAUSE, warn_if_new};

@@ -3,7 +3,7 @@
 //! Renewals are answered before they are stored, so a lease may outlast its stored expiry. An entry not yet
 //! marked as lapsed is listed only if the expiry promised by its owner has also passed.
 //!
-//! *Lapsed* means that the stored record already marks the lease as expired.
+//! A lease whose stored record already marks it as expired is called lapsed.
 
 use crate::engine::EngineHandle;
 use futures::{StreamExt, TryStreamExt};

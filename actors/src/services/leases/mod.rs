@@ -116,15 +116,11 @@ impl Leases for EngineHandle {
     }
 
     #[instrument(level = "debug", skip_all, fields(count = all.len()))]
-    async fn complete_executions(&self, all: Vec<CompleteExecution>) -> Vec<EngineResult<Completed>> {
+    async fn complete_executions(&self, all: Vec<CompleteExecution>) -> EngineResult<Vec<EngineResult<Completed>>> {
         let commands = all.into_iter().map(|args| (args.into_command(), false)).collect();
         let other = |_| EngineError::bug(BugKind::Panic, "unexpected reply type");
         let replies = self.router.submit_bulk(commands).await;
-        replies.into_iter().map(|reply| CompleteExecution::outcome(reply?).map_err(other)).collect()
-    }
-
-    fn reads_short_handles(&self) -> bool {
-        true
+        Ok(replies.into_iter().map(|reply| CompleteExecution::outcome(reply?).map_err(other)).collect())
     }
 
     async fn fail(&self, handle: &Handle, reason: FailureReason, class: FailureClass) -> EngineResult<FailOutcome> {

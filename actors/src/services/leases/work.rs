@@ -1,6 +1,6 @@
 //! Implements polls for tasks, and waits for an execution's result.
 //!
-//! A poll registers with the dispatcher, with one *credit* for each task that the worker can accept. The dispatcher
+//! A poll registers with the dispatcher, with one credit for each task that the worker can accept. The dispatcher
 //! asks partitions to claim, and the claimed tasks arrive in the poll's `PollInbox`. `prefetch` is how many of the
 //! credits are for the worker's prefetch queue instead of a free slot.
 

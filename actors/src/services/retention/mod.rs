@@ -5,14 +5,14 @@
 //! | File | Job |
 //! |---|---|
 //! | `duty.rs` | Decides when to sweep, and when to trim the event logs |
-//! | `sweep.rs` | Finds what is due, one bounded *turn* at a time |
+//! | `sweep.rs` | Finds what is due, one bounded turn at a time |
 //! | `removal.rs` | Sends the commands that delete it |
 //! | `reports.rs` | Tells the sweeping node what has finished on the other nodes |
 //! | `preview.rs` | Counts what a rule would delete |
 //!
-//! A *rule* here is a retention setting. A *class* is the executions under one rule: the default, or a lane's own. An
-//! *end* is an execution's entry in the store's index by completion time. Whatever is due at a time of its own has a
-//! `CleanupMarker`, which some fields and commands call a *reminder*.
+//! A *class* is the executions under one rule: the default, or a lane's own. An *end* is an execution's entry in the
+//! store's index by completion time. Whatever is due at a time of its own has a `CleanupMarker`, which some fields and
+//! commands call a reminder.
 //!
 //! The store does not remember deleted ids, so a 404 cannot tell you whether an id ever existed. The error message says
 //! up to what time retention has deleted finished executions in that partition. The operation `read_removal_horizon`

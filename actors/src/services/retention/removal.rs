@@ -1,7 +1,7 @@
 //! Sends the commands that delete executions and flows. The [parent module](super) explains the terms.
 //!
 //! The sweep only proposes candidates, and their partitions check each against the cutoffs. An execution with many
-//! records is first *hidden*, so that readers no longer see it, and a cleanup marker then has it *purged* page by page.
+//! records is first hidden, so that readers no longer see it, and a cleanup marker then has it purged page by page.
 
 use crate::engine::EngineHandle;
 use futures::future::{join_all, try_join_all};

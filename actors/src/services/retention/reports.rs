@@ -1,9 +1,7 @@
 //! Tells the owner of the system partition, which deletes old data for the whole cluster, that this node has new work
 //! for it.
 //!
-//! An *end* is the time at which an execution finished. A *cleanup marker*, called a reminder in this code and
-//! unrelated to an actor's reminders, is a stored time at which a partition has something else to clean up. A *rule*
-//! here is a retention setting, which says how much to keep.
+//! What this code calls a reminder is the time of a `CleanupMarker`, and is unrelated to the reminders of actors.
 
 use super::sweep;
 use crate::engine::{EngineHandle, remote_calls};

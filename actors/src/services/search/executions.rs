@@ -1,7 +1,7 @@
 //! Scans the executions that match a filter, newest first. Searches, bulk jobs and group cancellations all use this.
 //!
-//! It merges two lists: open executions by creation time, and finished (*ended*) ones by completion time. The lists
-//! come from the tag index if that can serve the filter. Otherwise they contain every execution of the store.
+//! It merges two lists: open executions by creation time, and finished ones by completion time. The lists come from the
+//! tag index if that can serve the filter. Otherwise they contain every execution of the store.
 //!
 //! The store's index by creation time omits claimed executions, which are few enough to sort. Redis also omits ready
 //! ones, whose queue position contains that time, so its search slows with the number of priorities.

@@ -5,11 +5,11 @@
 //! position up to which a partition has been counted. There are two ways to walk:
 //!
 //! * **By time.** A partition may have stored counts of the executions that finished before a certain time. All such
-//!   partitions are walked together, through the store's lists by time: first the later *ends* (finished executions),
+//!   partitions are walked together, through the store's lists by time: first the later ends (finished executions),
 //!   and then the open ones. A first walk begins at the takeover, because the inventory has seen every end since.
 //! * **By id.** Any other partition is read completely. Counts that would need over 1,000 entries are not stored.
 //!
-//! The full census runs only once somebody *wants* the counts, for example with a metrics scrape. Until then, only the
+//! The full census runs only once somebody wants the counts, for example with a metrics scrape. Until then, only the
 //! ends are walked, once, so that their counts can be stored.
 //!
 //! An execution that is deleted by hand stays in the stored counts.

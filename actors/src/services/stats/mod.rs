@@ -1,7 +1,7 @@
 //! Implements the statistics, from counts that the partitions' owners keep in memory.
 //!
 //! Each owner updates a partition's `Tally` after every commit. A read asks all nodes, and adds up their responses. The
-//! starting values come from the *census*, a scan that runs when somebody first asks (`census.rs`). Until it has
+//! starting values come from the census, a scan that runs when somebody first asks (`census.rs`). Until it has
 //! finished, the counts are too low, and `exact` is false. A lane's `Depth` is its number of executions in each state.
 //!
 //! `oldest_runnable_ms` includes executions whose lease has expired or whose lane is paused. For a long queue it is an

@@ -1,6 +1,6 @@
 //! Finds and frees workflows that wait for a post which a Valkey Cluster has lost in a failover.
 //!
-//! A *posted* child is created by a post from its parent, and returns its outcome (its *end*) in another. The *spawn*
+//! A posted child is created by a post from its parent, and returns its outcome (its end) in another. The spawn
 //! is the parent's journal entry for that child. Either post can be lost:
 //!
 //! * A lost end is sent again.

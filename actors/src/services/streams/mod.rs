@@ -1,6 +1,6 @@
 //! Reads the output streams of executions.
 //!
-//! Each attempt has its own stream of *frames*. A *read* returns stored frames (`page.rs`). A *tail* also waits for new
+//! Each attempt has its own stream of frames. A read returns stored frames (`page.rs`). A *tail* also waits for new
 //! ones (`tail.rs`). A *follower* tails one attempt after another, and ends with the execution's outcome (`follow.rs`).
 //! Only the partition's owner can push new frames, so `forward.rs` runs tails and followers there.
 //!

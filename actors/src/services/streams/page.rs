@@ -1,14 +1,14 @@
 //! Reads a page of frames from the store.
 //!
-//! Each *mode* of a stream, such as durable or best-effort, stores its frames under its own consecutive numbers, called
-//! *places*. Frame ids are ordered across all modes, so a page merges the modes by id.
+//! Each mode of a stream, such as durable or best-effort, stores its frames under its own consecutive numbers, called
+//! places. Frame ids are ordered across all modes, so a page merges the modes by id.
 //!
 //! The stream's `StreamHead`, which summarises it, is read in one snapshot with the attempt, which says whether the
 //! stream is closed. Frames never change, so later loads agree with that snapshot, except that trimmed frames are
 //! absent.
 //!
-//! A *frame* is one piece of an attempt's output. The head has one *track* of counters for each mode. A `Run` here is
-//! the unread frames of one mode, and not a run of a handler.
+//! The head has one track of counters for each mode. A `Run` here is the unread frames of one mode, and not a run of a
+//! handler.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, FrameVisibility, StreamFrames};

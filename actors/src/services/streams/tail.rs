@@ -1,6 +1,6 @@
 //! Tails a stream: reads the store until it has caught up, and then receives new frames from the owner's buffer.
 //!
-//! The buffer has a *version*, which changes whenever its readers must go back to the store.
+//! The buffer has a version, which changes whenever its readers must go back to the store.
 
 use super::page::{self, Page, Query};
 use crate::engine::EngineHandle;

@@ -1,7 +1,7 @@
 //! Lists the executions with one tag, from the tag index of all partitions.
 //!
 //! The order is the same as in a scan of all executions, so a search can switch between the two with the same cursor.
-//! Like that scan, the index has two lists, one of open executions and one of finished (*ended*) ones.
+//! Like that scan, the index has two lists, one of open executions and one of finished ones.
 
 use super::build;
 use super::messages::{self, Messages};

@@ -1,6 +1,6 @@
 //! Reads the registered workers and their leases from the store, and removes the registrations of dead workers.
 //!
-//! The *registry* is the `Registration` records in the system partition. An embedded worker's registration names its
+//! The registry is the `Registration` records in the system partition. An embedded worker's registration names its
 //! node, and is dead once that node is.
 
 use crate::engine::EngineHandle;

@@ -1,4 +1,4 @@
-//! Implements the *catalogue* of tasks: the kinds that workers have declared, with their lanes and schemas.
+//! Implements the catalogue of tasks: the kinds that workers have declared, with their lanes and schemas.
 
 use super::registry;
 use crate::engine::EngineHandle;

@@ -1,7 +1,7 @@
 //! Issues cookies and read tokens, and ends logins.
 //!
 //! Both are signed texts that the server need not store. A cookie stands for the key with which somebody has logged in,
-//! and a *read token* lets a browser read one execution or actor without a key.
+//! and a read token lets a browser read one execution or actor without a key.
 
 use super::Access;
 use crate::caller::{Caller, CallerKind, TokenTarget, beyond_token};

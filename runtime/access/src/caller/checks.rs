@@ -1,7 +1,6 @@
-//! Checks a caller against the *row* of an operation: its entry in the table of operations, which names the *scopes*
-//! (permissions) that it needs.
+//! Checks a caller against the scopes and the subject in an operation's row.
 //!
-//! These checks need no read of the store. A *confined* caller is one that is restricted to one namespace.
+//! These checks need no read of the store.
 
 use super::{Caller, CallerKind, TokenTarget};
 use crate::denial::Denial;

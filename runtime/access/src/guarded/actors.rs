@@ -1,11 +1,8 @@
-//! Checks the calls to durable actors of a *tenant*, a caller that is confined to one namespace.
+//! Checks a confined caller's calls to durable actors.
 //!
 //! A message is checked like any other [new work](super::work). A tenant may message and read every actor in its
 //! namespace, but may change the state only of its own actors, whose names begin with `NAMESPACE:`. A read token shows
 //! only the listed fields of one actor's state.
-//!
-//! A *private* lane is one named `NAMESPACE:NAME`. A *tell* is a message that a method sends without waiting for the
-//! result, and an *ask* is a message whose sender waits.
 
 use super::Checked;
 use super::work::NewWork;

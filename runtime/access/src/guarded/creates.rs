@@ -2,8 +2,6 @@
 //!
 //! A confined caller's new work is [checked and gets the caller's limits](super::work). A caller can also choose ids.
 //! If a foreign execution or flow has the chosen id, the call fails with `id_taken` instead of reporting a duplicate.
-//!
-//! A *confined* caller is restricted to one namespace, and anything in another namespace is *foreign* to it.
 
 use super::Checked;
 use super::work::{NewWork, actor_of};

@@ -1,7 +1,7 @@
 //! Keeps a confined caller from erasing work in a lane that it may not use.
 //!
-//! A *confined* caller is restricted to one namespace. The engine already limits the call to that namespace, but an
-//! operator may have put work there in lanes that the caller was not granted.
+//! The engine already limits the call to the caller's namespace, but an operator may have put work there in lanes that
+//! the caller was not granted.
 
 use super::Checked;
 use crate::denial::Denial;

@@ -1,7 +1,6 @@
 //! Keeps tenants' reports and reservations in a budget apart, and lists only a confined caller's own limits.
 //!
-//! A *tenant*, or *confined* caller, is restricted to one namespace. Several tenants may share a budget, and none may
-//! learn of the budgets and quotas that are not assigned to it.
+//! Several tenants may share a budget, and none may learn of the budgets and quotas that are not assigned to it.
 
 use super::Checked;
 use base64::Engine as _;

@@ -2,8 +2,6 @@
 //!
 //! The arguments of these operations cannot restrict the whole response to one namespace. So the response is filtered
 //! afterwards for a confined caller.
-//!
-//! A *confined* caller is restricted to one namespace, and its *private* lanes are those named `NAMESPACE:NAME`.
 
 use super::Checked;
 use leasehold_contract::{
@@ -150,6 +148,19 @@ impl Checked {
             Some(own) => self.engine().list_recent_flows_of(own, cursor, limit).await,
             None => self.engine().list_recent_flows(cursor, limit).await,
         }
+    }
+
+    /// A foreign namespace looks empty.
+    pub(super) async fn list_recent_flows_of(
+        &self,
+        namespace: &Namespace,
+        cursor: Option<FlowId>,
+        limit: usize,
+    ) -> EngineResult<RecentFlowPage> {
+        if !self.is_own(Some(namespace)) {
+            return Ok(RecentFlowPage::default());
+        }
+        self.engine().list_recent_flows_of(namespace, cursor, limit).await
     }
 
     /// Hides the details of blockers and limits outside the caller's namespace. The caller still sees each cause.

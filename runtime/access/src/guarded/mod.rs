@@ -2,15 +2,15 @@
 //!
 //! Every method takes the same path:
 //!
-//! 1. [`Guarded::enter`] checks the scopes in the operation's row, and stores an audit entry if the row is audited.
+//! 1. [`Checked::enter`] checks the scopes in the operation's row, and stores an audit entry if the row is audited.
 //! 2. For a confined caller or a read token, it also checks each [`Name`]: an id, lane or limit in the arguments.
 //! 3. The call goes to [`Checked`]. An operation that needs further checks, or a filtered response, has a method of the
 //!    same name there. All others reach the engine through `Deref`.
 //! 4. [`ActiveCall::leave`] counts a denial, and adds the outcome to the audit entry.
 //!
-//! `derived.rs` and `written.rs` list the names of each operation, and an operation that is missing there does not
-//! compile. `subject.rs` checks the names. The other files have the methods of `Checked`, by topic. The [crate's
-//! documentation](crate) defines *confined*, *foreign* and *private*.
+//! `methods.rs` generates the methods, and takes each call's names from its row. `subject.rs` checks the names. The
+//! other files have the methods of `Checked`, by topic. The [crate's documentation](crate) says which callers are
+//! confined, and what is foreign or private to them.
 //!
 //! # What a tenant can do
 //!
@@ -44,41 +44,17 @@
 //! Tenants share the limits on connections, event feeds and bulk jobs. They also share the audit log, the list of
 //! errors and the last 100 bulk jobs, so a busy tenant can push out the others' entries.
 
-/// Implements a trait of the engine for [`Guarded`]. Each entry is `method(arguments) -> Outcome = names;`, where
-/// `names` is an expression that lists the [`Name`]s in the arguments.
-///
-/// `method as operation` checks the method against the row of another operation. Methods after the block are copied
-/// into the `impl` unchanged.
-macro_rules! guard {
-    (
-        $trait:path { $($name:ident $(as $row:ident)? ($($arg:ident: $type:ty),*) -> $outcome:ty = $names:expr;)* }
-        $($others:tt)*
-    ) => {
-        #[leasehold_macros::async_impl]
-        impl $trait for $crate::Guarded {
-            $(async fn $name(&self $(, $arg: $type)*) -> leasehold_contract::EngineResult<$outcome> {
-                $(#[allow(unused_mut, reason = "only some names are changed")] let mut $arg = $arg;)*
-                let row = const { $crate::guarded::row([$(stringify!($row),)? stringify!($name)][0]) };
-                let call = self.enter(row, $names).await?;
-                let mut answer = self.0.$name($($arg),*).await;
-                call.leave(answer.as_mut().err()).await;
-                answer
-            })*
-            $($others)*
-        }
-    };
-}
-
 mod actors;
 mod audit;
 mod bulks;
 mod creates;
 mod declarations;
-mod derived;
 mod erasure;
 mod imports;
 mod limits;
 mod lists;
+mod methods;
+mod names;
 mod payloads;
 mod schedules;
 mod subject;
@@ -87,12 +63,11 @@ mod waitpoints;
 mod waits;
 mod work;
 mod workers;
-mod written;
 
 use crate::access::{Access, OpenAuditEntry};
 use crate::caller::Caller;
 use futures::future::BoxFuture;
-use leasehold_contract::{Engine, EngineError, EngineResult};
+use leasehold_contract::{CompleteExecution, Completed, Engine, EngineError, EngineResult};
 use leasehold_operations::{Operation, Scope};
 use std::fmt;
 use std::ops::Deref;
@@ -100,7 +75,11 @@ use subject::{ErrorFixes, Name};
 
 /// Returns the row against which a call is checked. It is evaluated at compile time.
 const fn row(name: &str) -> &'static Operation {
-    let row = leasehold_operations::named(name);
+    let mut row = leasehold_operations::named(name);
+    if let Some(other) = row.like {
+        row = leasehold_operations::named(other);
+    }
+
     // This panics, and so fails the build, if the row does not say whether it is audited.
     let _ = row.is_audited(row.scope);
     row
@@ -156,7 +135,7 @@ impl Access {
     }
 }
 
-/// A call between [`Guarded::enter`] and [`ActiveCall::leave`].
+/// A call between [`Checked::enter`] and [`ActiveCall::leave`].
 struct ActiveCall<'g> {
     checked: &'g Checked,
     row: &'static Operation,
@@ -184,7 +163,9 @@ impl Guarded {
     pub fn for_pages(self) -> Self {
         Self(Checked { is_for_pages: true, ..self.0 })
     }
+}
 
+impl Checked {
     /// Checks a call before it runs. A rejected call is counted, and its audit entry is completed.
     fn enter<'g: 'n, 'n>(
         &'g self,
@@ -192,7 +173,7 @@ impl Guarded {
         names: Vec<Name<'n>>,
     ) -> BoxFuture<'n, EngineResult<ActiveCall<'g>>> {
         Box::pin(async move {
-            let mut call = ActiveCall { checked: &self.0, row, audit: None, fixes: ErrorFixes::default() };
+            let mut call = ActiveCall { checked: self, row, audit: None, fixes: ErrorFixes::default() };
             match call.check(names).await {
                 Ok(()) => Ok(call),
                 Err(mut error) => {
@@ -201,6 +182,32 @@ impl Guarded {
                 }
             }
         })
+    }
+
+    /// Checks and audits each completion separately, and passes the accepted ones to the engine in one call.
+    async fn complete_executions(&self, mut all: Vec<CompleteExecution>) -> EngineResult<Vec<EngineResult<Completed>>> {
+        let row = const { row("complete_execution") };
+        let mut entering = Vec::with_capacity(all.len());
+        for args in &mut all {
+            entering.push(self.enter(row, names::completing(args)));
+        }
+        let calls = futures::future::join_all(entering).await;
+
+        let admitted = all.into_iter().zip(&calls).filter_map(|(args, call)| call.is_ok().then_some(args)).collect();
+        let mut decided = self.engine().complete_executions(admitted).await?.into_iter();
+
+        let mut answers = Vec::with_capacity(calls.len());
+        for call in calls {
+            answers.push(match call {
+                Ok(call) => {
+                    let mut answer = decided.next().unwrap_or(Err(EngineError::OutcomeUnknown { op: row.name }));
+                    call.leave(answer.as_mut().err()).await;
+                    answer
+                }
+                Err(denial) => Err(denial),
+            });
+        }
+        Ok(answers)
     }
 }
 

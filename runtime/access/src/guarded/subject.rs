@@ -7,9 +7,6 @@
 //! random id that nothing has, and the engine gives its usual response for an unknown id. An unknown id is replaced
 //! too, because another namespace could take it between the check and the call. If the engine's error quotes the
 //! stand-in, [`Checked::fix_error`] puts the caller's id back.
-//!
-//! A *confined* caller is restricted to one namespace. Anything in another namespace is *foreign*, and the lanes named
-//! `NAMESPACE:NAME` are *private* to the caller. A *ceiling* is the highest priority or retention that it may set.
 
 use super::Checked;
 use crate::caller::{TokenTarget, beyond_token};
@@ -78,7 +75,32 @@ pub(super) enum Name<'a> {
     Change(serde_json::Result<serde_json::Value>),
 }
 
-impl Name<'_> {
+impl<'a> Name<'a> {
+    /// Names a call that the engine accepts only under the handle's lease.
+    pub const fn checked(handle: &'a Handle) -> Self {
+        Self::Handle { handle, engine_checks_lease: true }
+    }
+
+    /// Names a call that can succeed although the handle's lease is not the current one. For example, the engine
+    /// recognises a repeated suspension by its idempotency key, and finds signals by their attempt.
+    pub const fn unchecked(handle: &'a Handle) -> Self {
+        Self::Handle { handle, engine_checks_lease: false }
+    }
+
+    pub const fn mailbox(name: &'a str, key: &'a str, namespace: &'a mut Option<Namespace>) -> Self {
+        Self::Mailbox { name, key, namespace }
+    }
+
+    /// Puts a JSON object into the audit entry.
+    pub const fn change(change: serde_json::Value) -> Self {
+        Self::Change(Ok(change))
+    }
+
+    /// Puts all the arguments into the audit entry.
+    pub fn whole(args: &impl serde::Serialize) -> Self {
+        Self::Change(serde_json::to_value(args))
+    }
+
     /// Names a write that the engine checks against a fence.
     pub fn fenced(id: ExecutionId, fence: FenceTriple) -> Self {
         Self::Lease { id, checked_lease: fence.shape().ok().flatten().map(|fence| fence.lease_id) }

@@ -6,10 +6,7 @@
 //! * Work that is already stored must have those limits. [`Checked::check_schedule_target`] checks the work of a
 //!   schedule, and [`Checked::check_could_create`] an execution.
 //!
-//! A *hook* is the `after_failure` task in a policy. It is checked like any other work.
-//!
-//! A *confined* caller is restricted to one namespace. Its *limits* are the budgets and the quota that all its work
-//! must have, and its *ceilings* are the highest priority and the longest retention that it may set.
+//! The `after_failure` task in a policy, its hook, is checked like any other work.
 
 use super::Checked;
 use crate::denial::Denial;

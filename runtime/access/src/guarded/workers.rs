@@ -2,8 +2,6 @@
 //!
 //! Callers choose the ids of their polls and worker instances, and the engine compares those ids across namespaces. So
 //! a poll's id is combined with the namespace, and an instance id that another namespace uses is rejected.
-//!
-//! A *confined* caller is restricted to one namespace. Anything in another namespace is *foreign* to it.
 
 use super::Checked;
 use super::creates::taken;

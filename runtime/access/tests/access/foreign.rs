@@ -87,6 +87,10 @@ async fn a_flow_takes_nothing_foreign() {
     assert_eq!(code(a.add_execution_to_flow(flow_id(1), id(1)).await), "ok");
     let listed = a.list_recent_flows(None, 10).await.unwrap().flows;
     assert_eq!(listed.iter().map(|one| one.flow_id).collect::<Vec<_>>(), [flow_id(1)]);
+    assert_eq!(a.list_recent_flows_of(&namespace("a"), None, 10).await.unwrap().flows, listed);
+    assert_eq!(a.list_recent_flows_of(&namespace("b"), None, 10).await, Ok(RecentFlowPage::default()));
+    assert_eq!(a.get_flow_namespace(flow_id(1)).await, Ok(Some(namespace("a"))));
+    assert_eq!(a.get_flow_namespace(flow_id(9)).await, Ok(None));
 }
 
 #[tokio::test(start_paused = true)]

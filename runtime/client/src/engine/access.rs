@@ -3,7 +3,7 @@
 use super::HttpEngine;
 use crate::call::Call;
 use hyper::Method;
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::EngineResult;
 use leasehold_core::ids::ExecutionId;
 use leasehold_wire::{READ_TOKEN_PATH, ReadTokenAnswer, ReadTokenRequest, WHOAMI_PATH, WhoamiAnswer, millis};
 use serde::Deserialize;
@@ -16,18 +16,17 @@ impl HttpEngine {
         self.call(Call::route("whoami", Method::GET, WHOAMI_PATH, &[]).reading()).await
     }
 
-    /// Returns the store's number of flow partitions, or `unavailable` from a server before 0.6.0.
+    /// Returns the store's number of flow partitions.
     #[doc(hidden)]
     pub async fn partition_count(&self) -> EngineResult<u16> {
         #[derive(Deserialize)]
         struct Placement {
-            partition_count: Option<NonZeroU16>,
+            partition_count: NonZeroU16,
         }
 
         let placement: Placement =
             self.call(Call::route("placement", Method::GET, "/v1/placement", &[]).reading()).await?;
-        let too_old = || EngineError::Unavailable { op: "into_insert" }.with_context("upgrade the server to 0.6.0");
-        placement.partition_count.map(NonZeroU16::get).ok_or_else(too_old)
+        Ok(placement.partition_count.get())
     }
 
     /// Returns a token with which a browser follows one execution. It lasts 15 minutes by default, and a day at most.

@@ -38,11 +38,6 @@ impl HttpEngine {
         self.call(call.json(&request)).await
     }
 
-    /// Sends messages. They can share a request with other calls only if they all have idempotency keys.
-    pub(super) async fn post_to_actor(&self, args: SendToActor) -> EngineResult<SentToActor> {
-        if has_keys(&args) { self.send_merged(&args).await } else { self.post_unmerged(&args).await }
-    }
-
     /// Sends messages in a request of their own, and resends those that a busy node has rejected.
     pub(super) async fn post_unmerged(&self, args: &SendToActor) -> EngineResult<SentToActor> {
         let (engine, failures) = &self.recording_failures();
@@ -71,13 +66,18 @@ impl HttpEngine {
         }
         Ok(answer.items.into_iter().map(SentItem::into_result).collect())
     }
+}
 
-    pub(super) async fn post_finish(&self, args: FinishMessages) -> EngineResult<MessagesFinished> {
-        let bytes = args.state.iter().map(|state| state.bytes().len()).chain(args.messages.iter().map(size)).sum();
-        let args = Arc::new(args);
-        let alone = async { self.call(call!(finish_messages, args.execution_id).json(&*args)).await };
-        self.batched("finish_messages", Some(bytes), || Item::Finish { finish_messages: args.clone() }, alone).await
-    }
+/// Sends messages. They can share a request with other calls only if they all have idempotency keys.
+pub(super) async fn send_to_actor(engine: &HttpEngine, args: SendToActor) -> EngineResult<SentToActor> {
+    if has_keys(&args) { engine.send_merged(&args).await } else { engine.post_unmerged(&args).await }
+}
+
+pub(super) async fn finish_messages(engine: &HttpEngine, args: FinishMessages) -> EngineResult<MessagesFinished> {
+    let bytes = args.state.iter().map(|state| state.bytes().len()).chain(args.messages.iter().map(size)).sum();
+    let args = Arc::new(args);
+    let alone = async { engine.call(call!(finish_messages, args.execution_id).json(&*args)).await };
+    engine.batched("finish_messages", Some(bytes), || Item::FinishMessages(args.clone()), alone).await
 }
 
 /// Returns true if all messages have idempotency keys, so that a retry stores none of them twice.

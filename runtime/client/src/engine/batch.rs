@@ -1,24 +1,22 @@
 //! Combines a worker's concurrent calls into one request.
 //!
-//! 1. A caller *offers* its call to the [`Batcher`]'s queue. The first call in an empty queue spawns
-//!    [`Batcher::flush`].
+//! 1. A caller offers its call to the [`Batcher`]'s queue. The first call in an empty queue spawns [`Batcher::flush`].
 //! 2. That task [waits briefly](super::gather) for more calls, and divides the queue into batches.
-//! 3. Each batch goes to the [exchange](super::exchange) if it has a completion or a poll, and otherwise to
-//!    `/v1/batch`.
-//! 4. Each caller receives a [`Sent`]: its response, or the instruction to send the call on its own route.
+//! 3. Each batch goes to the [exchange](super::exchange).
+//! 4. Each caller receives a [`Sent`]: its response, or the instruction to send the call by itself.
 //!
-//! A call uses its own route if it is alone or large, or if the server has rejected the batch, as an older server does.
-//! A lone completion or poll still tries the exchange first.
+//! A call goes by itself if it is alone or large, or if the content of its batch was rejected. A completion or a poll
+//! then still uses the exchange, for its compact form. Any other call uses its own route.
 
 use super::HttpEngine;
-use super::availability::{Availability, REFUSED_PAUSE};
+use super::failures::is_request_rejected;
 use super::gather::gather;
 use crate::call::Call;
 use hyper::Method;
 use leasehold_contract::{Assignment, CompleteExecution, EngineError, EngineResult, FinishMessages, WriteSteps};
 use leasehold_core::ids::RequestId;
 use leasehold_wire::{
-    BATCH_MAX, BATCH_PATH, BatchCall, CompleteRequest, ItemError, PollTasksRequest, PrefetchingPoll, unreadable,
+    BATCH_MAX, BatchPoll, CompleteRequest, FailRequest, ItemError, PollTasksRequest, RenewRequest, unreadable,
 };
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -27,7 +25,6 @@ use serde_json::value::RawValue;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::time::Instant;
 
 /// The maximum size of the results, reasons and steps in a batch. It keeps the body below the 1 MiB that many proxies
 /// allow.
@@ -40,35 +37,22 @@ const REQUESTS_MAX: usize = 4;
 /// claimed tasks.
 const POLL_TIME: Duration = Duration::from_secs(1);
 
-/// The request or the answer of a batch.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Batch<T> {
-    pub items: Vec<T>,
-}
-
 /// One call of a batch.
 #[derive(Serialize)]
-#[serde(untagged)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum Item {
-    Call(BatchCall),
-    Complete {
-        #[serde(serialize_with = "as_request")]
-        complete: CompleteExecution,
-    },
-    Poll {
-        poll_tasks: PrefetchingPoll,
-    },
-    Steps {
-        write_steps: Arc<WriteSteps>,
-    },
-    Finish {
-        finish_messages: Arc<FinishMessages>,
-    },
+    #[serde(serialize_with = "as_request")]
+    Complete(CompleteExecution),
+    Fail(FailRequest),
+    Renew(RenewRequest),
+    PollTasks(BatchPoll),
+    WriteSteps(Arc<WriteSteps>),
+    FinishMessages(Arc<FinishMessages>),
 }
 
 impl Item {
     pub const fn poll(&self) -> Option<&PollTasksRequest> {
-        if let Self::Poll { poll_tasks } = self { Some(&poll_tasks.request) } else { None }
+        if let Self::PollTasks(poll) = self { Some(&poll.request) } else { None }
     }
 }
 
@@ -88,7 +72,7 @@ pub(super) struct Outcome {
     pub answer: Box<RawValue>,
 }
 
-/// The response to one call in a batch or an exchange.
+/// The response to one call of a batch.
 #[derive(Clone)]
 pub(super) enum Answered {
     Json(Outcome),
@@ -113,18 +97,9 @@ impl Answered {
 
 /// Queues the calls that have not been sent yet.
 pub(super) struct Batcher {
-    queue: Mutex<Queue>,
+    queue: Mutex<Vec<Pending>>,
     /// Has a permit for each of the [`REQUESTS_MAX`] requests.
     requests: Arc<Semaphore>,
-    pub exchange: Availability,
-    pub prefetch: Availability,
-}
-
-#[derive(Default)]
-struct Queue {
-    calls: Vec<Pending>,
-    /// Batching is off until this time, because the server has rejected a batch.
-    paused_until: Option<Instant>,
 }
 
 struct Pending {
@@ -144,35 +119,33 @@ pub(super) enum Sent {
 impl Batcher {
     /// Waits for the calls that are about to arrive, and then sends the whole queue.
     async fn flush(self: Arc<Self>, engine: HttpEngine) {
-        let mut permit = gather(&self.requests, BATCH_MAX, &|| self.queue.lock().calls.len()).await;
-        let mut calls = std::mem::take(&mut self.queue.lock().calls);
+        let mut permit = gather(&self.requests, BATCH_MAX, &|| self.queue.lock().len()).await;
+        let mut calls = std::mem::take(&mut *self.queue.lock());
         calls.retain(|pending| !pending.reply.is_closed());
         while !calls.is_empty() {
             let batch = calls.drain(..count_fitting(&calls)).collect();
-            tokio::spawn(self.clone().send(engine.clone(), batch, permit.take()));
+            tokio::spawn(Self::send(engine.clone(), batch, permit.take()));
         }
     }
 
     /// Sends one batch, and passes each response to its caller. Errors of `reply.send` are ignored, because they only
     /// mean that a caller has left.
-    async fn send(self: Arc<Self>, engine: HttpEngine, batch: Vec<Pending>, permit: Option<OwnedSemaphorePermit>) {
+    async fn send(engine: HttpEngine, batch: Vec<Pending>, permit: Option<OwnedSemaphorePermit>) {
         let (items, mut replies): (Vec<_>, Vec<_>) = batch.into_iter().map(|one| (one.call, one.reply)).unzip();
         if replies.len() == 1 {
             return drop(replies.remove(0).send(Sent::Alone(permit)));
         }
 
-        let answers = match engine.send_together(items).await {
-            Ok(answers) if answers.len() == replies.len() => answers.into_iter().map(Ok).collect(),
-            Ok(_) => vec![Err(unreadable("expected one result for each call in the batch")); replies.len()],
-            Err(error) if error.is_retryable() => vec![Err(error); replies.len()],
-            Err(error) => {
-                tracing::debug!(%error, "the server rejected a batch; temporarily sending calls individually");
-                self.queue.lock().paused_until = Some(Instant::now() + REFUSED_PAUSE);
+        let answers = match engine.exchange("batch", &items).await {
+            Ok(answers) => answers.into_iter().map(Ok).collect(),
+            Err(error) if is_request_rejected(&error) => {
+                tracing::debug!(%error, "the server rejected a batch; sending its calls individually");
                 for reply in replies {
                     drop(reply.send(Sent::Alone(None)));
                 }
                 return;
             }
+            Err(error) => vec![Err(error); replies.len()],
         };
 
         for (reply, answer) in replies.into_iter().zip(answers) {
@@ -206,18 +179,17 @@ impl HttpEngine {
     ///
     /// Only a poll that does not wait is merged. If its future is dropped, the leases that it took lapse.
     pub fn batching(self) -> Self {
-        let batcher = Batcher {
-            queue: Mutex::default(),
-            requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
-            exchange: Availability::default(),
-            prefetch: Availability::default(),
-        };
+        let batcher = Batcher { queue: Mutex::default(), requests: Arc::new(Semaphore::new(REQUESTS_MAX)) };
         Self { batcher: Some(Arc::new(batcher)), ..self }
+    }
+
+    pub(super) const fn is_batching(&self) -> bool {
+        self.batcher.is_some()
     }
 
     /// Builds the request for these calls, without its body. Its deadline and retries must suit all of them.
     pub(super) fn batch_call(&self, op: &'static str, path: &str, items: &[Item]) -> Call {
-        let renews = items.iter().any(|item| matches!(item, Item::Call(BatchCall::Renew(_))));
+        let renews = items.iter().any(|item| matches!(item, Item::Renew(_)));
         let call = Call::route(op, Method::POST, path, &[]).within(self.renewal_deadline.filter(|_| renews));
 
         // Calls other than polls carry a fence, which makes them safe to retry.
@@ -226,24 +198,16 @@ impl HttpEngine {
         call.repeatable(is_repeatable(poll)).waiting(wait.max(POLL_TIME))
     }
 
-    /// Sends calls in one request: to the exchange if possible, and otherwise to `/v1/batch`.
-    pub(super) async fn send_together(&self, items: Vec<Item>) -> EngineResult<Vec<Answered>> {
-        if let Some(answers) = self.exchange("batch", &items).await? {
-            return Ok(answers);
-        }
-        let call = self.batch_call("batch", BATCH_PATH, &items).json(&Batch { items });
-        Ok(self.call::<Batch<Outcome>>(call).await?.items.into_iter().map(Answered::Json).collect())
-    }
-
-    /// Like [`Self::offer`], for a completion or a poll. If the call is left alone, it tries the exchange before its
-    /// own route.
-    pub(super) async fn offer_compact(&self, op: &'static str, bytes: Option<usize>, call: impl Fn() -> Item) -> Sent {
+    /// Sends a completion or a poll to the exchange: in a batch if it can join one, and otherwise by itself.
+    pub(super) async fn exchanged(
+        &self,
+        op: &'static str,
+        bytes: Option<usize>,
+        call: impl Fn() -> Item,
+    ) -> EngineResult<Answered> {
         match self.offer(op, bytes, &call).await {
-            Sent::Alone(permit) if self.batcher.is_some() => {
-                let answer = Box::pin(self.exchange(op, &[call()])).await.map(|answers| answers?.pop());
-                answer.transpose().map_or(Sent::Alone(permit), Sent::Together)
-            }
-            sent => sent,
+            Sent::Together(answered) => answered,
+            Sent::Alone(_permit) => Ok(Box::pin(self.exchange(op, &[call()])).await?.remove(0)),
         }
     }
 
@@ -255,13 +219,10 @@ impl HttpEngine {
         let call = call();
         {
             let mut queue = batcher.queue.lock();
-            if queue.paused_until.is_some_and(|until| Instant::now() < until) {
-                return Sent::Alone(None);
-            }
-            if queue.calls.is_empty() {
+            if queue.is_empty() {
                 tokio::spawn(batcher.clone().flush(self.clone()));
             }
-            queue.calls.push(Pending { call, bytes, reply });
+            queue.push(Pending { call, bytes, reply });
         }
         sent.await.unwrap_or(Sent::Together(Err(EngineError::OutcomeUnknown { op })))
     }

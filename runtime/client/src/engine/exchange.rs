@@ -1,18 +1,13 @@
 //! Sends a batch to `/v1/exchange`, which has a [compact form](leasehold_wire::exchange) for completions and tasks.
-//!
-//! If the server or a proxy lacks that route, the caller falls back to the JSON routes.
 
 use super::HttpEngine;
-use super::availability::NO_ROUTE;
-use super::batch::{Answered, Batch, Item, Outcome};
-use crate::servers::{Cause, ErrorMap};
+use super::batch::{Answered, Item, Outcome};
 use leasehold_contract::EngineResult;
 use leasehold_core::handle::BackendTag;
 use leasehold_wire::exchange::{self, Completion};
 use leasehold_wire::unreadable;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use std::sync::Arc;
 
 /// The JSON part of a request. The completions' results follow it as raw bytes.
 #[derive(Default, Serialize)]
@@ -22,11 +17,11 @@ struct Head<'a> {
     items: Vec<&'a Item>,
 }
 
-/// Returns true if an older server lacks the route, or a proxy has rejected the request for a lasting reason.
-fn lacks_route(cause: Cause<'_>) -> bool {
-    let Cause::Refused(status, envelope) = cause else { return false };
-    let code = envelope.and_then(|envelope| envelope.code.as_deref());
-    matches!(code, None | Some("route_not_found")) && !matches!(status.as_u16(), 408 | 429 | 500..)
+/// The JSON part of a response.
+#[derive(Deserialize)]
+struct Answers<'a> {
+    #[serde(borrow)]
+    items: Vec<&'a RawValue>,
 }
 
 /// Parses JSON. The parser's own message is dropped, because it could quote users' data.
@@ -35,16 +30,8 @@ fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> EngineResult<T> {
 }
 
 impl HttpEngine {
-    /// Returns the engine's error map, extended to report a missing route as [`NO_ROUTE`].
-    pub(super) fn no_route_error_map(&self) -> ErrorMap {
-        let ErrorMap(own) = self.error_map.clone();
-        ErrorMap(Arc::new(move |op, cause, error| if lacks_route(cause) { NO_ROUTE } else { own(op, cause, error) }))
-    }
-
-    /// Returns a response for each call, or `None` if the calls must use the JSON routes.
-    pub(super) async fn exchange(&self, op: &'static str, items: &[Item]) -> EngineResult<Option<Vec<Answered>>> {
-        let Some(batcher) = self.batcher.as_ref().filter(|batcher| batcher.exchange.is_open()) else { return Ok(None) };
-
+    /// Sends calls in one request, and returns a response for each.
+    pub(super) async fn exchange(&self, op: &'static str, items: &[Item]) -> EngineResult<Vec<Answered>> {
         // A compact completion needs a handle, which names the store. Until that is known, completions stay ordinary
         // items.
         let tag = BackendTag::parse(self.cached_capabilities().identity.family);
@@ -52,7 +39,7 @@ impl HttpEngine {
         let mut results = Vec::new();
         let mut are_compact = vec![false; items.len()];
         for (item, is_compact) in items.iter().zip(&mut are_compact) {
-            if let Item::Complete { complete } = item
+            if let Item::Complete(complete) = item
                 && let Some(completion) = tag.and_then(|tag| Completion::of(complete, tag))
             {
                 head.completions.push(completion);
@@ -63,24 +50,15 @@ impl HttpEngine {
             }
         }
 
-        // Without a completion or a poll, the exchange has no advantage over a batch.
-        if head.completions.is_empty() && items.iter().all(|item| item.poll().is_none()) {
-            return Ok(None);
-        }
-
         let call = self.batch_call(op, exchange::PATH, items).body(exchange::MEDIA, exchange::join(&head, &results));
-        let body = self.servers.send(&call, self.times, &self.no_route_error_map()).await;
-        batcher.exchange.note(body.as_ref().err());
-        match body {
-            Err(error) if error == NO_ROUTE => Ok(None),
-            body => self.answers(&body?.unwrap_or_default(), &are_compact, head.completions.len()).map(Some),
-        }
+        let body = self.send(&call).await?.unwrap_or_default();
+        self.answers(&body, &are_compact, head.completions.len())
     }
 
     /// Puts the responses into the order of the calls. In the body, those to the compact completions come first.
     fn answers(&self, body: &[u8], are_compact: &[bool], completions: usize) -> EngineResult<Vec<Answered>> {
         let (head, payloads) = exchange::split(body);
-        let Batch::<&RawValue> { items } = parse(head)?;
+        let Answers { items } = parse(head)?;
         if items.len() != are_compact.len() {
             return Err(unreadable("expected one result for each call in the exchange request"));
         }

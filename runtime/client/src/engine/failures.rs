@@ -26,6 +26,12 @@ impl Failures {
     }
 }
 
+/// Returns true if the server or a proxy has rejected the content of a whole request, without acting on it. One call
+/// may be the cause, so the others may succeed alone.
+pub(super) fn is_request_rejected(error: &EngineError) -> bool {
+    matches!(error.root().code(), "invalid_input" | "payload_too_large")
+}
+
 impl HttpEngine {
     /// Returns a copy of the engine, and the record of that copy's failed requests.
     pub(super) fn recording_failures(&self) -> (Self, Arc<Failures>) {

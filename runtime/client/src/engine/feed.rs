@@ -52,7 +52,10 @@ impl HttpEngine {
     }
 
     async fn open(&self, call: Call) -> EngineResult<Events> {
-        let download = self.servers.open(&call, self.times, &self.error_map).await?.filter(|download| {
+        let mut opened = self.servers.open(&call, self.times, &self.error_map).await;
+        self.blame_version(opened.as_mut().err().into_iter().collect()).await;
+
+        let download = opened?.filter(|download| {
             download
                 .0
                 .headers()

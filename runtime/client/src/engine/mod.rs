@@ -1,15 +1,13 @@
 //! Implements the engine's traits over HTTP.
 //!
 //! Most methods build a [`Call`] and pass it to [`HttpEngine::call`]. [`Servers`] then sends it, and tries other
-//! addresses if it fails. Each hand-written trait has its own file, and `derived.rs` generates the others.
+//! addresses if it fails. `table.rs` generates the methods. Those of the rows marked `by_hand` are in the file of their
+//! concern.
 //!
 //! Two optional layers combine concurrent calls into fewer requests:
 //!
 //! * `batch.rs` and `exchange.rs` combine a worker's polls, renewals and reports.
 //! * `merge/` combines a client's submits and actor messages.
-//!
-//! If an older server or a proxy rejects a combined request, the calls use their own routes for a minute
-//! (`availability.rs`).
 
 /// Starts the call of an operation, with the parameters of its path.
 macro_rules! call {
@@ -20,9 +18,7 @@ macro_rules! call {
 
 mod access;
 mod actors;
-mod availability;
 mod batch;
-mod derived;
 mod exchange;
 mod executions;
 mod failures;
@@ -35,8 +31,10 @@ mod merge;
 mod operator;
 mod reads;
 mod routes;
-mod steps;
+mod streams;
 mod suspension;
+mod table;
+mod version;
 mod waits;
 mod window;
 mod work;
@@ -51,8 +49,7 @@ use bytes::Bytes;
 use leasehold_contract::retry::OVERLOAD_MAX;
 use leasehold_contract::{Capabilities, EngineError, EngineResult, Handle, Identity, Supports, Version};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::partition::{Partition, PartitionFamily};
-use leasehold_wire::{Base64, CapabilitiesAnswer, unreadable};
+use leasehold_wire::{Base64, unreadable};
 use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -80,6 +77,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// | a refused token or host name | `unauthorized` |
 /// | a body over the server's limit | `payload_too_large` |
 /// | a route that the server lacks | `unavailable` |
+/// | a route or a field that is unknown to a server of an earlier release | `server_too_old` |
 ///
 /// A proxy's own 5xx counts as no answer.
 ///
@@ -98,8 +96,6 @@ pub struct HttpEngine {
     error_map: ErrorMap,
     batcher: Option<Arc<batch::Batcher>>,
     merger: Option<Arc<merge::Merger>>,
-    /// Paused if the server cannot wait in a request for a result, as before 0.4.0.
-    waiting_result: Arc<availability::Availability>,
     /// The server's last known capabilities, for `capabilities` and `backend_label`, which are not async.
     known: Arc<Mutex<Capabilities>>,
     filter: Option<Arc<dyn Filter>>,
@@ -115,10 +111,9 @@ impl HttpEngine {
             times: Times { deadline: DEADLINE, patience: PATIENCE, overload: OVERLOAD_MAX },
             renewal_deadline: None,
             waits: waits::Waits::default(),
-            error_map: ErrorMap(Arc::new(|_, _, error| error)),
+            error_map: ErrorMap::default(),
             batcher: None,
             merger: None,
-            waiting_result: Arc::default(),
             known,
             filter: None,
         }
@@ -168,15 +163,6 @@ impl HttpEngine {
         Self { filter: Some(filter), ..self }
     }
 
-    /// Fetches the values of `capabilities` and `backend_label`.
-    ///
-    /// Before that, no operation is listed. The label is `unknown` until a ping or a task names the store.
-    pub async fn connect(&self) -> EngineResult<()> {
-        let answer: CapabilitiesAnswer = self.call(call!(capabilities)).await?;
-        *self.cached_capabilities() = answer.into();
-        Ok(())
-    }
-
     /// Sends a call and reads its answer. An answer without content reads as `null`.
     pub async fn call<A: DeserializeOwned>(&self, mut call: Call) -> EngineResult<A> {
         let body = self.send_filtered(&mut call).await?;
@@ -189,8 +175,14 @@ impl HttpEngine {
         if let (Some(filter), Some((_, body))) = (&self.filter, &mut call.body) {
             *body = filter.request(call.name, body.clone()).await?;
         }
-        let Some(body) = self.servers.send(call, self.times, &self.error_map).await? else { return Ok(None) };
+        let Some(body) = self.send(call).await? else { return Ok(None) };
         self.filter_response(call.name, body).await.map(Some)
+    }
+
+    async fn send(&self, call: &Call) -> EngineResult<Option<Bytes>> {
+        let mut body = self.servers.send(call, self.times, &self.error_map).await;
+        self.blame_version(body.as_mut().err().into_iter().collect()).await;
+        body
     }
 
     async fn filter_response(&self, operation: &'static str, body: Bytes) -> EngineResult<Bytes> {
@@ -213,14 +205,6 @@ impl HttpEngine {
 /// Returns the execution of a handle, and the handle as a request carries it.
 fn handle_fields(handle: &Handle) -> EngineResult<(ExecutionId, Option<Base64>)> {
     Ok((handle.decode(handle.backend)?.execution_id, Some(handle.opaque.clone().into())))
-}
-
-/// Returns the number by which routes name a partition of executions.
-fn partition_number(partition: Partition) -> EngineResult<u16> {
-    if matches!(partition.family, PartitionFamily::Flow | PartitionFamily::Execution) {
-        return Ok(partition.index);
-    }
-    Err(EngineError::invalid_input(format!("partition {partition} does not store executions")))
 }
 
 fn text(value: Option<impl ToString>) -> Option<String> {

@@ -7,7 +7,7 @@ use super::HttpEngine;
 use crate::call::Call;
 use futures::future::BoxFuture;
 use hyper::Method;
-use leasehold_contract::EngineResult;
+use leasehold_contract::{CancelFlowOutcome, CloseWaitpointOutcome, EngineResult, PromoteOutcome, SignalOutcome};
 use leasehold_core::command::Duplicates;
 use leasehold_wire as wire;
 use serde_json::Value;
@@ -47,16 +47,16 @@ routes! {
     read_execution_status(execution_id) -> wire::ReadExecutionInfoAnswer;
     describe_execution(execution_id) -> wire::DescribeExecutionAnswer;
     reschedule_execution(execution_id) json(RescheduleExecutionRequest) -> wire::RescheduleExecutionAnswer;
-    promote_delayed(execution_id) json(PromoteDelayedRequest) -> wire::PromoteDelayedAnswer;
-    close_waitpoint(execution_id, waitpoint_id) json(CloseWaitpointRequest) -> wire::CloseWaitpointAnswer;
+    promote_delayed(execution_id) json(PromoteDelayedRequest) -> PromoteOutcome;
+    close_waitpoint(execution_id, waitpoint_id) json(CloseWaitpointRequest) -> CloseWaitpointOutcome;
     expire_suspension(execution_id) -> wire::ExpireSuspensionAnswer;
-    deliver_signal(execution_id) json(DeliverSignalRequest) -> wire::DeliverSignalAnswer;
-    deliver_approval_signal(execution_id) json(DeliverApprovalSignalRequest) -> wire::DeliverSignalAnswer;
+    deliver_signal(execution_id) json(DeliverSignalRequest) -> SignalOutcome;
+    deliver_approval_signal(execution_id) json(DeliverApprovalSignalRequest) -> SignalOutcome;
     rotate_waitpoint_hmac_secret_all() json(RotateWaitpointHmacSecretAllRequest)
         -> wire::RotateWaitpointHmacSecretAllAnswer;
     describe_flow(flow_id) -> wire::DescribeFlowAnswer;
     replay_flow(flow_id) json(ReplayFlowRequest) -> wire::ReplayFlowAnswer;
-    cancel_flow(flow_id) query(CancelFlowQuery) json(CancelFlowRequest) -> wire::CancelFlowAnswer;
+    cancel_flow(flow_id) query(CancelFlowQuery) json(CancelFlowRequest) -> CancelFlowOutcome;
 
     // The manual steps of a flow. Their answers are printed whole, so no field is read.
     add_execution_to_flow(flow_id) json(AddExecutionToFlowRequest) -> Value;

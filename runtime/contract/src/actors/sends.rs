@@ -25,7 +25,7 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<JsonText
 pub struct ActorMessage {
     /// The method.
     pub method: String,
-    /// The key of its actor; by default that of the call. A server before 0.4.0 refuses the whole call.
+    /// The key of its actor; by default that of the call.
     ///
     /// With several keys, the wait for results ends once it has lasted twice as long as for the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -5,7 +5,10 @@ use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, LaneId, Namespace};
 use leasehold_core::record::flow::{Edge, FlowCancellation};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
+use leasehold_core::wire::intern;
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
+use utoipa::ToSchema;
 
 /// Answer of `describe_flow`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +45,7 @@ pub struct FlowSnapshot {
 }
 
 /// The join of one member.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EdgeGroupSnapshot {
     /// The member that the join belongs to.
     pub downstream_execution_id: ExecutionId,
@@ -63,8 +66,9 @@ pub struct EdgeGroupSnapshot {
     pub group_state: GroupState,
 }
 
-/// One dependency.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A dependency.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = EdgeView)]
 pub struct EdgeSnapshot {
     /// The dependency.
     pub edge_id: EdgeId,
@@ -72,20 +76,36 @@ pub struct EdgeSnapshot {
     pub flow_id: FlowId,
     /// The member that must succeed.
     pub upstream_execution_id: ExecutionId,
-    /// The member that waits for the upstream.
+    /// The member that waits.
     pub downstream_execution_id: ExecutionId,
-    /// `success_only`.
-    pub dependency_kind: &'static str,
-    /// `all_required`.
-    pub satisfaction_condition: &'static str,
-    /// Present: the upstream's result becomes the downstream's payload.
+    /// Always `success_only`.
+    #[serde(deserialize_with = "word")]
+    #[schema(value_type = String)]
+    pub dependency_kind: Word,
+    /// Always `all_required`.
+    #[serde(deserialize_with = "word")]
+    #[schema(value_type = String)]
+    pub satisfaction_condition: Word,
+    /// If not empty, the upstream's result becomes the downstream's payload.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub data_passing_ref: Option<String>,
-    /// `pending`; where it really stands, [`InboundEdge::state`] says.
-    pub edge_state: &'static str,
-    /// When it was staged.
+    /// Always `pending`; the list of members shows the actual state.
+    #[serde(deserialize_with = "word")]
+    #[schema(value_type = String)]
+    pub edge_state: Word,
+    /// The time of creation.
     pub created_at: TimestampMs,
-    /// `engine`.
-    pub created_by: &'static str,
+    /// Always `engine`.
+    #[serde(deserialize_with = "word")]
+    #[schema(value_type = String)]
+    pub created_by: Word,
+}
+
+/// A constant of the engine. Behind the alias, serde does not try to borrow it from the input.
+type Word = &'static str;
+
+fn word<'de, D: Deserializer<'de>>(from: D) -> Result<Word, D::Error> {
+    String::deserialize(from).map(|word| intern(&word))
 }
 
 impl From<&Edge> for EdgeSnapshot {
@@ -115,7 +135,7 @@ pub enum EdgeDirection {
 }
 
 /// The state of a flow as lists show it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
 pub enum FlowStatus {
     /// It has members at work or to come.
     Active,
@@ -154,7 +174,7 @@ impl From<PublicFlowState> for FlowStatus {
 }
 
 /// A flow in a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FlowEntry {
     /// The flow.
     pub flow_id: FlowId,
@@ -165,7 +185,7 @@ pub struct FlowEntry {
 }
 
 /// A page of flows of one partition, by id.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FlowPage {
     /// The flows.
     pub flows: Vec<FlowEntry>,
@@ -175,7 +195,7 @@ pub struct FlowPage {
 }
 
 /// A dependency as its downstream sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct InboundEdge {
     /// The dependency.
     pub edge_id: EdgeId,

@@ -13,6 +13,8 @@ use leasehold_core::suspension::survives_retry;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::{Rotated, WaitpointToken};
 use leasehold_core::wait_lists::{Page, PendingWaitpointInfo, SuspendedCursor, SuspendedInfo};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Answer of `suspend` and `suspend_by_triple`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +43,7 @@ impl SuspendOutcome {
 }
 
 /// A signal as a resumed worker sees it.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResumeSignal {
     /// The signal.
     pub signal_id: SignalId,
@@ -62,7 +64,7 @@ pub struct ResumeSignal {
 }
 
 /// Answer of `read_suspension`.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SuspensionView {
     /// Its identity.
     pub suspension_id: SuspensionId,
@@ -87,7 +89,7 @@ pub struct SuspensionView {
 }
 
 impl SuspensionView {
-    /// Returns true unless a retry or a replay has begun since, and waits again. Servers of 0.1.0 do not check this.
+    /// Returns true unless a retry or a replay has begun since, and waits again.
     ///
     /// This is the rule for a task without steps: a retry keeps the wait only if the payload could not be decoded.
     ///
@@ -136,7 +138,7 @@ impl SuspensionView {
 }
 
 /// The time and cause of a suspension's end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClosedView {
     /// The time of the close.
     pub at: TimestampMs,
@@ -148,7 +150,7 @@ pub struct ClosedView {
 }
 
 /// A signal and the waitpoint it came to.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyedSignal {
     /// The key by which conditions refer to the waitpoint.
     pub waitpoint_key: String,
@@ -156,12 +158,13 @@ pub struct KeyedSignal {
     pub signal: ResumeSignal,
 }
 
-/// Answer of `read_waitpoint_token`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The response of `read_waitpoint_token`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ReadWaitpointTokenAnswer)]
 pub struct WaitpointTokenRead {
-    /// The execution that owns the waitpoint.
+    /// The execution.
     pub execution_id: ExecutionId,
-    /// The whole token, which `Debug` does not show.
+    /// The secret that permits signals to the waitpoint.
     pub token: WaitpointToken,
 }
 

@@ -12,7 +12,6 @@ use super::policies::Policies;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::ids::Placement;
 use crate::options::BodyLimits;
 use crate::trace::Traced;
@@ -21,7 +20,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use leasehold_contract::{CreateExecution, CreateOutcome, DIFFERS_UNKNOWN};
 use leasehold_core::ids::LaneId;
-use leasehold_wire::{CreateExecutionAnswer, CreateExecutionRequest};
+use leasehold_wire::{CreateExecutionAnswer, CreateExecutionRequest, fields};
 
 impl Requested for CreateExecutionRequest {
     const ADDS_WORK: bool = true;
@@ -67,7 +66,7 @@ pub(crate) async fn command(
     policies: &mut Policies,
 ) -> Result<(CreateExecution, Repeatable), Refusal> {
     let namespace = api.namespace(request.namespace.as_deref())?;
-    let lane_id: LaneId = ids::or_default("lane_id", request.lane_id.as_deref())?;
+    let lane_id: LaneId = fields::or_default("lane_id", request.lane_id.as_deref())?;
     let payload =
         request.payload.or_base64(request.input_payload, request.payload_encoding, ["payload", "input_payload"])?;
     let policy_json = request.policy.map(|given| policies.check(given)).transpose()?;
@@ -89,7 +88,7 @@ pub(crate) async fn command(
         execution_kind: request.execution_kind.into(),
         input_payload: payload.bytes.unwrap_or_default(),
         payload_encoding: payload.encoding.map(Into::into),
-        priority: ids::priority("priority", request.priority)?,
+        priority: fields::priority("priority", request.priority)?,
         creator_identity: request.creator_identity.into(),
         idempotency_key: request.idempotency_key.map(Into::into),
         tags: request.tags,

@@ -1,79 +1,49 @@
 //! Creating executions and changing them from outside.
 
-pub(crate) mod cancel_execution;
+mod cancel_execution;
 pub(crate) mod create_execution;
-pub(crate) mod create_executions;
+mod create_executions;
 pub(crate) mod policies;
-pub(crate) mod promote_delayed;
+mod promote_delayed;
 
-// Operations that share the route of another.
-pub(crate) use cancel_execution as cancel;
+// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+pub(crate) use cancel_execution::{handle as cancel_execution, handle as cancel};
+pub(crate) use create_execution::handle as create_execution;
+pub(crate) use create_executions::handle as create_executions;
+pub(crate) use promote_delayed::handle as promote_delayed;
 
-use crate::body::Body;
+use crate::api::Api;
+use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::handlers::{handlers, requests};
-use crate::ids;
 use crate::path::{Segments, Target};
 use axum::Json;
-use leasehold_contract::{ChangePriority, ExpireExecution, ExpirePhase, ReplayExecution, SetExecutionTag};
+use axum::extract::State;
 use leasehold_core::command::{REASON_BYTES_MAX, fitted};
 use leasehold_core::envelope::WAITS;
-use leasehold_wire::{
-    ChangePriorityAnswer, ChangePriorityRequest, ExpireExecutionAnswer, ExpireExecutionRequest, ProgressAnswer,
-    ProgressRequest, ReplayExecutionAnswer, ReplayExecutionRequest, SetExecutionTagAnswer, SetExecutionTagRequest,
-    TagAnswer,
-};
+use leasehold_wire::{ProgressAnswer, ProgressRequest, TagAnswer};
 
-requests!(ChangePriorityRequest, ExpireExecutionRequest, ProgressRequest, SetExecutionTagRequest);
-requests!(optional: ReplayExecutionRequest);
+pub(crate) async fn get_execution_tag(
+    State(api): State<Api>,
+    Target(id): Target,
+    Segments((_, key)): Segments<(String, String)>,
+) -> Result<Json<TagAnswer>, Refusal> {
+    let missing = || Refusal::not_found("tag_not_found", "no such execution, or it has no tag with this key");
+    let value = api.engine.get_execution_tag(id, &key).await?.ok_or_else(missing)?;
+    Ok(Json(TagAnswer { key, value }))
+}
 
-// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
-// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
-// the response is the outcome as JSON. `Target` is the execution's id in the path. With `= body.field`, a body that
-// names another id is refused.
-handlers! {
-    api;
+impl Requested for ProgressRequest {}
 
-    // Change the priority of a waiting or delayed execution.
-    change_priority(Target(execution_id = body.execution_id), Body<ChangePriorityRequest>(body))
-        calls(ChangePriority { execution_id, new_priority: ids::priority("new_priority", body.new_priority)? })
-        -> Json<ChangePriorityAnswer>;
-
-    // Expire an execution whose attempt timeout or deadline has passed.
-    expire_execution(Target(execution_id = body.execution_id), Body<ExpireExecutionRequest>(body))
-        calls(ExpireExecution { execution_id, phase: phase(&body.phase)?, attempt_index: body.attempt_index })
-        -> Json<ExpireExecutionAnswer>;
-
-    // Show one tag of an execution.
-    get_execution_tag(Target(id), Segments<(String, String)>((_, key))) calls(id, &key)
-        -> Json<TagAnswer> = |value| Json(TagAnswer { key, value: value.ok_or_else(no_tag)? });
-
-    // Report the progress of a running attempt.
-    progress(Target(id = body.execution_id), Body<ProgressRequest>(body))
-        calls(
-            &api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?,
-            body.percent.map(percent).transpose()?,
-            message(body.cause.as_deref(), body.message)?,
-        )
-        -> Json<ProgressAnswer>;
-
-    // Run a finished execution again.
-    replay_execution(Target(execution_id = body.execution_id), Body<ReplayExecutionRequest>(body))
-        calls(ReplayExecution {
-            execution_id,
-            requested_by: body.requested_by,
-            reason: body.reason,
-            force: body.force,
-            if_replays: body.if_replays,
-        })
-        -> Json<ReplayExecutionAnswer>;
-
-    // Set one tag of an execution.
-    set_execution_tag(
-        Target(execution_id = body.execution_id),
-        Segments<(String, String)>((_, key)),
-        Body<SetExecutionTagRequest>(body),
-    ) calls(SetExecutionTag { execution_id, key, value: body.value }) -> Json<SetExecutionTagAnswer>;
+pub(crate) async fn progress(
+    State(api): State<Api>,
+    target: Target,
+    Body(body): Body<ProgressRequest>,
+) -> Result<Json<ProgressAnswer>, Refusal> {
+    let id = target.agreeing(body.execution_id.as_deref())?;
+    let handle = api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?;
+    let percent = body.percent.map(percent).transpose()?;
+    let message = message(body.cause.as_deref(), body.message)?;
+    Ok(Json(api.engine.progress(&handle, percent, message).await?.into()))
 }
 
 fn percent(given: i64) -> Result<u8, Refusal> {
@@ -89,15 +59,6 @@ fn message(cause: Option<&str>, text: Option<String>) -> Result<Option<String>, 
         }
         Some(_) => Err(Refusal::invalid_input("cause: must be codec_failing, or left out")),
     }
-}
-
-fn phase(text: &str) -> Result<ExpirePhase, Refusal> {
-    ExpirePhase::parse(text)
-        .ok_or_else(|| Refusal::invalid_input("phase: must be attempt_timeout or execution_deadline"))
-}
-
-fn no_tag() -> Refusal {
-    Refusal::not_found("tag_not_found", "no such execution, or it has no tag with this key")
 }
 
 #[cfg(test)]

@@ -5,22 +5,25 @@
 //! With `"now": true` it becomes eligible before its time.
 
 use crate::api::Api;
-use crate::body::Body;
+use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::handlers::requests;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::{PromoteDelayed, PromoteOutcome, RescheduleExecution};
-use leasehold_wire::{PromoteDelayedAnswer, PromoteDelayedRequest};
+use leasehold_wire::PromoteDelayedRequest;
 
-requests!(optional: PromoteDelayedRequest);
+impl Requested for PromoteDelayedRequest {
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
+    }
+}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
     Body(request): Body<PromoteDelayedRequest>,
-) -> Result<Json<PromoteDelayedAnswer>, Refusal> {
+) -> Result<Json<PromoteOutcome>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     Ok(Json(match api.engine.promote_delayed(PromoteDelayed { execution_id }).await? {
         PromoteOutcome::NotYetDue if request.now == true => {

@@ -7,15 +7,13 @@
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::FlowTarget;
 use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{CancelFlow, CancelWait};
+use leasehold_contract::{CancelFlow, CancelFlowOutcome, CancelWait};
 use leasehold_core::command::flow::CANCEL_WAIT_MS_MAX;
-use leasehold_core::record::flow::CancellationPolicy;
-use leasehold_wire::{CancelFlowAnswer, CancelFlowQuery, CancelFlowRequest};
+use leasehold_wire::{CancelFlowQuery, CancelFlowRequest, cancellation_policy, fields};
 
 fn wait(request: &CancelFlowQuery) -> Result<CancelWait, Refusal> {
     let indefinite = match request.wait.as_deref() {
@@ -26,7 +24,7 @@ fn wait(request: &CancelFlowQuery) -> Result<CancelWait, Refusal> {
         }
     };
     Ok(match request.wait_ms {
-        Some(ms) => CancelWait::Timeout(ids::within("wait_ms", ms, 0, CANCEL_WAIT_MS_MAX)?),
+        Some(ms) => CancelWait::Timeout(fields::within("wait_ms", ms, 0, CANCEL_WAIT_MS_MAX)?),
         None if indefinite => CancelWait::Indefinite,
         None => CancelWait::NoWait,
     })
@@ -34,21 +32,16 @@ fn wait(request: &CancelFlowQuery) -> Result<CancelWait, Refusal> {
 
 impl Requested for CancelFlowRequest {}
 
-/// The policy of a request; all members unless it says otherwise.
-pub(super) fn policy(given: Option<&str>) -> Result<CancellationPolicy, Refusal> {
-    Ok(given.map_or(Ok(CancellationPolicy::CancelAll), CancellationPolicy::parse)?)
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
     Query(waiting): Query<CancelFlowQuery>,
     Body(request): Body<CancelFlowRequest>,
-) -> Result<Json<CancelFlowAnswer>, Refusal> {
+) -> Result<Json<CancelFlowOutcome>, Refusal> {
     let cancel = CancelFlow {
         flow_id: target.agreeing(request.flow_id.as_deref())?,
         reason: request.reason,
-        cancellation_policy: policy(request.cancellation_policy.as_deref())?,
+        cancellation_policy: cancellation_policy(request.cancellation_policy.as_deref())?,
         if_open: request.if_open,
     };
     Ok(Json(api.engine.cancel_flow(cancel, wait(&waiting)?).await?))

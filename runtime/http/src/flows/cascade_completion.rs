@@ -4,24 +4,27 @@
 //! may be empty.
 
 use crate::api::Api;
-use crate::body::Body;
+use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::handlers::requests;
-use crate::ids;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use leasehold_wire::{CascadeCompletionAnswer, CascadeCompletionRequest};
+use leasehold_contract::CascadeOutcome;
+use leasehold_wire::{CascadeCompletionRequest, fields};
 
-requests!(optional: CascadeCompletionRequest);
+impl Requested for CascadeCompletionRequest {
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
+    }
+}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
     Body(request): Body<CascadeCompletionRequest>,
-) -> Result<Json<CascadeCompletionAnswer>, Refusal> {
+) -> Result<Json<CascadeOutcome>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
-    let flow_id = match ids::parse_optional("flow_id", request.flow_id.as_deref())? {
+    let flow_id = match fields::parse_optional("flow_id", request.flow_id.as_deref())? {
         Some(flow_id) => Some(flow_id),
         None if request.without_flow => None,
         None => api.engine.resolve_execution_flow_id(execution_id).await?,

@@ -8,14 +8,13 @@ mod submit_flow;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::options::BodyLimits;
 use crate::trace::Traced;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use leasehold_contract::{CreateFlowOutcome, SubmitFlowOutcome};
-use leasehold_wire::{CreateFlowAnswer, CreateFlowRequest, CreatedFlow};
+use leasehold_wire::{CreateFlowAnswer, CreateFlowRequest, CreatedFlow, fields};
 
 impl Requested for CreateFlowRequest {
     const ADDS_WORK: bool = true;
@@ -30,7 +29,7 @@ pub(crate) async fn handle(
     trace: Traced,
     Body(request): Body<CreateFlowRequest>,
 ) -> Result<(StatusCode, Json<CreateFlowAnswer>), Refusal> {
-    let given = ids::parse_optional("flow_id", request.flow_id.as_deref())?;
+    let given = fields::parse_optional("flow_id", request.flow_id.as_deref())?;
     let flow_id = match given {
         Some(id) => id,
         None => api.new_flows.place(api.entropy.ordered_uuid(api.engine.server_time_ms().await?.0)).into(),

@@ -1,25 +1,24 @@
 //! `GET /v1/flows?partition&cursor&limit`: flows of one partition, by id. At
 //! most 1000 at once; a limit of 0 gives an empty page. Without a partition,
-//! see [`super::list_recent_flows`].
+//! all flows, newest first.
 
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids;
 use crate::query::Query;
-use crate::reads::PAGE_DEFAULT;
 use axum::Json;
 use axum::extract::State;
 use leasehold_core::partition::Partition;
-use leasehold_wire::{ListFlowsAnswer, ListFlowsQuery};
+use leasehold_wire::fields::PAGE_DEFAULT;
+use leasehold_wire::{ListFlowsAnswer, ListFlowsQuery, fields};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     Query(request): Query<ListFlowsQuery>,
 ) -> Result<Json<ListFlowsAnswer>, Refusal> {
-    let cursor = ids::parse_optional("cursor", request.cursor.as_deref())?;
+    let cursor = fields::parse_optional("cursor", request.cursor.as_deref())?;
     let limit = request.limit.unwrap_or(PAGE_DEFAULT);
     let Some(partition) = request.partition else {
-        return Ok(Json(ListFlowsAnswer::Recent(super::list_recent_flows::answer(&api, cursor, limit).await?)));
+        return Ok(Json(ListFlowsAnswer::Recent(api.engine.list_recent_flows(cursor, limit).await?)));
     };
     let page = api.engine.list_flows(Partition::flow(partition), cursor, limit).await?;
     Ok(Json(ListFlowsAnswer::OfPartition(page)))

@@ -1,16 +1,15 @@
 //! `POST /v1/flows/{flow_id}/edges`: add a dependency to the graph. It holds
 //! nothing back before it is applied. Its id is minted where it is left out.
 
-use super::dependency_kind;
 use crate::answer::Created;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::FlowTarget;
 use axum::extract::State;
 use leasehold_contract::StageDependencyEdge;
-use leasehold_wire::{StageDependencyEdgeAnswer, StageDependencyEdgeRequest};
+use leasehold_core::flow::SUCCESS_ONLY;
+use leasehold_wire::{StageDependencyEdgeAnswer, StageDependencyEdgeRequest, fields};
 
 impl Requested for StageDependencyEdgeRequest {}
 
@@ -19,13 +18,13 @@ pub(crate) async fn handle(
     target: FlowTarget,
     Body(request): Body<StageDependencyEdgeRequest>,
 ) -> Result<Created<StageDependencyEdgeAnswer>, Refusal> {
-    let given = ids::parse_optional("edge_id", request.edge_id.as_deref())?;
+    let given = fields::parse_optional("edge_id", request.edge_id.as_deref())?;
     let stage = StageDependencyEdge {
         flow_id: target.agreeing(request.flow_id.as_deref())?,
         edge_id: given.unwrap_or_else(|| api.entropy.uuid().into()),
-        upstream_execution_id: ids::parse("upstream_execution_id", &request.upstream_execution_id)?,
-        downstream_execution_id: ids::parse("downstream_execution_id", &request.downstream_execution_id)?,
-        dependency_kind: dependency_kind(request.dependency_kind),
+        upstream_execution_id: fields::parse("upstream_execution_id", &request.upstream_execution_id)?,
+        downstream_execution_id: fields::parse("downstream_execution_id", &request.downstream_execution_id)?,
+        dependency_kind: request.dependency_kind.unwrap_or_else(|| SUCCESS_ONLY.to_owned()),
         data_passing_ref: request.data_passing_ref,
         expected_graph_revision: request.expected_graph_revision,
     };

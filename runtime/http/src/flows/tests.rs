@@ -1,4 +1,4 @@
-//! Tests of the rows of `handlers!`, with a module for each operation.
+//! Tests of routes, with a module for each operation.
 
 use crate::testing::{Harness, PARTITIONS, json};
 use axum::http::{Method, StatusCode};
@@ -243,5 +243,24 @@ mod set_flow_tag {
             let read = api.send(Method::GET, &path, None).await.body;
             assert_eq!(read, json!({"key": "team.owner", "value": value}));
         }
+    }
+}
+
+mod list_recent_flows {
+    use crate::testing::{Harness, json};
+    use axum::http::Method;
+
+    #[tokio::test]
+    async fn pages_begin_with_the_newest_flow() {
+        let api = Harness::new().await;
+        let older = api.flow().await;
+        api.advance(1000);
+        let newer = api.flow().await;
+        let first = api.send(Method::GET, "/v1/flows?limit=1", None).await.body;
+        assert_eq!(first["items"][0]["flow_id"], newer);
+        assert_eq!(first["items"][0]["created_at"], "2023-11-14T22:13:21.000Z");
+        let path = format!("/v1/flows?cursor={}", first["next"].as_str().unwrap());
+        let second = api.send(Method::GET, &path, None).await.body;
+        assert_eq!((&second["items"][0]["flow_id"], second.get("next")), (&json!(older), Some(&json!(null))));
     }
 }

@@ -1,27 +1,29 @@
 //! `POST /v1/executions/{execution_id}/block`: blocks a ready execution, so that no worker claims it. The route
 //! `unblock` makes it ready again.
 //!
-//! *Admission* is the check that an execution may start. The request's `reason` says why it may not, such as a budget,
-//! a quota or an operator's pause. Without a reason, or with an empty body, the reason is that no capable worker
-//! exists.
+//! The request's `reason` says why the execution may not start, such as a budget, a quota or an operator's pause.
+//! Without a reason, or with an empty body, the reason is that no capable worker exists.
 
 use crate::api::Api;
-use crate::body::Body;
+use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::handlers::requests;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{AdmissionBlock, BlockExecution};
-use leasehold_wire::{BlockAnswer, BlockRequest};
+use leasehold_contract::{AdmissionBlock, BlockExecution, BlockOutcome};
+use leasehold_wire::BlockRequest;
 
-requests!(optional: BlockRequest);
+impl Requested for BlockRequest {
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
+    }
+}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
     Body(request): Body<BlockRequest>,
-) -> Result<Json<BlockAnswer>, Refusal> {
+) -> Result<Json<BlockOutcome>, Refusal> {
     // The body may repeat the path's id, but must not name another.
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let outcome = match request.reason {

@@ -6,14 +6,13 @@ use crate::answer::Maybe;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::Segments;
 use crate::serve::Closing;
 use axum::Extension;
 use axum::extract::State;
 use leasehold_contract::{ClaimPolicy, POLL_WAIT_MAX};
 use leasehold_core::ids::LaneId;
-use leasehold_wire::{ClaimAnswer, ClaimRequest, LeaseView, millis};
+use leasehold_wire::{ClaimAnswer, ClaimRequest, LeaseView, fields, millis};
 
 impl Requested for ClaimRequest {}
 
@@ -24,14 +23,14 @@ pub(crate) async fn handle(
     Body(request): Body<ClaimRequest>,
 ) -> Result<Maybe<ClaimAnswer>, Refusal> {
     let wait_most = millis(POLL_WAIT_MAX);
-    let lane_id: LaneId = ids::parse("lane_id", &request.lane_id)?;
-    let capabilities = ids::offered(&request.capabilities)?;
+    let lane_id: LaneId = fields::parse("lane_id", &request.lane_id)?;
+    let capabilities = fields::offered(&request.capabilities)?;
     let policy = ClaimPolicy {
-        worker_id: ids::worker("worker_id", &worker_id)?,
-        worker_instance_id: ids::worker("worker_instance_id", &request.worker_instance_id)?,
+        worker_id: fields::worker("worker_id", &worker_id)?,
+        worker_instance_id: fields::worker("worker_instance_id", &request.worker_instance_id)?,
         lease_ttl_ms: request.lease_ttl_ms,
-        max_wait_ms: request.max_wait_ms.map(|ms| ids::within("max_wait_ms", ms, 0, wait_most)).transpose()?,
-        request_id: ids::parse_optional("request_id", request.request_id.as_deref())?,
+        max_wait_ms: request.max_wait_ms.map(|ms| fields::within("max_wait_ms", ms, 0, wait_most)).transpose()?,
+        request_id: fields::parse_optional("request_id", request.request_id.as_deref())?,
     };
     let handle = tokio::select! {
         biased;

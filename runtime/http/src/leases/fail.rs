@@ -16,7 +16,7 @@ use bytes::Bytes;
 use leasehold_contract::{CommandSource, FailExecution, FailOutcome, FailureReason};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::ids::ExecutionId;
-use leasehold_wire::{FailAnswer, FailRequest};
+use leasehold_wire::FailRequest;
 
 impl Requested for FailRequest {
     const WHEN_TOO_LARGE: &str = "shorten `failure_reason`";
@@ -64,7 +64,7 @@ pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
     Body(mut request): Body<FailRequest>,
-) -> Result<Json<FailAnswer>, Refusal> {
+) -> Result<Json<FailOutcome>, Refusal> {
     let execution_id: ExecutionId = target.agreeing(request.execution_id.as_deref())?;
     let failure_class = request.failure_class.as_deref().map(class).transpose()?;
     let outcome = match api.proof(execution_id, request.handle.take(), request.fence.as_ref())? {

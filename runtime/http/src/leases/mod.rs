@@ -1,88 +1,50 @@
 //! Grants, claims of named executions, leases and what ends them.
 
-pub(crate) mod block_execution_for_admission;
-pub(crate) mod claim;
-pub(crate) mod complete;
-pub(crate) mod fail;
+mod block_execution_for_admission;
+mod claim;
+mod complete;
+mod fail;
 mod grants;
-pub(crate) mod renew;
-pub(crate) mod revoke_lease;
+mod renew;
 
-pub(crate) use grants::*;
+// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+pub(crate) use block_execution_for_admission::{handle as block_execution_for_admission, handle as block_route};
+pub(crate) use claim::handle as claim;
+pub(crate) use complete::{handle as complete, handle as complete_execution};
+pub(crate) use fail::{handle as fail, handle as fail_execution};
+pub(crate) use grants::{claim_for_worker, claim_from_resume_grant, scan_eligible_executions};
+pub(crate) use renew::{handle as renew, handle as renew_lease};
 
-// Operations that share the route of another.
-pub(crate) use {
-    block_execution_for_admission as block_route, complete as complete_execution, fail as fail_execution,
-    renew as renew_lease,
-};
-
-use crate::body::Body;
-use crate::handlers::{handlers, requests};
-use crate::ids;
+use crate::api::Api;
+use crate::body::{Body, Requested};
+use crate::error::Refusal;
 use crate::path::Target;
-use crate::query::Query;
 use axum::Json;
-use leasehold_contract::{ListExpiredLeases, MarkExpiredOutcome, MarkLeaseExpired, UnblockExecution};
-use leasehold_core::error::{EngineError, ValidationKind};
-use leasehold_core::state::BlockingReason;
-use leasehold_wire::{
-    DelayAnswer, DelayRequest, LeaseRequest, ListExpiredLeasesAnswer, ListExpiredLeasesQuery,
-    MarkLeaseExpiredIfDueAnswer, MarkLeaseExpiredIfDueRequest, UnblockExecutionAnswer, UnblockExecutionRequest,
-};
+use axum::extract::State;
+use leasehold_wire::{DelayAnswer, DelayRequest, LeaseRequest};
 
-requests!(DelayRequest, LeaseRequest);
-requests!(optional: MarkLeaseExpiredIfDueRequest, UnblockExecutionRequest);
+impl Requested for DelayRequest {}
 
-// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
-// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
-// the response is the outcome as JSON. `Target` is the execution's id in the path. With `= body.field`, a body that
-// names another id is refused.
-handlers! {
-    api;
-
-    // Release a lease, and continue the same attempt at a later time.
-    delay(Target(id = body.execution_id), Body<DelayRequest>(body))
-        calls(&api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?, body.delay_until.into())
-        -> Json<DelayAnswer>;
-
-    // List the running executions whose lease has expired.
-    list_expired_leases(Query<ListExpiredLeasesQuery>(query))
-        calls(ListExpiredLeases {
-            as_of: query.as_of.map(Into::into),
-            after: query.cursor.as_deref().map(leasehold_wire::read_lease_cursor).transpose()?,
-            limit: query.limit,
-            namespace: ids::parse_optional("namespace", query.namespace.as_deref())?,
-        })
-        -> Json<ListExpiredLeasesAnswer>;
-
-    // Mark a lease as expired if its time has passed.
-    mark_lease_expired_if_due(Target(execution_id = body.execution_id), Body<MarkLeaseExpiredIfDueRequest>(body))
-        calls(MarkLeaseExpired { execution_id })
-        -> Json<MarkLeaseExpiredIfDueAnswer> = |outcome| Json(match outcome {
-            MarkExpiredOutcome::MarkedExpired => MarkLeaseExpiredIfDueAnswer::MarkedExpired,
-            MarkExpiredOutcome::AlreadySatisfied { reason } => {
-                MarkLeaseExpiredIfDueAnswer::AlreadySatisfied { reason: reason.to_owned() }
-            }
-        });
-
-    // Make a blocked execution ready again.
-    unblock_execution(Target(execution_id = body.execution_id), Body<UnblockExecutionRequest>(body))
-        calls(UnblockExecution {
-            execution_id,
-            expected_reason: body.expected_reason.as_deref().map(reason).transpose()?,
-        })
-        -> Json<UnblockExecutionAnswer>;
-
-    // Release a lease, and wait until the execution's dependencies have finished.
-    wait_children(Target(id = body.execution_id), Body<LeaseRequest>(body))
-        calls(&api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?) -> Json<DelayAnswer>;
+pub(crate) async fn delay(
+    State(api): State<Api>,
+    target: Target,
+    Body(body): Body<DelayRequest>,
+) -> Result<Json<DelayAnswer>, Refusal> {
+    let id = target.agreeing(body.execution_id.as_deref())?;
+    let handle = api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?;
+    Ok(Json(api.engine.delay(&handle, body.delay_until.into()).await?.into()))
 }
 
-fn reason(text: &str) -> Result<BlockingReason, EngineError> {
-    BlockingReason::parse(text).ok_or_else(|| {
-        let shown: String = text.chars().take(64).collect();
-        EngineError::validation(ValidationKind::InvalidBlockingReason, shown)
-    })
+impl Requested for LeaseRequest {}
+
+pub(crate) async fn wait_children(
+    State(api): State<Api>,
+    target: Target,
+    Body(body): Body<LeaseRequest>,
+) -> Result<Json<DelayAnswer>, Refusal> {
+    let id = target.agreeing(body.execution_id.as_deref())?;
+    let handle = api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?;
+    Ok(Json(api.engine.wait_children(&handle).await?.into()))
 }
 
 #[cfg(test)]

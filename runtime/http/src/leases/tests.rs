@@ -1,4 +1,4 @@
-//! Tests of the rows of `handlers!`, with a module for each operation.
+//! Tests of routes, with a module for each operation.
 
 use crate::testing::{Harness, json};
 use axum::http::{Method, StatusCode};
@@ -137,5 +137,46 @@ mod wait_children {
         assert_eq!(answer.status, StatusCode::BAD_REQUEST);
         assert!(answer.error().starts_with("fence_required: "), "{}", answer.body);
         assert_eq!(api.state(&id).await, "active");
+    }
+}
+
+mod revoke_lease {
+    use crate::testing::{Harness, json};
+    use axum::http::{Method, StatusCode};
+
+    #[tokio::test]
+    async fn a_lease_is_taken_away_and_its_worker_is_told() {
+        let api = Harness::new().await;
+        let id = api.create("mail").await;
+        let lease = api.lease(&id).await;
+        let path = format!("/v1/executions/{id}/revoke-lease");
+        let answer = api.send(Method::POST, &path, None).await;
+        assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
+        assert_eq!(answer.body, json!({"Revoked": {"lease_id": lease["lease_id"], "lease_epoch": 1}}));
+        assert_eq!(api.fields(&id, "lease_revoke_reason").await, json!({"lease_revoke_reason": "operator_revoke"}));
+        let answer = api.send(Method::POST, &path, None).await;
+        assert_eq!(answer.body, json!({"AlreadySatisfied": {"reason": "already_revoked"}}));
+        let answer = api.post(&id, "complete", json!({"handle": lease["handle"]})).await;
+        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "already_satisfied"));
+        assert_eq!(answer.body["code"], "lease_revoked");
+    }
+
+    #[tokio::test]
+    async fn only_the_expected_lease_is_taken_away() {
+        let api = Harness::new().await;
+        let id = api.create("mail").await;
+        let path = "revoke-lease";
+        let answer = api.post(&id, path, json!({})).await;
+        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "execution_not_active"));
+        api.lease(&id).await;
+        let other = "00000000-0000-0000-0000-000000000001";
+        let answer = api.post(&id, path, json!({"expected_lease_id": other})).await;
+        assert_eq!((answer.status, answer.body["code"].as_str()), (StatusCode::CONFLICT, Some("stale_lease")));
+        let answer = api.post(&id, path, json!({"worker_instance_id": "somebody"})).await;
+        assert_eq!(answer.body, json!({"AlreadySatisfied": {"reason": "different_worker_instance_id"}}));
+        let answer = api.post(&id, path, json!({"expected_lease_id": "x"})).await;
+        assert_eq!(answer.status, StatusCode::BAD_REQUEST);
+        assert!(answer.error().starts_with("invalid_input: expected_lease_id"), "{}", answer.body);
+        assert_eq!(api.fields(&id, "lease_revoked_at").await, json!({"lease_revoked_at": null}));
     }
 }

@@ -1,31 +1,32 @@
 //! Routes that explain, move and repeat work.
 
-pub(crate) mod replay_flow;
-pub(crate) mod reschedule_execution;
+mod replay_flow;
+mod reschedule_execution;
 
-// Operations that share the route of another.
-pub(crate) use crate::flows::{list_flows as list_recent_flows, list_member_statuses};
-pub(crate) use crate::reads::read_execution_status;
+// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+pub(crate) use crate::flows::{list_flow_members as list_member_statuses, list_flows as list_recent_flows};
+pub(crate) use crate::reads::read_execution_info as read_execution_status;
+pub(crate) use replay_flow::handle as replay_flow;
+pub(crate) use reschedule_execution::handle as reschedule_execution;
 
+use crate::api::Api;
 use crate::body::Body;
-use crate::executions::create_execution;
+use crate::error::Refusal;
+use crate::executions::create_execution::command;
 use crate::executions::policies::Policies;
-use crate::handlers::handlers;
 use crate::path::Target;
 use axum::Json;
+use axum::extract::State;
 use leasehold_wire::{CompareExecutionAnswer, CreateExecutionRequest};
 
-// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
-// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
-// the response is the outcome as JSON. `Target` is the execution's id in the path.
-handlers! {
-    api;
-
-    // Show how a create request differs from the existing execution.
-    compare_execution(Target(existing), Body<CreateExecutionRequest>(body))
-        calls(existing, &create_execution::command(body, &api, &mut Policies::default()).await?.0)
-        -> Json<CompareExecutionAnswer>
-        = |differs| Json(CompareExecutionAnswer { differs: differs.into_iter().map(str::to_owned).collect() });
+pub(crate) async fn compare_execution(
+    State(api): State<Api>,
+    Target(existing): Target,
+    Body(body): Body<CreateExecutionRequest>,
+) -> Result<Json<CompareExecutionAnswer>, Refusal> {
+    let (request, _) = command(body, &api, &mut Policies::default()).await?;
+    let differs = api.engine.compare_execution(existing, &request).await?;
+    Ok(Json(CompareExecutionAnswer { differs: differs.into_iter().map(str::to_owned).collect() }))
 }
 
 #[cfg(test)]

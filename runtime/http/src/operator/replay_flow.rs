@@ -2,16 +2,19 @@
 //! because of them. `from` names the member to start at instead. The body may be empty.
 
 use crate::api::Api;
-use crate::body::Body;
+use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::handlers::requests;
 use crate::path::FlowTarget;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::ReplayFlow;
 use leasehold_wire::{ReplayFlowAnswer, ReplayFlowRequest, ReplayedMemberView};
 
-requests!(optional: ReplayFlowRequest);
+impl Requested for ReplayFlowRequest {
+    fn when_empty() -> Option<Self> {
+        Some(Self::default())
+    }
+}
 
 pub(crate) async fn handle(
     State(api): State<Api>,

@@ -3,7 +3,6 @@
 use crate::answer::Octets;
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::Target;
 use crate::query::Query;
 use crate::serve::Closing;
@@ -12,11 +11,10 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, NoContent, Response};
 use bytes::Bytes;
-use leasehold_contract::{Ending, Engine, EngineError, EngineResult, RefusalCause, check_result_not_erased};
-use leasehold_core::ids::ExecutionId;
+use leasehold_contract::RefusalCause;
 use leasehold_core::state::PublicState;
 use leasehold_wire::openapi::Endpoint;
-use leasehold_wire::{ERASED_HEADER, ResultQuery, STATE_HEADER, WAIT_MAX_MS};
+use leasehold_wire::{ERASED_HEADER, ResultQuery, STATE_HEADER, WAIT_MAX_MS, fields};
 use std::time::Duration;
 
 /// The result or 204. After a wait that has seen the end, a header names the state.
@@ -29,7 +27,7 @@ pub(crate) struct ResultAnswer {
 impl IntoResponse for ResultAnswer {
     fn into_response(self) -> Response {
         let header = self.state.map(|state| [(STATE_HEADER, state.as_str())]);
-        // `false` tells a client that no older server or proxy has left the header out.
+        // `false` tells a client that no proxy has left the header out.
         let lacks_result = self.state == Some(PublicState::Completed) && self.result.is_none();
         let erased = lacks_result.then_some([(ERASED_HEADER, if self.is_erased { "true" } else { "false" })]);
         (header, erased, self.result.map(Octets).ok_or(NoContent)).into_response()
@@ -53,10 +51,10 @@ pub(crate) async fn handle(
         let result = api.engine.get_execution_result(id).await?.ok_or_else(no_result)?;
         return Ok(ResultAnswer { state: None, result: Some(result), is_erased: false });
     };
-    let wait = Duration::from_millis(ids::within("wait_ms", wait_ms, 0, WAIT_MAX_MS)?);
+    let wait = Duration::from_millis(fields::within("wait_ms", wait_ms, 0, WAIT_MAX_MS)?);
     let ending = tokio::select! {
         biased;
-        ending = wait_for_result(&*api.engine, id, wait) => ending,
+        ending = api.engine.wait_result(id, wait) => ending,
         () = Closing::closed(closing) => Ok(None),
     };
     if ending.as_ref().is_err_and(|error| error.refusal_cause() == Some(RefusalCause::ResultErased)) {
@@ -65,20 +63,6 @@ pub(crate) async fn handle(
 
     let (state, result) = ending?.unzip();
     Ok(ResultAnswer { state, result: result.flatten(), is_erased: false })
-}
-
-/// Waits for an end with its result. An engine without `wait_result` gets two calls.
-async fn wait_for_result(engine: &dyn Engine, id: ExecutionId, max_wait: Duration) -> EngineResult<Option<Ending>> {
-    match engine.wait_result(id, max_wait).await {
-        Err(EngineError::Unavailable { .. }) => {}
-        answer => return answer,
-    }
-    let Some(state) = engine.wait_terminal(id, max_wait).await? else { return Ok(None) };
-    let result = engine.get_execution_result(id).await?;
-    if state == PublicState::Completed && result.is_none() {
-        check_result_not_erased(engine, id).await?;
-    }
-    Ok(Some((state, result)))
 }
 
 fn no_result() -> Refusal {

@@ -1,16 +1,15 @@
 //! `GET /v1/executions?partition&cursor&limit`: executions of one partition,
 //! by id. At most 1000 at once; a limit of 0 gives an empty page.
 
-use super::PAGE_DEFAULT;
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids;
 use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
-use leasehold_wire::{ListExecutionsAnswer, PartitionPageQuery};
+use leasehold_wire::fields::PAGE_DEFAULT;
+use leasehold_wire::{ListExecutionsAnswer, PartitionPageQuery, fields};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
@@ -18,7 +17,7 @@ pub(crate) async fn handle(
 ) -> Result<Json<ListExecutionsAnswer>, Refusal> {
     let Query(request) =
         query.map_err(|refusal| refusal.with_hint("GET /v1/search has filters and covers all partitions"))?;
-    let cursor = ids::parse_optional("cursor", request.cursor.as_deref())?;
+    let cursor = fields::parse_optional("cursor", request.cursor.as_deref())?;
     let limit = request.limit.unwrap_or(PAGE_DEFAULT);
     let page = api.engine.list_executions(Partition::flow(request.partition), cursor, limit).await?;
     let ids = page.executions.iter().map(ExecutionId::plain).collect();

@@ -1,4 +1,4 @@
-//! Tests of the rows of `handlers!`, with a module for each operation.
+//! Tests of routes, with a module for each operation.
 
 use crate::testing::{Harness, base64, json, plain};
 use axum::http::{Method, StatusCode};

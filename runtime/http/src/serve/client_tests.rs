@@ -1,17 +1,19 @@
 //! The client against several addresses, some of which fail.
 
+use crate::Secret;
 use crate::error::Refusal;
-use crate::testing::{Harness, listen};
-use crate::{ConnectionLimits, Secret};
+use crate::testing::{Harness, json};
+use axum::Json;
 use axum::Router;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::middleware::map_response;
 use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
 use leasehold_client::{Client, HttpEngine};
 use leasehold_contract::{
     CommandSource, CompleteExecution, EngineError, Executions, FenceTriple, Leases, Maintenance, PollTasks, Reads,
-    ReplayExecution, Work,
+    ReplayExecution, Version, Work,
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::RequestId;
@@ -137,16 +139,54 @@ async fn a_refused_token_and_the_pages_of_a_proxy_have_their_codes() {
 }
 
 #[tokio::test]
-async fn a_poll_uses_the_alias_on_an_older_server_and_learns_the_store() {
+async fn a_poll_learns_the_store() {
     let api = Harness::new().await;
     api.create("mail").await;
-    let older = api.router.clone().layer(axum::middleware::map_request(|request: axum::extract::Request| async {
-        if request.uri().path().ends_with("/claim") {
-            return Ok(request);
-        }
-        let uri = request.uri().clone();
-        Err(crate::fallback::no_route(uri).await)
-    }));
-    let engine = HttpEngine::new(served(older).await);
+    let engine = HttpEngine::new(served(api.router.clone()).await);
     assert_eq!((engine.poll_tasks(poll(None)).await.unwrap().len(), engine.backend_label()), (1, "memory"));
+}
+
+/// Returns a client of a server that reports this version, and knows neither the fields of a replay nor other routes.
+async fn lacking(version: Version) -> HttpEngine {
+    let capabilities = json!({"identity": {"family": "memory", "version": version}, "supports": {}});
+    let unknown_field = Refusal::invalid_input("unknown field `force`");
+    let router = Router::new()
+        .route("/v1/capabilities", get(|| async { Json(capabilities) }))
+        .route("/v1/executions/{execution_id}/replay", post(|| async { unknown_field }))
+        .route("/v1/admin/prepare", post(|| async { Refusal::invalid_input("another mistake") }))
+        .fallback(crate::fallback::no_route);
+    HttpEngine::new(served(router).await)
+}
+
+#[tokio::test]
+async fn a_server_of_an_earlier_release_is_named_as_the_cause_of_what_it_does_not_know() {
+    let engine = lacking(Version { major: 0, minor: 5, patch: 9 }).await;
+    for error in [
+        engine.connect().await.unwrap_err(),
+        engine.ping().await.unwrap_err(),
+        engine.replay_execution(replay(Harness::UNKNOWN)).await.unwrap_err(),
+        engine.clone().batching().poll_tasks(poll(None)).await.unwrap_err(),
+    ] {
+        assert_eq!((error.code(), error.is_retryable()), ("server_too_old", false));
+        assert!(error.to_string().contains("the server has version 0.5.9, but this SDK has version"), "{error}");
+    }
+    assert_eq!(engine.prepare().await.unwrap_err().code(), "invalid_input");
+}
+
+#[tokio::test]
+async fn the_errors_of_a_server_of_the_same_or_a_later_release_stay_as_they_are() {
+    let current = Version::CURRENT;
+    for version in [Version { patch: 0, ..current }, Version { major: current.major + 1, minor: 0, patch: 0 }] {
+        let engine = lacking(version).await;
+        engine.connect().await.unwrap();
+        assert_eq!(engine.ping().await.unwrap_err().code(), "unavailable");
+        assert_eq!(engine.replay_execution(replay(Harness::UNKNOWN)).await.unwrap_err().code(), "invalid_input");
+    }
+}
+
+#[tokio::test]
+async fn a_proxy_that_lacks_the_exchange_is_an_error_that_names_the_path() {
+    let engine = HttpEngine::new(answering(StatusCode::NOT_FOUND).await).batching();
+    let error = engine.poll_tasks(poll(None)).await.unwrap_err();
+    assert!(error.to_string().contains("/v1/exchange"), "{error}");
 }

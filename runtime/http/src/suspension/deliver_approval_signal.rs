@@ -6,14 +6,13 @@
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use leasehold_contract::{DeliverApproval, WaitpointName};
+use leasehold_contract::{DeliverApproval, SignalOutcome, WaitpointName};
 use leasehold_core::error::EngineError;
-use leasehold_wire::{DeliverApprovalSignalRequest, DeliverSignalAnswer};
+use leasehold_wire::{DeliverApprovalSignalRequest, fields};
 
 const ONE_NAME: &str = "waitpoint_id and waitpoint_key: give exactly one of them";
 
@@ -23,9 +22,9 @@ pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
     Body(request): Body<DeliverApprovalSignalRequest>,
-) -> Result<Json<DeliverSignalAnswer>, Refusal> {
+) -> Result<Json<SignalOutcome>, Refusal> {
     let waitpoint = match (request.waitpoint_id, request.waitpoint_key) {
-        (Some(id), None) => WaitpointName::Id(ids::parse("waitpoint_id", &id)?),
+        (Some(id), None) => WaitpointName::Id(fields::parse("waitpoint_id", &id)?),
         (None, Some(key)) => WaitpointName::Key(key),
         (Some(_), Some(_)) => return Err(Refusal::invalid_input(ONE_NAME)),
         (None, None) => {
@@ -35,7 +34,7 @@ pub(crate) async fn handle(
     };
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let lane_id = match &request.lane_id {
-        Some(text) => ids::parse("lane_id", text)?,
+        Some(text) => fields::parse("lane_id", text)?,
         None => {
             let info = api.engine.read_execution_info(execution_id).await?;
             info.ok_or_else(EngineError::execution_not_found)?.lane_id

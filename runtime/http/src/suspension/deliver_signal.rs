@@ -8,17 +8,16 @@
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::options::BodyLimits;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::DeliverSignal;
+use leasehold_contract::{DeliverSignal, SignalOutcome};
 use leasehold_core::command::{
     DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS, DEFAULT_SIGNAL_ENCODING,
 };
 use leasehold_core::token::WaitpointToken;
-use leasehold_wire::{Base64, DeliverSignalAnswer, DeliverSignalRequest};
+use leasehold_wire::{Base64, DeliverSignalRequest, fields};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -43,12 +42,12 @@ pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
     Body(request): Body<DeliverSignalRequest>,
-) -> Result<Json<DeliverSignalAnswer>, Refusal> {
+) -> Result<Json<SignalOutcome>, Refusal> {
     let bytes = request.payload.as_deref().map(bytes_of).transpose()?;
     let payload = request.payload_json.or_base64(bytes, request.payload_encoding, ["payload_json", "payload"])?;
     let signal = DeliverSignal {
         execution_id: target.agreeing(request.execution_id.as_deref())?,
-        waitpoint_id: ids::parse("waitpoint_id", &request.waitpoint_id)?,
+        waitpoint_id: fields::parse("waitpoint_id", &request.waitpoint_id)?,
         signal_id: api.signal_id(request.signal_id.as_deref())?,
         signal_name: request.signal_name,
         signal_category: request.signal_category,

@@ -5,10 +5,10 @@
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::query::Query;
-use crate::reads::PAGE_DEFAULT;
 use axum::Json;
 use axum::extract::State;
 use leasehold_core::partition::Partition;
+use leasehold_wire::fields::PAGE_DEFAULT;
 use leasehold_wire::{ListSuspendedAnswer, PartitionPageQuery};
 
 pub(crate) async fn handle(

@@ -1,113 +1,67 @@
 //! Serves the routes that suspend executions, send them signals, and manage the keys that sign waitpoint tokens.
-//!
-//! Those keys are HMAC secrets, and a `kid` is the id of one. A request proves its lease (`Proof`) with either a
-//! *handle*, the opaque value that the claim returned, or a *fence*, the *triple* of ids that identifies the lease.
-//! `Unstored` marks a response that contains a token, and which no cache may keep.
 
-pub(crate) mod deliver_approval_signal;
-pub(crate) mod deliver_signal;
-pub(crate) mod list_suspended;
+mod deliver_approval_signal;
+mod deliver_signal;
+mod list_suspended;
 pub(crate) mod read_waitpoint_token;
-pub(crate) mod rotate_waitpoint_hmac_secret_all;
-pub(crate) mod seed_waitpoint_hmac_secret;
-pub(crate) mod suspend;
+mod rotate_waitpoint_hmac_secret_all;
+mod seed_waitpoint_hmac_secret;
+mod suspend;
 
-// Operations that share the route of another.
-pub(crate) use suspend as suspend_by_triple;
+// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+pub(crate) use deliver_approval_signal::handle as deliver_approval_signal;
+pub(crate) use deliver_signal::handle as deliver_signal;
+pub(crate) use list_suspended::handle as list_suspended;
+pub(crate) use read_waitpoint_token::handle as read_waitpoint_token;
+pub(crate) use rotate_waitpoint_hmac_secret_all::handle as rotate_waitpoint_hmac_secret_all;
+pub(crate) use seed_waitpoint_hmac_secret::handle as seed_waitpoint_hmac_secret;
+pub(crate) use suspend::{handle as suspend, handle as suspend_by_triple};
 
 use crate::answer::{Created, Unstored};
 use crate::api::Api;
-use crate::body::{Body, NoBody};
+use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::handlers::{handlers, requests};
-use crate::ids;
 use crate::lease::Proof;
-use crate::path::{Segments, Target};
-use crate::query::Query;
+use crate::path::Target;
 use axum::Json;
-use leasehold_contract::{CloseWaitpoint, GiveUp, ListPendingWaitpoints, ResumeExecution};
+use axum::extract::State;
 use leasehold_core::handle::{Handle, HandleKind};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::partition::Partition;
-use leasehold_core::record::ResumeTrigger;
 use leasehold_wire::{
-    Because, CloseWaitpointAnswer, CloseWaitpointRequest, CreateWaitpointAnswer, CreateWaitpointRequest,
-    ExpireSuspensionAnswer, LeaseRequest, ListPendingWaitpointsAnswer, ListPendingWaitpointsQuery,
-    ListWaitpointHmacKidsAnswer, ListWaitpointHmacKidsQuery, ObserveSignalsAnswer, ResumeExecutionAnswer,
-    ResumeExecutionRequest, SuspensionAnswer,
+    CreateWaitpointAnswer, CreateWaitpointRequest, LeaseRequest, ObserveSignalsAnswer, SuspensionAnswer,
 };
 
-requests!(CreateWaitpointRequest);
-requests!(optional: CloseWaitpointRequest, ResumeExecutionRequest);
+impl Requested for CreateWaitpointRequest {}
 
-// Each row defines the handler of one operation: `name(extractors) calls(arguments) -> Response = |outcome| response;`.
-// The extractors read the request, and `calls` has the arguments of the engine's method `name`. Without the closure,
-// the response is the outcome as JSON. `Target` is the execution's id in the path. With `= body.field`, a body that
-// names another id is refused.
-handlers! {
-    api;
+pub(crate) async fn create_waitpoint(
+    State(api): State<Api>,
+    target: Target,
+    Body(body): Body<CreateWaitpointRequest>,
+) -> Result<Unstored<Created<CreateWaitpointAnswer>>, Refusal> {
+    let id = target.agreeing(body.execution_id.as_deref())?;
+    let handle = api.handle_of_attempt(id, api.proof(id, body.handle, body.fence.as_ref())?).await?;
+    let pending = api.engine.create_waitpoint(&handle, body.waitpoint_key, body.expires_in_ms).await?;
+    Ok(Unstored(Created(pending.into())))
+}
 
-    // Close a waitpoint that no suspension uses yet.
-    close_waitpoint(
-        Target(execution_id = body.execution_id),
-        Segments<(String, String)>((_, waitpoint_id)),
-        Body<CloseWaitpointRequest>(body),
-    )
-        calls(CloseWaitpoint {
-            execution_id,
-            waitpoint_id: ids::parse("waitpoint_id", &waitpoint_id)?,
-            because: match body.because {
-                Because::Abandonment => GiveUp::Abandonment,
-                Because::Expiry => GiveUp::Expiry,
-            },
-        })
-        -> Json<CloseWaitpointAnswer>;
+pub(crate) async fn observe_signals(
+    State(api): State<Api>,
+    target: Target,
+    Body(body): Body<LeaseRequest>,
+) -> Result<Json<ObserveSignalsAnswer>, Refusal> {
+    let id = target.agreeing(body.execution_id.as_deref())?;
+    let handle = api.handle_of_attempt(id, api.proof(id, body.handle, body.fence.as_ref())?).await?;
+    let signals = api.engine.observe_signals(&handle).await?;
+    Ok(Json(ObserveSignalsAnswer { signals: signals.into_iter().map(Into::into).collect() }))
+}
 
-    // Create a waitpoint before a suspension, to hand out its token first.
-    create_waitpoint(Target(id = body.execution_id), Body<CreateWaitpointRequest>(body))
-        calls(
-            &api.handle_of_attempt(id, api.proof(id, body.handle, body.fence.as_ref())?).await?,
-            body.waitpoint_key,
-            body.expires_in_ms,
-        )
-        -> Unstored<Created<CreateWaitpointAnswer>> = |pending| Unstored(Created(pending.into()));
-
-    // Apply the timeout of a suspension if it has passed.
-    expire_suspension(Target(id), NoBody) calls(id) -> Json<ExpireSuspensionAnswer>
-        = |outcome| Json(ExpireSuspensionAnswer { outcome: outcome.as_str().to_owned() });
-
-    // List the open waitpoints of an execution.
-    list_pending_waitpoints(Target(execution_id), Query<ListPendingWaitpointsQuery>(query))
-        calls(ListPendingWaitpoints {
-            execution_id,
-            after: ids::parse_optional("after", query.after.as_deref())?,
-            limit: query.limit,
-        })
-        -> Json<ListPendingWaitpointsAnswer>
-        = |page| Json(ListPendingWaitpointsAnswer { waitpoints: page.entries, next_cursor: page.next_cursor });
-
-    // List the ids of the keys that sign and verify waitpoint tokens.
-    list_waitpoint_hmac_kids(Query<ListWaitpointHmacKidsQuery>(query)) calls(Partition::flow(query.partition))
-        -> Json<ListWaitpointHmacKidsAnswer>;
-
-    // List the signals that resumed the running attempt.
-    observe_signals(Target(id = body.execution_id), Body<LeaseRequest>(body))
-        calls(&api.handle_of_attempt(id, api.proof(id, body.handle, body.fence.as_ref())?).await?)
-        -> Json<ObserveSignalsAnswer>
-        = |signals| Json(ObserveSignalsAnswer { signals: signals.into_iter().map(Into::into).collect() });
-
-    // Show the current or the last suspension of an execution.
-    read_suspension(Target(id)) calls(id)
-        -> Json<SuspensionAnswer> = |view| Json(view.ok_or_else(no_suspension)?.into());
-
-    // Resume a suspended execution, whatever its condition.
-    resume_execution(Target(execution_id = body.execution_id), Body<ResumeExecutionRequest>(body))
-        calls(ResumeExecution {
-            execution_id,
-            trigger: body.trigger_type.as_deref().map_or(Ok(ResumeTrigger::Signal), trigger)?,
-            resume_delay_ms: body.resume_delay_ms,
-        })
-        -> Json<ResumeExecutionAnswer>;
+pub(crate) async fn read_suspension(
+    State(api): State<Api>,
+    Target(id): Target,
+) -> Result<Json<SuspensionAnswer>, Refusal> {
+    let missing =
+        || Refusal::not_found("suspension_not_found", "no such execution, or no suspension applies to its attempt");
+    Ok(Json(api.engine.read_suspension(id).await?.ok_or_else(missing)?.into()))
 }
 
 impl Api {
@@ -124,20 +78,6 @@ impl Api {
         payload.attempt_index = self.engine.read_current_attempt_index(target).await?;
         Ok(Handle::encode(self.tag(), HandleKind::Fresh, &payload))
     }
-}
-
-fn no_suspension() -> Refusal {
-    Refusal::not_found("suspension_not_found", "no such execution, or no suspension applies to its attempt")
-}
-
-fn trigger(text: &str) -> Result<ResumeTrigger, Refusal> {
-    let unknown = || {
-        Refusal::invalid_input(format!(
-            "trigger_type: {} is not a known trigger; use signal, operator or auto_resume",
-            text.escape_debug()
-        ))
-    };
-    ResumeTrigger::parse(text).ok_or_else(unknown)
 }
 
 #[cfg(test)]

@@ -4,22 +4,22 @@
 use crate::answer::Unstored;
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::{Segments, Target};
 use axum::Json;
 use axum::extract::State;
+use leasehold_contract::WaitpointTokenRead;
 use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::partition::Partition;
-use leasehold_wire::{ReadWaitpointTokenAnswer, TokenAnswer};
+use leasehold_wire::{TokenAnswer, fields};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     Segments((partition, waitpoint_id)): Segments<(u16, String)>,
-) -> Result<Unstored<Json<ReadWaitpointTokenAnswer>>, Refusal> {
-    let waitpoint_id = ids::parse("waitpoint_id", &waitpoint_id)?;
+) -> Result<Unstored<Json<WaitpointTokenRead>>, Refusal> {
+    let waitpoint_id = fields::parse("waitpoint_id", &waitpoint_id)?;
     let read = api.engine.read_waitpoint_token(Partition::flow(partition), waitpoint_id).await?;
     let read = read.ok_or(EngineError::not_found(Entity::Waitpoint))?;
-    Ok(Unstored(Json(ReadWaitpointTokenAnswer { execution_id: read.execution_id, token: read.token })))
+    Ok(Unstored(Json(read)))
 }
 
 /// Answers the route that names the execution instead of its partition.
@@ -28,7 +28,7 @@ pub(crate) async fn of_execution(
     Target(execution_id): Target,
     Segments((_, waitpoint_id)): Segments<(String, String)>,
 ) -> Result<Unstored<Json<TokenAnswer>>, Refusal> {
-    let waitpoint_id = ids::parse("waitpoint_id", &waitpoint_id)?;
+    let waitpoint_id = fields::parse("waitpoint_id", &waitpoint_id)?;
     let missing = || EngineError::not_found(Entity::Waitpoint);
     if execution_id.partition() >= api.partitions.num_flow_partitions {
         return Err(missing().into());

@@ -9,14 +9,14 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use leasehold_contract::SeedHmacSecret;
 use leasehold_core::token::Seeded;
-use leasehold_wire::{SeedWaitpointHmacSecretAnswer, SeedWaitpointHmacSecretRequest};
+use leasehold_wire::SeedWaitpointHmacSecretRequest;
 
 impl Requested for SeedWaitpointHmacSecretRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     Body(request): Body<SeedWaitpointHmacSecretRequest>,
-) -> Result<(StatusCode, Json<SeedWaitpointHmacSecretAnswer>), Refusal> {
+) -> Result<(StatusCode, Json<Seeded>), Refusal> {
     let _alone = api.keys_alone()?;
     let seed = SeedHmacSecret { kid: request.kid, secret_hex: request.secret_hex };
     let seeded = api.engine.seed_waitpoint_hmac_secret(seed).await?;

@@ -7,7 +7,6 @@ use crate::answer::Unstored;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::lease::Proof;
 use crate::path::Target;
 use axum::Json;
@@ -18,7 +17,7 @@ use leasehold_core::record::{Requester, SuspensionReason, TimeoutBehavior};
 use leasehold_core::suspension::WaitpointBinding;
 use leasehold_core::suspension::note::{Note, Notification};
 use leasehold_core::time::TimestampMs;
-use leasehold_wire::{Binding, SuspendAnswer, SuspendRequest};
+use leasehold_wire::{Binding, SuspendAnswer, SuspendRequest, fields};
 use std::fmt::Display;
 
 impl Requested for SuspendRequest {}
@@ -26,7 +25,7 @@ impl Requested for SuspendRequest {}
 fn binding(api: &Api, binding: Binding) -> Result<WaitpointBinding, Refusal> {
     match binding {
         Binding::Fresh { waitpoint_id, waitpoint_key } => {
-            let given = ids::parse_optional("waitpoint_id", waitpoint_id.as_deref())?;
+            let given = fields::parse_optional("waitpoint_id", waitpoint_id.as_deref())?;
             let waitpoint_key = waitpoint_key.unwrap_or_else(|| format!("wpk:{}", api.entropy.uuid()));
             Ok(WaitpointBinding::Fresh {
                 waitpoint_id: given.unwrap_or_else(|| api.entropy.uuid().into()),
@@ -34,7 +33,7 @@ fn binding(api: &Api, binding: Binding) -> Result<WaitpointBinding, Refusal> {
             })
         }
         Binding::UsePending { waitpoint_id } => {
-            Ok(WaitpointBinding::UsePending { waitpoint_id: ids::parse("waitpoint_id", &waitpoint_id)? })
+            Ok(WaitpointBinding::UsePending { waitpoint_id: fields::parse("waitpoint_id", &waitpoint_id)? })
         }
     }
 }
@@ -59,7 +58,7 @@ fn word<T: Copy + Display>(
 }
 
 async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal> {
-    let suspension_id = ids::parse_optional("suspension_id", request.suspension_id.as_deref())?;
+    let suspension_id = fields::parse_optional("suspension_id", request.suspension_id.as_deref())?;
     let waitpoints = request.waitpoints.into_iter().map(|given| binding(api, given));
     let mut note = Note::default();
     note.pointer = request.continuation_metadata_pointer.as_deref();

@@ -58,7 +58,7 @@ pub(crate) async fn handle(
         (None, Some(grant_ttl_ms)) => {
             let lane_id = request.lane_id.ok_or_else(|| Refusal::missing("lane_id"))?;
             let claim = ClaimForWorkerRequest { worker_instance_id, lane_id, capabilities, grant_ttl_ms };
-            let Maybe(grant) = claim_for_worker::handle(State(api), Segments(worker_id), Body(claim)).await?;
+            let Maybe(grant) = claim_for_worker(State(api), Segments(worker_id), Body(claim)).await?;
             Ok(Maybe(grant.map(ClaimOrPollAnswer::Grant)))
         }
         _ => Err(Refusal::invalid_input(

@@ -2,6 +2,7 @@
 
 pub(crate) mod claim_or_poll;
 pub(crate) mod poll_tasks;
-pub(crate) mod wait_terminal;
+mod wait_terminal;
 
-// An operation that shares the route of another.
+pub(crate) use poll_tasks::handle as poll_tasks;
+pub(crate) use wait_terminal::handle as wait_terminal;

@@ -8,14 +8,13 @@
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::Segments;
 use crate::serve::Closing;
 use axum::extract::State;
 use axum::{Extension, Json};
 use futures::StreamExt;
 use leasehold_contract::{Assignment, POLL_WAIT_MAX, PollTasks};
-use leasehold_wire::{AssignmentView, AssignmentsAnswer, PollTasksRequest, TaskView, millis};
+use leasehold_wire::{AssignmentView, AssignmentsAnswer, PollTasksRequest, TaskView, fields, millis};
 use std::time::Duration;
 
 /// The default time that a poll waits.
@@ -56,16 +55,16 @@ pub(crate) async fn claim(
     closing: Option<Extension<Closing>>,
 ) -> Result<Vec<(Assignment, bool)>, Refusal> {
     let wait_most = millis(POLL_WAIT_MAX);
-    let wait_ms = ids::within("max_wait_ms", request.max_wait_ms.unwrap_or(WAIT_DEFAULT_MS), 0, wait_most)?;
+    let wait_ms = fields::within("max_wait_ms", request.max_wait_ms.unwrap_or(WAIT_DEFAULT_MS), 0, wait_most)?;
     let poll = PollTasks {
-        lanes: request.lanes.iter().map(|lane| ids::parse("lanes", lane)).collect::<Result<_, _>>()?,
-        worker_id: ids::worker("worker_id", worker_id)?,
-        worker_instance_id: ids::worker("worker_instance_id", &request.worker_instance_id)?,
-        capabilities: ids::offered(&request.capabilities)?,
+        lanes: request.lanes.iter().map(|lane| fields::parse("lanes", lane)).collect::<Result<_, _>>()?,
+        worker_id: fields::worker("worker_id", worker_id)?,
+        worker_instance_id: fields::worker("worker_instance_id", &request.worker_instance_id)?,
+        capabilities: fields::offered(&request.capabilities)?,
         credits: request.credits,
         lease_ttl_ms: request.lease_ttl_ms,
         max_wait: Duration::from_millis(wait_ms),
-        request_id: ids::parse_optional("request_id", request.request_id.as_deref())?,
+        request_id: fields::parse_optional("request_id", request.request_id.as_deref())?,
     };
 
     let tasks = tokio::select! {

@@ -4,13 +4,12 @@
 use crate::answer::Maybe;
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::Target;
 use crate::query::Query;
 use crate::serve::Closing;
 use axum::Extension;
 use axum::extract::State;
-use leasehold_wire::{WAIT_MAX_MS, WaitTerminalAnswer, WaitTerminalQuery};
+use leasehold_wire::{WAIT_MAX_MS, WaitTerminalAnswer, WaitTerminalQuery, fields};
 use std::time::Duration;
 
 /// The default time that a request waits.
@@ -22,7 +21,7 @@ pub(crate) async fn handle(
     Query(request): Query<WaitTerminalQuery>,
     closing: Option<Extension<Closing>>,
 ) -> Result<Maybe<WaitTerminalAnswer>, Refusal> {
-    let wait_ms = ids::within("timeout_ms", request.timeout_ms.unwrap_or(WAIT_DEFAULT_MS), 0, WAIT_MAX_MS)?;
+    let wait_ms = fields::within("timeout_ms", request.timeout_ms.unwrap_or(WAIT_DEFAULT_MS), 0, WAIT_MAX_MS)?;
     let ended = tokio::select! {
         biased;
         ended = api.engine.wait_terminal(execution_id, Duration::from_millis(wait_ms)) => ended?,

@@ -104,16 +104,12 @@ impl TryFrom<SuspensionAnswer> for Suspension {
 }
 
 /// Returns the rows and the payloads. The flag beside each task is its `suspension_unread`.
-pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag, has_short_handles: bool) -> (Vec<Row>, Vec<Bytes>) {
+pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag) -> (Vec<Row>, Vec<Bytes>) {
     let mut last = Members::initial();
     let row = |(assignment, suspension_unread): (Assignment, bool)| {
         let Assignment { task, steps, trace, terms, actor, fair, .. } = assignment;
         let lease = task.claimed;
-        let handle = if has_short_handles {
-            Handle::short(tag, lease.execution_id, lease.attempt_index, lease.fence(), lease.lease_ttl_ms)
-        } else {
-            lease.handle(tag).opaque
-        };
+        let handle = Handle::short(tag, lease.execution_id, lease.attempt_index, lease.fence(), lease.lease_ttl_ms);
 
         // Workers change a journal and a state in place, so two tasks must not share one. Send these even if unchanged.
         if actor.is_some() || steps.as_ref().is_some_and(|steps| steps.length > 0) {

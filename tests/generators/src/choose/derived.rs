@@ -5,7 +5,9 @@ use crate::call::Call;
 use crate::model::State;
 use leasehold_core::ids::{ExecutionId, LaneId};
 
-/// One entry for each row of `derived_operations!`. An entry builds the arguments of a call about an execution:
+/// One entry for each row of the table that no other file draws.
+///
+/// An entry builds the arguments of a call about an execution:
 ///
 /// ```text
 /// |draw, execution_id| leasehold_contract::Example { execution_id, reason: draw.text() }.into(),

@@ -19,8 +19,6 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     for response in join_all(peers.iter().map(|peer| peer.ask(&ListHung {}))).await {
         match response {
             Ok(actors) => hung.extend(actors),
-            // A 0.5.0 node rejects the request.
-            Err(error) if error.code() == "invalid_input" => {}
             Err(_) => page.unchecked.push("The live actors of one node could not be checked.".to_owned()),
         }
     }

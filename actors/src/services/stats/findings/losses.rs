@@ -1,4 +1,4 @@
-//! Reports *losses*: accepted work that did not run, and whose failure no caller would otherwise see.
+//! Reports losses: accepted work that did not run, and whose failure no caller would otherwise see.
 //!
 //! Each `Loss` record counts similar cases, and is listed for a day.
 

@@ -1,4 +1,4 @@
-//! Finds the mailboxes that are paused, or whose first message (the *front*) does not finish.
+//! Finds the mailboxes that are paused, or whose first message (the front) does not finish.
 //!
 //! Such mailboxes have a `StuckMailbox` marker, so the others are not read. Those with the same name and the same
 //! trouble are combined into one finding.

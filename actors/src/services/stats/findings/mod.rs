@@ -1,4 +1,4 @@
-//! Implements `list_findings`. A *finding* is a problem that needs an operator.
+//! Implements `list_findings`, which lists the problems that need an operator.
 //!
 //! The dashboard, `doctor` and the alerts all show this one list. `doctor` shows findings as warnings, so they do not
 //! affect its exit code. The metric `leasehold_findings` is updated once a minute, and `LeaseholdNeedsAttention` fires

@@ -1,6 +1,6 @@
 //! Finds waiting work that needs attention, by applying the reasoning of `explain` to many executions at once.
 //!
-//! Each partition counts its waiting executions by *class*: their cause, lane, kind, requirements and limits. A class's
+//! Each partition counts its waiting executions by class: their cause, lane, kind, requirements and limits. A class's
 //! `Backlog` is its count and the age of its oldest execution. This check merges the classes of all nodes, reads the
 //! lanes, limits and workers that they depend on, and gives each class at most one `Verdict`.
 

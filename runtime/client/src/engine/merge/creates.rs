@@ -8,9 +8,9 @@
 //!
 //! Every retry leaves out the creates whose callers have dropped their futures.
 
-use super::{JSON_OVERHEAD_BYTES, Mergeable, Merged, is_request_rejected};
+use super::{JSON_OVERHEAD_BYTES, Mergeable, Merged};
 use crate::engine::HttpEngine;
-use crate::engine::availability::NO_ROUTE;
+use crate::engine::failures::is_request_rejected;
 use crate::engine::routes::is_safe_to_resend;
 use crate::overload::{TokioTimer, is_busy};
 use crate::servers::is_work_moving;
@@ -91,13 +91,9 @@ impl Mergeable for Creates {
             }
 
             let counts: Vec<_> = calls.iter().map(|call| call.executions.len()).collect();
-            let engine = HttpEngine { error_map: engine.no_route_error_map(), ..engine.clone() };
             let mut results = match engine.create_bulk(&calls).await {
                 Ok(results) => results.into_iter(),
-                Err(error) if is_request_rejected(&error) => {
-                    engine.merger.iter().filter(|_| error == NO_ROUTE).for_each(|merger| merger.bulks.pause());
-                    return vec![None; counts.len()];
-                }
+                Err(error) if is_request_rejected(&error) => return vec![None; counts.len()],
                 Err(error) => return vec![Some(Err(error)); counts.len()],
             };
             counts.into_iter().map(|count| Some(Ok(results.by_ref().take(count).collect()))).collect()
@@ -129,7 +125,7 @@ impl HttpEngine {
         let call =
             Creates { is_repeatable: executions.iter().all(is_safe_to_resend), executions: executions.into(), caller };
         let alone = Box::pin(self.create_unmerged(&call));
-        match self.merger.as_ref().filter(|merger| merger.bulks.is_open()) {
+        match &self.merger {
             Some(merger) => merger.creates.call(self, call.clone(), alone).await,
             None => alone.await,
         }
@@ -157,6 +153,7 @@ impl HttpEngine {
         for result in &mut results {
             failures.correct(result);
         }
+        self.blame_version(results.iter_mut().filter_map(|result| result.as_mut().err()).collect()).await;
         Ok(results)
     }
 

@@ -10,8 +10,8 @@
 mod creates;
 
 use super::HttpEngine;
-use super::availability::Availability;
 use super::batch::BYTES_MAX;
+use super::failures::is_request_rejected;
 use super::gather::gather;
 use super::window::Window;
 use crate::overload::is_busy;
@@ -39,10 +39,6 @@ pub(super) struct Merger {
     creates: Arc<Queue<Creates>>,
     sends: Arc<Queue<SendToActor>>,
     long_sends: Arc<Queue<SendToActor>>,
-    /// Paused if the bulk route is missing. A proxy may forward only the route for single creates.
-    pub bulks: Availability,
-    /// Paused if the server rejects messages that name their own actor key, as it does before 0.4.0.
-    item_keys: Availability,
 }
 
 /// The answer of a merged call, or `None` if it must go by its own route.
@@ -230,12 +226,6 @@ fn split<T: Mergeable>(calls: Vec<Pending<T>>) -> Vec<Vec<Pending<T>>> {
     requests.into_iter().map(|(calls, ..)| calls).collect()
 }
 
-/// Returns true if the server or a proxy has rejected a whole request without acting on it. One call may be the cause,
-/// so the others may succeed alone.
-pub(super) fn is_request_rejected(error: &EngineError) -> bool {
-    matches!(error.root().code(), "invalid_input" | "payload_too_large" | "unavailable")
-}
-
 impl Mergeable for SendToActor {
     type Answer = SentToActor;
 
@@ -279,11 +269,7 @@ impl Mergeable for SendToActor {
                     counts.into_iter().map(|count| Some(Ok(items.by_ref().take(count).collect()))).collect()
                 }
                 Err(error) if counts.len() > 1 && is_request_rejected(&error) => {
-                    tracing::debug!(
-                        %error,
-                        "the server rejected a batch for several actors; temporarily sending separately"
-                    );
-                    engine.merger.iter().for_each(|merger| merger.item_keys.pause());
+                    tracing::debug!(%error, "the server rejected messages for several actors; sending them separately");
                     vec![None; counts.len()]
                 }
                 Err(error) => vec![Some(Err(error)); counts.len()],
@@ -302,15 +288,13 @@ impl HttpEngine {
             creates: Queue::new(1, Some(Window::new(CREATE_REQUESTS_MAX))),
             sends: Queue::new(16, Some(Window::new(SEND_REQUESTS_MAX))),
             long_sends: Queue::new(16, None),
-            bulks: Availability::default(),
-            item_keys: Availability::default(),
         };
         Self { merger: Some(Arc::new(merger)), ..self }
     }
 
     pub(super) async fn send_merged(&self, args: &SendToActor) -> EngineResult<SentToActor> {
         let alone = Box::pin(self.post_unmerged(args));
-        match self.merger.as_ref().filter(|merger| merger.item_keys.is_open()) {
+        match &self.merger {
             Some(merger) if args.wait_ms > Some(SHORT_WAIT_MS_MAX) => {
                 merger.long_sends.call(self, args.clone(), alone).await
             }

@@ -8,12 +8,11 @@
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::executions::policies::Policies;
-use crate::ids;
 use crate::trace::Traced;
 use leasehold_contract::{CreateExecution, FlowEdgeSpec, FlowNodeSpec, FlowSpec, SubmitFlowOutcome};
 use leasehold_core::flow::{EdgeGroupPolicy, PolicySpec};
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
-use leasehold_wire::{EdgeRequest, MemberRequest, Run};
+use leasehold_wire::{EdgeRequest, MemberRequest, Run, fields};
 use std::collections::{BTreeMap, HashSet};
 
 /// The result of submitting a whole flow.
@@ -55,8 +54,8 @@ pub(super) async fn submit(
     }
 
     let edges = all_edges.into_iter().enumerate().map(|(index, edge)| {
-        let given = ids::parse_optional("edge_id", edge.edge_id.as_deref())
-            .map_err(|refusal| refusal.at(&format!("edges[{index}]")))?;
+        let given = fields::parse_optional("edge_id", edge.edge_id.as_deref())
+            .map_err(|error| Refusal::from(error).at(&format!("edges[{index}]")))?;
         Ok(FlowEdgeSpec {
             edge_id: given.unwrap_or_else(|| FlowSpec::edge_id(flow_id, index)),
             upstream: edge.upstream,
@@ -100,7 +99,7 @@ fn node(
     namespace: &Namespace,
     policies: &mut Policies,
 ) -> Result<FlowNodeSpec, Refusal> {
-    let given = ids::parse_optional("execution_id", member.execution_id.as_deref())?;
+    let given = fields::parse_optional("execution_id", member.execution_id.as_deref())?;
     let policy_json = member.policy.map(|given| policies.check(given)).transpose()?;
     let payload =
         member.payload.or_base64(member.input_payload, member.payload_encoding, ["payload", "input_payload"])?;
@@ -120,11 +119,11 @@ fn node(
         execution: CreateExecution {
             execution_id: given.unwrap_or_else(|| FlowSpec::node_id(flow_id, partition, &member.name)),
             namespace: namespace.clone(),
-            lane_id: ids::or_default("lane_id", member.lane_id.as_deref())?,
+            lane_id: fields::or_default("lane_id", member.lane_id.as_deref())?,
             execution_kind: member.execution_kind.into(),
             input_payload: payload.bytes.unwrap_or_default(),
             payload_encoding: payload.encoding.map(Into::into),
-            priority: ids::priority("priority", member.priority)?,
+            priority: fields::priority("priority", member.priority)?,
             creator_identity: member.creator_identity.into(),
             idempotency_key: None,
             tags: member.tags,

@@ -6,11 +6,10 @@ use crate::answer::Maybe;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::Target;
 use axum::extract::State;
 use leasehold_contract::{ResumeGrant, ResumeToken};
-use leasehold_wire::{ClaimAnswer, ClaimFromResumeGrantRequest, LeaseView};
+use leasehold_wire::{ClaimAnswer, ClaimFromResumeGrantRequest, LeaseView, fields};
 
 impl Requested for ClaimFromResumeGrantRequest {}
 
@@ -26,10 +25,10 @@ pub(crate) async fn handle(
             partition_key: request.partition_key,
             grant_key: request.grant_key,
             expires_at_ms: request.expires_at_ms,
-            lane_id: ids::parse("lane_id", &request.lane_id)?,
+            lane_id: fields::parse("lane_id", &request.lane_id)?,
         },
-        worker_id: ids::worker("worker_id", &request.worker_id)?,
-        worker_instance_id: ids::worker("worker_instance_id", &request.worker_instance_id)?,
+        worker_id: fields::worker("worker_id", &request.worker_id)?,
+        worker_instance_id: fields::worker("worker_instance_id", &request.worker_instance_id)?,
         lease_ttl_ms: request.lease_ttl_ms,
     };
     let handle = api.engine.claim_from_resume_grant(token).await?;

@@ -1,4 +1,4 @@
-//! Tests of the rows of `handlers!`, with a module for each operation.
+//! Tests of routes, with a module for each operation.
 
 use crate::testing::{Harness, json, plain};
 use axum::http::{Method, StatusCode};
@@ -247,5 +247,119 @@ mod scan_eligible_executions {
             assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{path}");
             assert!(answer.error().starts_with("invalid_input: "), "{path}: {}", answer.body);
         }
+    }
+}
+
+mod issue_reclaim_grant {
+    use crate::testing::{Harness, json};
+    use axum::http::StatusCode;
+
+    #[tokio::test]
+    async fn a_lost_lease_is_promised_to_another_worker() {
+        let api = Harness::new().await;
+        let id = api.lost("mail", json!({})).await;
+        let answer = api.post(&id, "reclaim", Harness::grant_body("mail")).await;
+        assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
+        assert_eq!(answer.body["status"], "granted");
+        assert_eq!(answer.body["execution_id"], id);
+        assert_eq!(answer.body["lane_id"], "mail");
+        assert_eq!(answer.body["expires_at_ms"], api.now() + 5000);
+        assert_eq!(answer.body["grant_key"], format!("{id}:reclaim"));
+        assert!(id.starts_with(answer.body["partition_key"].as_str().unwrap()));
+        let answer = api.post(&id, "reclaim", Harness::grant_body("mail")).await;
+        assert_eq!((answer.status, answer.body["code"].as_str()), (StatusCode::CONFLICT, Some("grant_already_exists")));
+    }
+
+    #[tokio::test]
+    async fn a_live_lease_is_not_reclaimable() {
+        let api = Harness::new().await;
+        let id = api.create("mail").await;
+        api.lease(&id).await;
+        let answer = api.post(&id, "reclaim", Harness::grant_body("mail")).await;
+        assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
+        assert_eq!(
+            answer.body,
+            json!({"status": "not_reclaimable", "execution_id": id, "detail": "execution_not_reclaimable"})
+        );
+    }
+
+    #[tokio::test]
+    async fn reclaims_are_counted() {
+        let api = Harness::new().await;
+        let id = api.lost("mail", json!({"policy": {"max_reclaim_count": 0}})).await;
+        let answer = api.post(&id, "reclaim", Harness::grant_body("mail")).await;
+        assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
+        assert_eq!(answer.body, json!({"status": "reclaim_cap_exceeded", "execution_id": id, "reclaim_count": 0}));
+        assert_eq!(api.state(&id).await, "failed");
+    }
+
+    #[tokio::test]
+    async fn bad_arguments_promise_nothing() {
+        let api = Harness::new().await;
+        let id = api.lost("mail", json!({})).await;
+        for (field, value, error) in [
+            ("grant_ttl_ms", json!(0), "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 0"),
+            ("grant_ttl_ms", json!(60_001), "invalid_input: grant_ttl_ms: must be from 1 to 60000, but is 60001"),
+            ("lane_id", json!(""), "invalid_input: lane_id: lane id is empty"),
+            (
+                "worker_id",
+                json!("a\tb"),
+                "invalid_input: worker_id: must not contain whitespace or a control character",
+            ),
+            ("worker_capabilities", json!([""]), "invalid_input: worker capabilities: empty_token"),
+        ] {
+            let mut body = Harness::grant_body("mail");
+            body[field] = value;
+            let answer = api.post(&id, "reclaim", body).await;
+            assert_eq!((answer.status, answer.error()), (StatusCode::BAD_REQUEST, error));
+        }
+        assert_eq!(api.post(&id, "reclaim", Harness::grant_body("mail")).await.body["status"], "granted");
+    }
+}
+
+mod reclaim_execution {
+    use crate::testing::{Harness, json};
+    use axum::http::StatusCode;
+
+    #[tokio::test]
+    async fn a_promised_execution_is_reclaimed_under_a_new_attempt() {
+        let api = Harness::new().await;
+        let id = api.lost("mail", json!({})).await;
+        let answer = api.post(&id, "reclaim-claim", Harness::claim_body("mail")).await;
+        assert_eq!((answer.status, answer.body), (StatusCode::OK, json!("GrantNotFound")));
+        api.post(&id, "reclaim", Harness::grant_body("mail")).await;
+        let answer = api.post(&id, "reclaim-claim", Harness::claim_body("mail")).await;
+        assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
+        let lease = &answer.body["Claimed"];
+        assert_eq!(lease["kind"], "reclaimed");
+        assert_eq!(lease["attempt_type"], "reclaim");
+        assert_eq!(lease["attempt_index"], 1);
+        let answer = api.post(&id, "reclaim-claim", Harness::claim_body("mail")).await;
+        let outcome = json!({"execution_id": id, "detail": "execution_not_reclaimable"});
+        assert_eq!(answer.body, json!({"NotReclaimable": outcome}));
+    }
+
+    #[tokio::test]
+    async fn the_cap_of_the_caller_counts_where_no_policy_says_one() {
+        let api = Harness::new().await;
+        let id = api.lost("mail", json!({})).await;
+        api.post(&id, "reclaim", Harness::grant_body("mail")).await;
+        let mut body = Harness::claim_body("mail");
+        body["max_reclaim_count"] = json!(0);
+        let answer = api.post(&id, "reclaim-claim", body).await;
+        assert_eq!(answer.body, json!({"ReclaimCapExceeded": {"execution_id": id, "reclaim_count": 0}}));
+        assert_eq!(api.state(&id).await, "failed");
+    }
+
+    #[tokio::test]
+    async fn an_unknown_execution_and_bad_ids_are_refused() {
+        let api = Harness::new().await;
+        let answer = api.post(Harness::UNKNOWN, "reclaim-claim", Harness::claim_body("mail")).await;
+        assert_eq!((answer.status, answer.error()), (StatusCode::NOT_FOUND, "execution_not_found"));
+        let mut body = Harness::claim_body("mail");
+        body["lease_id"] = json!("X");
+        let answer = api.post(Harness::UNKNOWN, "reclaim-claim", body).await;
+        assert_eq!(answer.status, StatusCode::BAD_REQUEST);
+        assert!(answer.error().starts_with("invalid_input: lease_id"), "{}", answer.body);
     }
 }

@@ -3,6 +3,8 @@
 //! Their arguments contain users' JSON. They are serialised directly, without a `Value` in between, so that this text
 //! stays unchanged.
 
+pub(super) use super::actors::{finish_messages, send_to_actor};
+
 use super::HttpEngine;
 use super::batch::Item;
 use leasehold_contract::{ChildRequest, EngineResult, MessageSent, NewEntry, SendMessage, StepsWritten, WriteSteps};
@@ -11,19 +13,17 @@ use std::sync::Arc;
 /// The approximate size of the JSON of a journal entry or a wait, without its variable-length fields.
 const JSON_OVERHEAD_BYTES: usize = 128;
 
-impl HttpEngine {
-    pub(super) async fn post_steps(&self, args: WriteSteps) -> EngineResult<StepsWritten> {
-        let waits = args.park.iter().flat_map(|park| &park.waits_for).map(|wait| JSON_OVERHEAD_BYTES + wait.name.len());
-        let bytes = args.entries.iter().map(size).chain(waits).sum();
-        let args = Arc::new(args);
-        let alone = async { self.call(call!(write_steps, args.execution_id).json(&*args)).await };
-        self.batched("write_steps", Some(bytes), || Item::Steps { write_steps: args.clone() }, alone).await
-    }
+pub(super) async fn write_steps(engine: &HttpEngine, args: WriteSteps) -> EngineResult<StepsWritten> {
+    let waits = args.park.iter().flat_map(|park| &park.waits_for).map(|wait| JSON_OVERHEAD_BYTES + wait.name.len());
+    let bytes = args.entries.iter().map(size).chain(waits).sum();
+    let args = Arc::new(args);
+    let alone = async { engine.call(call!(write_steps, args.execution_id).json(&*args)).await };
+    engine.batched("write_steps", Some(bytes), || Item::WriteSteps(args.clone()), alone).await
+}
 
-    pub(super) async fn post_message(&self, args: SendMessage) -> EngineResult<MessageSent> {
-        let call = call!(send_message, args.execution_id).repeatable(super::is_key(args.idempotency_key.as_deref()));
-        self.call(call.json(&args)).await
-    }
+pub(super) async fn send_message(engine: &HttpEngine, args: SendMessage) -> EngineResult<MessageSent> {
+    let call = call!(send_message, args.execution_id).repeatable(super::is_key(args.idempotency_key.as_deref()));
+    engine.call(call.json(&args)).await
 }
 
 /// Estimates the size of a journal entry in a request.
