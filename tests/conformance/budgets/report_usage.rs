@@ -17,7 +17,7 @@ pub async fn keyed_reports_count_once_even_after_the_lease(case: &mut Case) {
         let (id, epoch) = (held.execution_id, held.lease_epoch);
         let args =
             json!({"execution_id": id, "lease_epoch": epoch, "dimensions": {"tokens": amount}, "dedup_key": key});
-        assert_eq!(case.engine.report_usage(with(args)).await, Ok(outcome));
+        assert_eq!(case.engine.report_usage(with(args)).await.unwrap().outcome, outcome);
     }
     assert_eq!(tokens(case).await, [55, 0]);
     assert_eq!(case.vector(running.execution_id).await, crate::states::LEASED, "a breach stops no work by default");

@@ -14,7 +14,7 @@ pub async fn a_hard_breach_moves_nothing_and_a_key_lasts_a_day(case: &mut Case) 
     assert_eq!(report(case, 30, "key").await, soft(60, 50));
     for amount in [41, u64::MAX] {
         let args = with(json!({"dimensions": {"cents": 5, "tokens": amount}}));
-        assert_eq!(case.engine.report_usage_admin(args).await, Ok(hard(60, 100)));
+        assert_eq!(case.engine.report_usage_admin(args).await.unwrap().outcome, hard(60, 100));
     }
     let shown = status(case).await;
     assert_eq!((json!(shown.usage), shown.breach_count, shown.soft_breach_count), (json!({"tokens": 60}), 2, 1));

@@ -9,7 +9,7 @@ pub async fn a_reservation_counts_once_against_everybody(case: &mut Case) {
     budget(case, 100, 0).await;
     case.code(case.engine.reserve_budget(keyed(1, "")).await, "invalid_input");
     for (key, outcome) in [("a", UsageOutcome::Ok), ("a", UsageOutcome::AlreadyApplied), ("b", hard(60, 100))] {
-        assert_eq!(case.engine.reserve_budget(keyed(60, key)).await, Ok(outcome));
+        assert_eq!(case.engine.reserve_budget(keyed(60, key)).await.unwrap().outcome, outcome);
     }
     case.kill().await;
     assert_eq!(report(case, 41, "").await, hard(60, 100));

@@ -18,7 +18,7 @@ pub async fn a_settlement_counts_once_and_never_above_the_limit(case: &mut Case)
         ("b", 90, hard(100, 100), [100, 0]),
         ("a", 25, UsageOutcome::AlreadyApplied, [100, 0]),
     ] {
-        assert_eq!(case.engine.settle_budget(keyed(amount, key)).await, Ok(outcome));
+        assert_eq!(case.engine.settle_budget(keyed(amount, key)).await.unwrap().outcome, outcome);
         assert_eq!(tokens(case).await, after);
     }
     assert_eq!(case.engine.reserve_budget(keyed(40, "a")).await.unwrap().outcome, UsageOutcome::AlreadyApplied);

@@ -12,7 +12,7 @@ pub async fn a_stop_outlasts_a_reset_an_update_and_a_crash(case: &mut Case) {
     case.engine.update_budget(plain()).await.unwrap();
     case.kill().await;
     assert_eq!(report(case, 5, "").await, UsageOutcome::Ok);
-    assert_eq!(case.engine.reserve_budget(keyed(1, "a")).await, Ok(hard(5, 0)));
+    assert_eq!(case.engine.reserve_budget(keyed(1, "a")).await.unwrap().outcome, hard(5, 0));
     case.engine.delete_budget(plain()).await.unwrap();
     budget(case, 100, 0).await;
     assert!(!status(case).await.stopped);

@@ -20,7 +20,7 @@ async fn failed(case: &Case, namespace: &'static str, reason: &str) -> Execution
 }
 
 async fn members(case: &Case, group: &ErrorGroup) -> Vec<ExecutionId> {
-    let page = case.engine.search_executions(group.search.clone()).await.unwrap();
+    let page = case.engine.search_executions(group.search.clone().into()).await.unwrap();
     page.items.into_iter().map(|found| found.execution_id).collect()
 }
 

@@ -1,8 +1,8 @@
 //! The client against several addresses, some of which fail.
 
-use crate::Secret;
 use crate::error::Refusal;
-use crate::testing::{Harness, json};
+use crate::testing::{Harness, json, listen};
+use crate::{ConnectionLimits, Secret};
 use axum::Json;
 use axum::Router;
 use axum::body::Body;
