@@ -8,8 +8,7 @@ use crate::context::HandlerContext;
 use crate::pool::Pool;
 use crate::{Fault, Host};
 use leasehold_contract::{
-    DECLARE_TASKS_MAX, DeclareTasks, DeclineTask, EngineError, EngineResult, TaskDeclaration, TaskDeclined,
-    TasksDeclared,
+    DECLARE_TASKS_MAX, DeclareTasks, DeclineTask, EngineResult, TaskDeclaration, TaskDeclined, TasksDeclared,
 };
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -31,8 +30,6 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         for tasks in pool.profile.tasks.chunks(DECLARE_TASKS_MAX) {
             let warnings = match declare(&pool, tasks).await {
                 Ok(declared) => declared.warnings,
-                // An older server or store format has no catalogue.
-                Err(error) if error.code() == "unavailable" => break,
                 Err(error) if pool.host.fault(&error) == Fault::Outage => {
                     tracing::debug!(%worker, %error, "could not declare the worker's tasks; retrying");
                     pause = OUTAGE_PAUSE;
@@ -52,13 +49,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
 async fn declare(pool: &Pool, tasks: &[TaskDeclaration]) -> EngineResult<TasksDeclared> {
     let mut args = DeclareTasks::new(tasks.to_vec());
     args.actors.clone_from(&pool.profile.actors);
-    match pool.host.engine().declare_tasks(args).await {
-        // A 0.3.0 server rejects the field `actors`, so retry without it.
-        Err(error) if !pool.profile.actors.is_empty() && pool.host.fault(&error) == Fault::Content => {
-            pool.host.engine().declare_tasks(DeclareTasks::new(tasks.to_vec())).await
-        }
-        answer => answer,
-    }
+    pool.host.engine().declare_tasks(args).await
 }
 
 impl<H: Host + ?Sized> HandlerContext<H> {
@@ -68,18 +59,11 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     ///
     /// # Errors
     ///
-    /// The refusals of [`DeclineTask`], and `unavailable` from an older server or store format.
+    /// The refusals of [`DeclineTask`].
     pub async fn decline(&self, patience: Option<Duration>) -> EngineResult<TaskDeclined> {
         let mut args = DeclineTask::new(self.execution_id(), self.fence());
         args.patience_ms = patience.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-        let decline = || async {
-            match self.host.engine().decline_task(args.clone()).await {
-                Err(error) if error.is_retryable() || matches!(error.root(), EngineError::Timeout { .. }) => Err(error),
-                // An older server or its proxy would refuse every retry too.
-                response => Ok(response),
-            }
-        };
-        let declined = self.repeat(decline).await??;
+        let declined = self.repeat(|| self.host.engine().decline_task(args.clone())).await?;
 
         // The engine has released the lease. End the run without a report, and stop renewing.
         self.lease.pausing.parked();

@@ -108,7 +108,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.lease.timing().is_calling()
     }
 
-    /// Returns the limits of the execution. A server before 0.3.0 does not send them.
+    /// Returns the limits of the execution.
     pub fn terms(&self) -> Option<&TaskTerms> {
         self.lease.terms.as_ref()
     }

@@ -5,7 +5,7 @@
 //! drops the wait in between, the fleet makes a second, *closing* call instead.
 //!
 //! A wait with one waitpoint is closed, and the handler continues. A wait with several has already freed the quota
-//! slot, so the run ends and the execution is suspended. Released programs behave in the same two ways.
+//! slot, so the run ends and the execution is suspended.
 //!
 //! A destructor cannot await the closing call, so it stores the call for [`crate::run`] to send. Nothing is sent
 //! when the fleet drops the whole handler, because the next worker continues the wait.

@@ -108,9 +108,7 @@ impl FleetOptions {
     }
 }
 
-/// Further settings of a fleet, which the builders of local and remote workers fill in.
-///
-/// New options go here, because adding a field to [`FleetOptions`] would break existing programs.
+/// Further settings of a fleet, which the builder of a worker fills in.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct FleetProfile {

@@ -5,9 +5,7 @@
 //! guilty one. See `docs/design/workers.md#poison-tasks`.
 
 use leasehold_contract::Assignment;
-
-/// The reclaim limit to assume if the server does not send one.
-const RECLAIMS_DEFAULT: u32 = 10;
+use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 
 /// The number of reclaims in a row that makes a task a suspect. If the task's limit is this low or lower, one
 /// reclaim is enough.
@@ -33,7 +31,7 @@ pub(crate) struct Suspect {
 impl Suspect {
     /// Returns `None` for a task that is no suspect. `apart_ms` starts at 1 s, and grows eightfold per crash.
     pub fn of(assignment: &Assignment) -> Option<Self> {
-        let limit = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
+        let limit = assignment.terms.as_ref().map_or(DEFAULT_MAX_RECLAIM_COUNT, |terms| terms.max_reclaim_count);
         let suspect_from = if limit > SUSPECT_FROM { SUSPECT_FROM } else { 1 };
         let crashes_as_suspect = assignment.lease_reclaim_count.checked_sub(suspect_from)?;
 

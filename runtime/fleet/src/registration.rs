@@ -50,7 +50,7 @@ async fn keep_registered(pool: &Pool) {
                     "could not register the worker; it still runs tasks, but is not listed"
                 );
             }
-            // No warning is needed: an older server has no registry, and the polls already log an outage.
+            // No warning is needed, because the polls already log an outage.
             Err(error) => tracing::debug!(%worker, %error, "could not register the worker"),
         }
 

@@ -158,37 +158,16 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
     let claimed = &lease.claimed;
     let mut args = GiveBack::new(claimed.execution_id, claimed.fence());
     args.started = started;
-    let send = || async {
-        match engine.give_back(args.clone()).await {
-            // An older server, its proxy and store format 3 each reject `give_back` with a different error.
-            Err(error) if !lease.is_lingering() && !means_lost(&error) && !is_transient(&error) => {
-                // Fall back to a delay until the claim's time, which is in the engine's past despite any clock skew.
-                let claimed_at = claimed.lease_expires_at.minus(claimed.lease_ttl_ms);
-                engine.delay(&pool.host.handle(claimed), claimed_at).await.map(drop)
-            }
-            other => other.map(drop),
-        }
-    };
 
-    // A lingering lease can safely expire, and against an older server the retries would never end.
+    // A lingering lease can safely expire.
     let until = if lease.is_lingering() { Until::Expired } else { Until::Refused };
-    match retry(pool, lease, until, send).await {
+    match retry(pool, lease, until, || engine.give_back(args.clone())).await {
         // Ignore the result: an engine that is not waiting for this lease rejects the call.
         _ if lease.is_lingering() => {}
-        Ok(()) => pool.gave_back(),
+        Ok(_) => pool.gave_back(),
         Err(error) => {
             log_unreported(lease, &error);
         }
-    }
-}
-
-/// Returns true for a temporary failure, which does not suggest that the server lacks the operation.
-fn is_transient(error: &EngineError) -> bool {
-    match error.root() {
-        EngineError::Timeout { .. } => true,
-        // A proxy in front of an older server may answer an unknown operation with such an error.
-        EngineError::Transport { backend: "http", .. } => false,
-        _ => error.is_retryable(),
     }
 }
 

@@ -90,7 +90,7 @@ pub use task_def::TaskDef;
 #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub use steps::transact;
 pub use steps::{Branch, Child, OnBug, OnError, Spawned, SpawnedTask, Step, StepDefaults, StepFailed, Steps, Won};
-pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
+pub use waits::{Answer, How, Issued, Resumed, Wait};
 #[cfg(feature = "remote")]
 pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};
 

@@ -4,8 +4,8 @@
 //! sends the signal as soon as the suspension is durable; the handler runs
 //! anew and completes. Two times end when the caller is told of the end:
 //! `suspend` begins where the token is in the handler's hand and it is about to
-//! suspend; three commits at least, of the suspension, of the signal with the
-//! claim it leads to, and of the completion. `wait` begins with the handler's
+//! suspend; four commits at least, of the suspension, of the signal with the
+//! claim it leads to, of the step's result, and of the completion. `wait` begins with the handler's
 //! call, which makes the waitpoint first, a commit more. First one at a time on
 //! an idle node, then with so many slots at once.
 
@@ -13,7 +13,7 @@ use super::options::Suspend;
 use super::rig::{KIND, Rig, ms, rate};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, stores};
-use leasehold::{Client, HandlerError, Issued, Wait, Waits};
+use leasehold::{Client, HandlerError, Issued, Steps, Wait};
 use leasehold_actors::events::{Received, Subscription};
 use leasehold_contract::Work;
 use leasehold_core::event::{Fact, LeaseFact};
@@ -62,7 +62,7 @@ pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
     let (signalled, mut begun) = mpsc::unbounded_channel();
     let signals = tokio::spawn(signal_all(client.clone(), client.subscribe()?, heard, signalled));
     let clock = rig.clock.clone();
-    let handler = move |mut waits: Waits| {
+    let handler = move |steps: Steps| {
         let (wait, clock, told) = (clock.monotonic(), clock.clone(), told.clone());
         async move {
             let tell = move |issued: Vec<Issued>| async move {
@@ -70,7 +70,7 @@ pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
                 let begun = Begun { wait, suspend: clock.monotonic() };
                 issued.into_iter().try_for_each(|issued| told.send((begun, issued)).map_err(gone))
             };
-            waits.wait("go", Wait::signal().telling(tell)).await?;
+            steps.wait("go", Wait::signal().telling(tell)).await?;
             Ok::<_, HandlerError>(())
         }
     };

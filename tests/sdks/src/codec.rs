@@ -5,7 +5,7 @@
 use leasehold_sdk::codec::{BoxError, Codec, Encryption, Folder, S3};
 use leasehold_sdk::{
     AskError, Child, Data, DurableActor, Failure, FollowItem, Frames, HandlerError, Issued, Json, Me, Method, Payload,
-    PayloadBytes, Remind, RemoteClient, RemoteWorker, Schedule, Steps, TaskDef, TaskError, Upstreams, Wait, Waits,
+    PayloadBytes, Remind, RemoteClient, RemoteWorker, Schedule, Steps, TaskDef, TaskError, Upstreams, Wait,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -77,14 +77,6 @@ async fn tour(
     Ok(relayed + &received)
 }
 
-/// The second wait keeps the signal of the first in its pointer.
-async fn waits(Payload(word): Payload<String>, mut waits: Waits, Data(client): Data<RemoteClient>) -> Ended {
-    let tell = |to: Vec<Issued>| async move { client.signal(&to[0], "done").json(&word).await.map(drop) };
-    let resumed = waits.wait("first", Wait::callback().telling(tell)).await?;
-    waits.wait("second", Wait::pause(Duration::from_millis(100))).await?;
-    Ok(Json(resumed.signals[0].json()?))
-}
-
 async fn grow(Payload(text): Payload<String>, steps: Steps) -> Ended {
     Ok(Json(steps.run("grow", |_| ready(Ok::<_, HandlerError>(text.repeat(1000)))).await?))
 }
@@ -103,8 +95,6 @@ async fn call_everything(client: &RemoteClient, text: &str) -> Result<(), BoxErr
     let first = client.follow(id).await?.next().await.transpose()?;
     assert!(matches!(first, Some(FollowItem::Frame(frame)) if frame.payload == word));
     assert!(client.steps(id).await?.iter().any(|entry| entry.reason.as_ref() == Some(&word)));
-    let id = client.submit_json("waits", &word).lane(OWN).await?.execution_id;
-    assert_eq!(client.wait(id, DAY).await?.json::<String>()?, word);
 
     let flow = client.flow("flow").node("first", submit("relay")).node("second", submit("relay")).takes(["first"]);
     let last = flow.node("last", submit("gather")).after(["second"]).with_results().await?.members["last"];
@@ -166,7 +156,6 @@ pub async fn serve(settings: &str) -> Result<(), BoxError> {
         .on("grow", grow)
         .task(TOUR, tour)
         .on("undone", undone)
-        .on("waits", waits)
         .pure_method(PUT, put)
         .pure_method(REFUSE, refuse)
         .schedules(OWN, [Schedule::cron("declared", "0 0 29 2 *").submit("relay", &marker)]);

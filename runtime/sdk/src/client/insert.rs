@@ -123,7 +123,6 @@ impl<T> Submission<T> {
     /// # Errors
     ///
     /// The errors with which the engine would reject the submission, such as `invalid_input`, and those of the codec.
-    /// A remote client returns `unavailable` if the server is older than 0.6.0.
     pub fn into_insert(self) -> impl Future<Output = EngineResult<Insert>> + Send + use<T> {
         let Self { target, draft, .. } = self;
         async move { insert(&*target, draft).await }

@@ -253,7 +253,6 @@ impl Target for Local {
     }
 
     async fn place_in_inbox(&self, submission: Draft) -> EngineResult<(CreateExecution, u16)> {
-        // Every submission fits format 6, which is the oldest that a node serves.
         Ok((place(&self.engine, submission)?.0, self.engine.env().options.partitions.num_flow_partitions))
     }
 

@@ -3,7 +3,7 @@
 //! Only the server knows its partitions, so it chooses the ids of executions. Delays count from its clock.
 //!
 //! A singleton, replacing or debounced submission carries a random *submit token*, by which the server recognises a
-//! retry of the same call. An older server refuses the token, and the client then sends the submission without it.
+//! retry of the same call.
 
 use super::codec::encode_all;
 use super::draft::{Draft, FlowDraft};
@@ -27,7 +27,6 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::OnceCell;
 
@@ -37,9 +36,6 @@ const BATCH_BYTES: usize = 512 << 10;
 /// The time beyond a wait's limit that the server has for its answer.
 const ANSWER_GRACE: Duration = Duration::from_secs(2);
 
-/// For this many seconds after a server has refused a submit token, the client sends none.
-const WITHOUT_TOKENS_S: u64 = 60;
-
 /// Submits executions to a server and reads them, with the builders of the local `Client`.
 ///
 /// Clones are cheap and share their connections. Concurrent submissions share requests.
@@ -47,7 +43,6 @@ const WITHOUT_TOKENS_S: u64 = 60;
 ///
 /// A request without an answer is sent again only if that cannot create a second execution.
 /// A submission without an idempotency key or an id returns `outcome_unknown` instead.
-/// So does a singleton, a replacement or a debounce, on a server before 0.3.0.
 ///
 /// Each server has 30 s to respond. After a lost response, the client repeats a submit with an idempotency key or an
 /// id, a batch of such submits, a singleton, a replacement, a debounce, a flow, a message to a durable actor, and a
@@ -102,8 +97,6 @@ pub(super) struct Remote {
     order: KeyOrder,
     /// Keeps the sends to each mailbox in order.
     outboxes: Outboxes,
-    /// The monotonic second from which submissions carry a token again.
-    tokens_from_s: AtomicU64,
     /// The store's partitions, which never change, once a transactional submit has asked for them.
     partitions: OnceCell<(PartitionConfig, Runs)>,
 }
@@ -176,7 +169,6 @@ impl RemoteClient {
                 entropy: SystemEntropy::default(),
                 order: KeyOrder::default(),
                 outboxes: Outboxes::default(),
-                tokens_from_s: AtomicU64::default(),
                 partitions: OnceCell::new(),
             }),
         }
@@ -199,39 +191,11 @@ impl Remote {
         }
     }
 
-    /// Adds a submit token if the submission needs one. In that case it returns a copy without the token, for
-    /// [`Self::or_without_token`].
-    fn add_token(&self, submission: &mut Draft) -> Option<Box<Draft>> {
-        submission.keys.mode.as_ref()?;
-        if self.clock.monotonic().as_secs() < self.tokens_from_s.load(Ordering::Relaxed) {
-            return None;
+    /// Adds a submit token if the submission needs one.
+    fn add_token(&self, submission: &mut Draft) {
+        if submission.keys.mode.is_some() {
+            submission.keys.token = Some(self.entropy.uuid());
         }
-        let without_token = Box::new(submission.clone());
-        submission.keys.token = Some(self.entropy.uuid());
-        Some(without_token)
-    }
-
-    /// Resends a submission without its token if an older server or store format has refused it. That is safe, because
-    /// the refused request created nothing.
-    async fn or_without_token(
-        &self,
-        answer: EngineResult<Created>,
-        without_token: Option<Box<Draft>>,
-    ) -> EngineResult<Created> {
-        match (answer, without_token) {
-            (Err(error), Some(without_token)) if matches!(error.code(), "invalid_policy_json" | "unavailable") => {
-                let created = self.send_one(*without_token).await?;
-                self.tokens_from_s.store(self.clock.monotonic().as_secs() + WITHOUT_TOKENS_S, Ordering::Relaxed);
-                Ok(created)
-            }
-            (answer, _) => answer,
-        }
-    }
-
-    async fn send_one(&self, submission: Draft) -> EngineResult<Created> {
-        let now = self.now(submission.needs_now()).await?;
-        let (request, _) = request(submission, now)?;
-        self.engine.routes().submit(&request).await.map(compared)
     }
 
     /// Sends submissions in requests of at most [`BATCH_BYTES`], and returns their results in order.
@@ -326,8 +290,11 @@ impl Target for Remote {
     async fn create(&self, mut submission: Draft) -> EngineResult<Created> {
         let _turn = self.order.enter(std::slice::from_ref(&submission)).await;
         submission.encode(self, None).await?;
-        let without_token = self.add_token(&mut submission);
-        self.or_without_token(self.send_one(submission).await, without_token).await
+        self.add_token(&mut submission);
+
+        let now = self.now(submission.needs_now()).await?;
+        let (request, _) = request(submission, now)?;
+        self.engine.routes().submit(&request).await.map(compared)
     }
 
     async fn place_in_inbox(&self, submission: Draft) -> EngineResult<(CreateExecution, u16)> {
@@ -343,12 +310,10 @@ impl Target for Remote {
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
         let _turns = self.order.enter(&submissions).await;
         encode_all(self, &mut submissions).await;
-        let without_token: Vec<_> = submissions.iter_mut().map(|submission| self.add_token(submission)).collect();
-        let mut answers = Vec::with_capacity(without_token.len());
-        for (answer, without_token) in self.send_many(submissions).await.into_iter().zip(without_token) {
-            answers.push(self.or_without_token(answer, without_token).await);
+        for submission in &mut submissions {
+            self.add_token(submission);
         }
-        answers
+        self.send_many(submissions).await
     }
 
     async fn submit_flow(&self, flow: FlowDraft) -> EngineResult<SubmittedFlow> {

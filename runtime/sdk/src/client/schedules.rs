@@ -120,14 +120,7 @@ impl ScheduleHandle {
         let mut args = args!(self, TriggerSchedule);
         args.idempotency_key = idempotency_key.map(str::to_owned);
         args.trace_context = self.trace.clone().or_else(leasehold_fleet::current_trace);
-        match self.target.engine().trigger_schedule(args.clone()).await {
-            // An older server has refused the field and started nothing, so it is safe to try again without it.
-            Err(error) if error.is_unknown_field("trace_context") => {
-                args.trace_context = None;
-                self.target.engine().trigger_schedule(args).await
-            }
-            answer => answer,
-        }
+        self.target.engine().trigger_schedule(args).await
     }
 
     /// Creates the missing runs of all past times in a range. After an error, the same call finishes the work.

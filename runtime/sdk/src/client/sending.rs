@@ -90,7 +90,6 @@ impl<T: Send + 'static> Sending<T> {
     }
 
     /// Fails with `idempotency_conflict` if a duplicate has another argument, lane or policy.
-    /// It needs a server of 0.4.0.
     pub fn refuse_different(mut self) -> Self {
         self.unsent = self.unsent.map(|unsent| Unsent { refuses_different: true, ..unsent });
         self

@@ -98,8 +98,8 @@ impl Codec {
         }
         let opened = self.open_text(&mut entry.reason).await;
 
-        // Two reasons may be undecodable without harm. An older engine truncates the reason of a `kept` entry, which
-        // records a failed undo, and the reason of a cancel never passed through a codec.
+        // Two reasons may be undecodable without harm. The reason of a `kept` entry, which records a failed undo, may
+        // be stored truncated, and the reason of a cancel never passed through a codec.
         if entry.kind != EntryKind::Kept && entry.outcome != Some(PublicState::Cancelled) {
             opened?;
         }

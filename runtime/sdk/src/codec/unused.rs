@@ -16,7 +16,7 @@ use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
 use std::collections::BTreeSet;
 
-const NO_IDENTITY: &str = "the server does not report its store id; upgrade it to 0.4.0 or later";
+const NO_IDENTITY: &str = "the engine's store has no id";
 
 /// Collects the names of the objects to which the engine's values refer.
 struct Used(BTreeSet<String>);

@@ -68,8 +68,6 @@ fn envelopes(data: &[u8], levels: u8, found: &mut Vec<Bytes>) {
 struct Counter {
     codec: Codec,
     usage: Usage,
-    /// True if the server reports the key of each reminder's argument, which it does from 0.4.0 on.
-    tells_keys_of_reminders: bool,
     /// The objects that could not be read, each with a place that names it.
     unread: Vec<(String, String)>,
 }
@@ -103,8 +101,7 @@ impl Visitor for Counter {
     }
 
     fn reminder(&mut self, place: &str, reminder: &ReminderView) {
-        let key = if self.tells_keys_of_reminders { reminder.codec_key.as_deref() } else { Some(UNKNOWN) };
-        if let Some(key) = key {
+        if let Some(key) = &reminder.codec_key {
             self.usage.count(key, place);
         }
     }
@@ -113,9 +110,7 @@ impl Visitor for Counter {
 impl Codec {
     pub(crate) async fn usage(&self, engine: &dyn Engine) -> EngineResult<Usage> {
         let store_id = engine.store_id().await?;
-        let tells_keys_of_reminders = store_id.is_some();
-        let mut counter =
-            Counter { codec: self.clone(), usage: Usage::default(), tells_keys_of_reminders, unread: Vec::new() };
+        let mut counter = Counter { codec: self.clone(), usage: Usage::default(), unread: Vec::new() };
         walk(engine, &mut counter).await?;
         let Counter { mut usage, unread, .. } = counter;
 

@@ -111,7 +111,7 @@ impl<A: DurableActor> Me<A> {
         self.invocation.now
     }
 
-    /// Returns the time at which the server stored the message. With a server of 0.3.0 it is [`Self::now`].
+    /// Returns the time at which the server stored the message.
     pub const fn sent_at(&self) -> TimestampMs {
         self.invocation.sent_at
     }

@@ -147,7 +147,7 @@ impl Serving<'_> {
     /// Returns true if the engine has refused what a finish contains, as opposed to an outage or a lost lease.
     fn is_refusal(&self, error: &EngineError) -> bool {
         matches!(self.context.engine().fault(error), Fault::Content | Fault::State)
-            && !(self.context.is_lease_lost() || is_breakdown(error) || error.code() == "unavailable")
+            && !(self.context.is_lease_lost() || is_breakdown(error))
     }
 
     /// Runs the method of the first message.
@@ -245,9 +245,6 @@ fn call_method(
     message: Message,
     middleware: &Middleware,
 ) -> BoxFuture<'static, Ended> {
-    // Keep the method from extracting `Waits`: a suspension outside steps would block the mailbox unnoticed.
-    call.take_waits();
-
     let namespace = call.task.namespace.clone();
     let name = actor.name.clone();
     let key = actor.key.clone();

@@ -4,8 +4,12 @@ use leasehold_client::{Cause, Error};
 use leasehold_contract::EngineError;
 use std::fmt;
 
+/// The code of the error for a server that is of an earlier release than this SDK.
+pub(super) const SERVER_TOO_OLD: &str = "server_too_old";
+
 /// The error of a remote client or worker. [`Self::is_retryable`] says whether a repeat may succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum RemoteError {
     /// The address, the token or a certificate cannot be used.
     Address(&'static str),
@@ -22,6 +26,8 @@ pub enum RemoteError {
     },
     /// The response does not look like that of a Leasehold server.
     Garbled(String),
+    /// The server is of an earlier release than this SDK. The text names both versions.
+    ServerTooOld(String),
 }
 
 impl RemoteError {
@@ -30,13 +36,17 @@ impl RemoteError {
         match self {
             Self::Unreachable(_) => true,
             Self::Refused { status, .. } => matches!(status, 408 | 429 | 500..),
-            Self::Address(_) | Self::Garbled(_) => false,
+            Self::Address(_) | Self::Garbled(_) | Self::ServerTooOld(_) => false,
         }
     }
 
     /// The code of a refusal; empty without one.
     pub fn code(&self) -> &str {
-        if let Self::Refused { code, .. } = self { code } else { "" }
+        match self {
+            Self::Refused { code, .. } => code,
+            Self::ServerTooOld(_) => SERVER_TOO_OLD,
+            Self::Address(_) | Self::Unreachable(_) | Self::Garbled(_) => "",
+        }
     }
 
     /// Converts the error of a request that has no response.
@@ -75,9 +85,13 @@ impl RemoteError {
         }
     }
 
-    /// Reports an invalid option of the worker in the form in which the server would refuse it.
-    pub(super) fn invalid(error: EngineError) -> Self {
-        Self::Refused { status: 400, code: error.code().to_owned(), message: error.to_string() }
+    /// Converts an error that keeps a worker from starting. An invalid option gets the form in which the server would
+    /// refuse it.
+    pub(crate) fn of_start(error: EngineError) -> Self {
+        match error.code() {
+            SERVER_TOO_OLD => Self::ServerTooOld(error.to_string()),
+            code => Self::Refused { status: 400, code: code.to_owned(), message: error.to_string() },
+        }
     }
 }
 
@@ -85,6 +99,7 @@ impl fmt::Display for RemoteError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Address(reason) => f.write_str(reason),
+            Self::ServerTooOld(message) => f.write_str(message),
             Self::Unreachable(reason) => write!(f, "the server cannot be reached: {reason}"),
             Self::Refused { status, code, message } => write!(f, "the server returned {status} {code}: {message}"),
             Self::Garbled(reason) => {

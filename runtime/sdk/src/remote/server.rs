@@ -11,7 +11,7 @@
 //!
 //! A poll that fails is repeated with its credits under its [`PollId`], which recovers the tasks of a lost answer.
 
-use super::error::RemoteError;
+use super::error::{RemoteError, SERVER_TOO_OLD};
 use super::outage::OutageLog;
 use super::polls::{Asked, Expected, Polls};
 use futures::future::BoxFuture;
@@ -19,7 +19,8 @@ use leasehold_backend::background::Background;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, HttpEngine};
 use leasehold_contract::{
-    Assignment, ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks, Task, Work,
+    Assignment, ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, Maintenance, PollTasks,
+    Task, Work,
 };
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
@@ -28,7 +29,6 @@ use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers, is_breakdown};
 use leasehold_macros::async_impl;
 use parking_lot::Mutex;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -46,9 +46,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The longest pause between polls, whatever retry delay the server suggests.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(2);
-
-/// The time between two reads of the server's version.
-const VERSION_PAUSE: Duration = Duration::from_mins(1);
 
 /// The least time that one address has for a renewal.
 const RENEWAL_DEADLINE_MIN: Duration = Duration::from_secs(1);
@@ -78,12 +75,7 @@ pub(super) struct Shared {
     entropy: SystemEntropy,
     /// True once a poll has succeeded, which proves that the address is right.
     proven: AtomicBool,
-    /// True if the server is older than 0.4.0. It would search for the tasks of each poll that has an id, so polls then
-    /// carry none.
-    is_before_0_4: AtomicBool,
-    /// True if the server is 0.4.0 or later, and so fills prefetch credits only with tasks that may wait for a slot.
-    fills_prefetch: AtomicBool,
-    /// The cause of the current poll's failure, in the terms of HTTP.
+    /// The reason why the current poll or version check has failed, in the terms of HTTP.
     poll_failure: Mutex<Option<RemoteError>>,
     outage: OutageLog,
     /// Set when polls are refused for good.
@@ -96,7 +88,7 @@ impl Shared {
     /// Records the cause of a failed poll. Also turns a proxy's refusal of a request body into `invalid_input`, so that
     /// the fleet does not retry it as an outage.
     fn explain(&self, operation: &str, cause: Cause<'_>, error: EngineError) -> EngineError {
-        if operation == "poll_tasks" {
+        if matches!(operation, "poll_tasks" | "capabilities") {
             let failure = RemoteError::of_poll(cause, self.proven.load(Ordering::Relaxed));
             *self.poll_failure.lock() = Some(failure);
         }
@@ -120,35 +112,47 @@ impl Server {
         Self { engine: engine.batching(), shared }
     }
 
-    /// Follows the server's version through upgrades and rollbacks.
-    pub async fn watch_version(&self) -> Infallible {
+    /// Fails if the server is of an earlier release than this SDK. Retries during an outage.
+    pub async fn check_version(&self) -> EngineResult<()> {
         loop {
-            if self.engine.connect().await.is_ok() {
-                let version = self.engine.capabilities().identity.version;
-                let is_before_0_4 = (version.major, version.minor) < (0, 4);
-                self.shared.is_before_0_4.store(is_before_0_4, Ordering::Relaxed);
-                self.shared.fills_prefetch.store(!is_before_0_4, Ordering::Relaxed);
+            let error = match self.engine.connect().await {
+                Err(error) if error.code() != SERVER_TOO_OLD => error,
+                checked => return checked,
+            };
+
+            // The first poll reports any other refusal, such as that of a wrong token.
+            let (failure, pause) = self.failure(error);
+            if !failure.is_retryable() {
+                return Ok(());
             }
-            self.clock().sleep(VERSION_PAUSE).await;
+            self.shared.outage.failed(self.clock().monotonic(), &failure);
+            self.clock().sleep(pause).await;
         }
     }
 
     /// Returns the tasks, or the failure with the pause before a repeat.
     async fn poll(&self, poll: PollTasks, prefetch: u32) -> Result<Vec<Assignment>, (RemoteError, Duration)> {
-        let answer = self.engine.poll_with_prefetch(poll, prefetch).await;
-        self.shared.proven.fetch_or(answer.is_ok(), Ordering::Relaxed);
-        let failure = self.shared.poll_failure.lock().take();
-        let advice = answer.as_ref().err().and_then(EngineError::retry_after_ms).unwrap_or(0);
-        let answer = answer.map_err(|error| match (failure, error) {
-            (Some(failure), _) => failure,
+        let tasks = self.engine.poll_with_prefetch(poll, prefetch).await.map_err(|error| self.failure(error))?;
+        self.shared.proven.store(true, Ordering::Relaxed);
+        self.shared.poll_failure.lock().take();
+        Ok(tasks)
+    }
+
+    /// Returns the cause of a failed poll or version check, and the pause before a repeat.
+    fn failure(&self, error: EngineError) -> (RemoteError, Duration) {
+        let advice = Duration::from_millis(error.retry_after_ms().unwrap_or(0));
+        let cause = self.shared.poll_failure.lock().take();
+        let failure = match (cause, error) {
+            (_, error) if error.code() == SERVER_TOO_OLD => RemoteError::ServerTooOld(error.to_string()),
+            (Some(cause), _) => cause,
             (None, EngineError::Transport { backend: "http", kind: BackendErrorKind::Protocol, message }) => {
                 RemoteError::Garbled(message)
             }
             // The poll failed inside a batched request, whose HTTP cause is not known. The next poll is sent alone, and
             // shows whether the failure is permanent.
             (None, error) => RemoteError::Unreachable(error.to_string()),
-        });
-        answer.map_err(|failure| (failure, Duration::from_millis(advice).clamp(RETRY_PAUSE, RETRY_AFTER_MAX)))
+        };
+        (failure, advice.clamp(RETRY_PAUSE, RETRY_AFTER_MAX))
     }
 
     /// Repeats a poll during an outage, until the intake is closed.
@@ -159,9 +163,8 @@ impl Server {
         prefetch: u32,
     ) -> Result<Vec<Assignment>, RemoteError> {
         let id = PollId(self.entropy().next_u64());
-        let mut request_id = id.first();
+        poll.request_id = Some(id.first());
         loop {
-            poll.request_id = (!self.shared.is_before_0_4.load(Ordering::Relaxed)).then_some(request_id);
             let due = self.clock().monotonic() + poll.max_wait;
             let pause = match self.poll(poll.clone(), prefetch).await {
                 Err((error, pause)) if error.is_retryable() => {
@@ -183,7 +186,7 @@ impl Server {
             if polls.closed.run_until_cancelled(self.clock().sleep(pause)).await.is_none() {
                 return Ok(Vec::new());
             }
-            request_id = id.repeat();
+            poll.request_id = Some(id.repeat());
 
             // A repeat needs all its credits to recover its tasks, and only a poll that does not wait can carry
             // prefetch credits.
@@ -243,9 +246,6 @@ impl Server {
             if role == PollLoop::Backlog && expected != Expected::Backlog {
                 let Some(()) = polls.closed.run_until_cancelled(polls.backlog.notified()).await else { return };
                 expected = Expected::Backlog;
-            }
-            if expected != Expected::Nothing && !self.shared.fills_prefetch.load(Ordering::Relaxed) {
-                expected = Expected::ForSlots;
             }
 
             // Take the credits, and send the poll.
@@ -358,6 +358,8 @@ impl Host for Server {
     fn fault(&self, error: &EngineError) -> Fault {
         match error.root() {
             EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => Fault::Caller,
+            // The server was rolled back, which is no fault of the task.
+            _ if error.code() == SERVER_TOO_OLD => Fault::Caller,
             // A restart of the server or of its proxy may cure these.
             EngineError::Unavailable { .. } => Fault::Outage,
             other if is_breakdown(other) => Fault::Outage,

@@ -99,7 +99,7 @@ impl Spawned {
         let request = |child: Child| child.into_request(&site.run.context.codec);
         let requests = || Ok::<_, String>((request(child.traced())?, undo.map(request).transpose()?));
         // After a replay has forgotten this spawn, the engine can adopt the earlier child instead of making a second.
-        let orphan = state.journal.orphans.get(&site.name).copied().filter(|_| state.has_version_2());
+        let orphan = state.journal.orphans.get(&site.name).copied();
         match state.journal.stored(&site.name) {
             None if !state.is_stopping() => state.writes.push(match requests() {
                 Ok((request, undo)) => {

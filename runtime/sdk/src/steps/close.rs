@@ -54,9 +54,6 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
     let closed = site.outcome(|state| match state.journal.stored(name) {
         Some(Stored::Closed) if state.journal.closed.contains_key(topic) => Ok(()),
         Some(other) => Err(Blocked::other(name, other)),
-        None if !state.has_version_2() => Err(Blocked::Misuse(
-            "this server does not support Steps::close; upgrade all nodes, and run `leasehold migrate`".into(),
-        )),
         None => {
             if !std::mem::replace(&mut is_queued, true) {
                 let mut entry = NewEntry::named(EntryKind::Close, &**name);

@@ -94,19 +94,19 @@ pub(crate) async fn give_back_if_begun(context: &Coded, task: &Task, cache: &Cac
     }
 }
 
-/// Leaves a task for which this worker has no handler to other workers. Returns only if the engine has not taken the
-/// task back.
-pub(crate) async fn decline(context: &Coded, patience: Option<Duration>) {
-    let execution = context.execution_id();
+/// Leaves a task for which this worker has no handler to other workers. The engine fails it after `patience`.
+///
+/// Returns only if the engine has not taken the task back.
+pub(crate) async fn decline(context: &Coded, task: &Task, patience: Option<Duration>) -> HandlerOutcome {
     match context.decline(patience).await {
         Ok(declined) => {
             if declined.is_first || declined.outcome == DeclineOutcome::Failed {
+                let execution = context.execution_id();
                 tracing::warn!(%execution, reason = declined.reason, "a task has no handler in this worker");
             }
             match context.leave().await {}
         }
-        // An older server lacks the operation.
-        Err(error) => tracing::debug!(%execution, %error, "could not decline a task"),
+        Err(error) => give_back(context, task, &format!("could not decline a task without a handler: {error}")),
     }
 }
 
@@ -378,7 +378,6 @@ impl Driver<'_> {
 
         let failure = match error.code() {
             "resource_exhausted" => return Break(self.leave(error)),
-            "unavailable" => return Break(Stop::Report(give_back(context, &self.run.task, &error.to_string()))),
             "retention_limit_exceeded" => {
                 HandlerError::permanent(format!("the journal is full; shorten it with Steps::restart: {error}"))
             }

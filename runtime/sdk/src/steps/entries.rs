@@ -14,7 +14,7 @@ pub(super) const DEFAULTS: &str = "leasehold.defaults";
 /// Begins the name under which a wait's outcome is stored before the handler has reached that wait.
 pub(super) const SAVED_WAIT: &str = "leasehold.wait/";
 
-/// Begins the name of a [fallback's marker](super::fallbacks). Released SDKs ignore results under `leasehold.wait/`.
+/// Begins the name of a [fallback's marker](super::fallbacks). All SDKs ignore results under `leasehold.wait/`.
 pub(super) const FALLBACK: &str = "leasehold.wait/fallback/";
 
 /// Returns true if an entry with this name is a fallback's marker, which records that the fallback has started.

@@ -83,13 +83,7 @@ impl RunState {
                 self.writes.push(forget_entry(vec![name.to_string()]));
             }
 
-            if !self.has_version_2() {
-                tracing::warn!(
-                    step = &*name,
-                    "a step was dropped, but this server cannot record that, so a later run may still use the step; \
-                     upgrade all nodes, and run `leasehold migrate`"
-                );
-            } else if let Some(seq) = self.abandoned.stored_at(&self.journal, &name) {
+            if let Some(seq) = self.abandoned.stored_at(&self.journal, &name) {
                 self.fallbacks.note_give_up(seq);
             } else {
                 self.writes.push_before_bodies(NewEntry::named(EntryKind::GaveUp, &*name));

@@ -26,7 +26,7 @@ pub(super) struct KeySeed {
 }
 
 impl KeySeed {
-    /// Returns `None` if the claim has no seed, as with an older server.
+    /// Returns `None` if the claim has no seed, as for an execution that was created before format 7.
     pub fn of(steps: &TaskSteps, payload: &Bytes) -> Option<Arc<Self>> {
         let payload = steps.seed_lacks_payload.then(|| payload.clone());
         Some(Arc::new(Self { seed: steps.seed?, payload, digest: OnceLock::new() }))
@@ -74,12 +74,9 @@ impl Step {
         self.seed.as_ref().map_or_else(|| self.key(), |seed| seed.key(&self.name, self.generation.count))
     }
 
-    /// Returns the key of releases before 0.5.0. Use [`Self::idempotency_key`] in new code.
-    ///
-    /// This key changes when the engine creates a child, an undo, a message or a scheduled run again after a restore.
-    /// It is not deprecated, because switching changes the keys of steps that are running.
-    #[doc(hidden)]
-    pub fn key(&self) -> String {
+    /// Identifies this step within its execution. It is the pointer of a wait's suspension, and the idempotency key if
+    /// the execution has no seed. Stored work depends on this formula, so it must never change.
+    pub(super) fn key(&self) -> String {
         uuid_of(&format!("{}\n{}\n{}\n{}", self.execution_id, self.created_at.0, self.generation.seq, self.name))
     }
 

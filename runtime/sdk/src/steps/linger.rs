@@ -59,9 +59,6 @@ pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
 
 /// Writes late results to the journal. Without entries, it only extends the lease.
 async fn store(run: &Shared, mut entries: Vec<NewEntry>) -> EngineResult<()> {
-    if !run.state().has_version_2() {
-        return Err(EngineError::Unavailable { op: "write_steps after the end" });
-    }
     // The write that the cancel refused may have been the retry of one that was stored. Skip such entries, because a
     // second result would be undone twice.
     let mut after = Some(run.state().journal.length).filter(|_| !entries.is_empty());

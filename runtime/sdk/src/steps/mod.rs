@@ -163,7 +163,6 @@ pub(crate) use {
     child_bugs::park_on_bug,
     driver::{decline, drive, give_back_if_begun},
     method::{is_in_body, misused},
-    reads::engine_time,
     retry_mark::{OriginTry, append_marked},
     site::Shared,
     unreadable::{HandlerKind, give_back, unreadable},

@@ -61,9 +61,8 @@ impl Shared {
 
     /// Returns the time until which a run may wait without parking, if the wait begins now. Zero means not at all.
     pub(super) fn patience(&self) -> Duration {
-        // A test's clock skips time only while no handler runs, so it needs the park. An older server does not send
-        // the attempt timeout, so waiting here could exceed it.
-        if self.context.engine().clock().skips() || self.context.terms().is_none() {
+        // A test's clock skips time only while no handler runs, so it needs the park.
+        if self.context.engine().clock().skips() {
             return Duration::ZERO;
         }
         (self.now() + PATIENCE).min(self.half_time)

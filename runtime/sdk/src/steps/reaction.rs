@@ -25,7 +25,7 @@ impl Site {
             self.warn(&format!(
                 "could not read the server's time, so the delay counts from the last lease renewal: {cause}"
             ));
-            super::engine_time(context, &self.run.task)
+            super::reads::engine_time(context, &self.run.task)
         });
         error.delayed(now.plus(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX)).min(leasehold_core::steps::NEVER))
     }

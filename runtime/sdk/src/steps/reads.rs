@@ -21,9 +21,9 @@ const NEWS_PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The longest wait for the journal of a run that is still parking.
 const HANDOVER_MAX: Duration = Duration::from_secs(1);
 
-/// Returns the journal as of the claim. Fails with `unavailable` if the engine serves no steps.
+/// Returns the journal as of the claim.
 pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResult<Journal> {
-    let steps = context.steps().ok_or(EngineError::Unavailable { op: "write_steps" })?;
+    let steps = context.steps().ok_or_else(|| EngineError::invalid_input("the task came without its journal"))?;
     let items = steps.items.as_deref().unwrap_or_default();
     if let Some(parking) = cache.announced(key) {
         parking.run_until_cancelled(context.engine().clock().sleep(HANDOVER_MAX)).await;
@@ -134,7 +134,7 @@ pub(super) async fn event(context: &Coded, after: u64, wake_at: Option<Timestamp
 }
 
 /// Returns the engine's time of the claim or the last renewal. A remote worker's own clock may differ by any amount.
-pub(crate) fn engine_time(context: &Coded, task: &Task) -> TimestampMs {
+pub(super) fn engine_time(context: &Coded, task: &Task) -> TimestampMs {
     context.lease_expires_at().minus(task.claimed.lease_ttl_ms)
 }
 

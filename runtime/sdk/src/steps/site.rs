@@ -36,7 +36,7 @@ tokio::task_local! {
 pub(crate) struct Shared {
     pub(super) context: Coded,
     pub(super) task: Task,
-    /// The input of the steps' idempotency keys. An older server sends none.
+    /// The input of the steps' idempotency keys. An execution that was created before format 7 has none.
     pub(super) key_seed: Option<Arc<KeySeed>>,
     pub(super) defaults: StepDefaults,
     pub(super) on_bug: OnBug,
@@ -56,7 +56,7 @@ impl Shared {
         let half_time = super::reads::half_time(&context, &task);
         let has_given_up = !journal.given_up.is_empty();
 
-        let mut state = RunState::new(journal, context.steps());
+        let mut state = RunState::new(journal);
         if context.actor().is_some() {
             state.actor.note_mailbox();
         }

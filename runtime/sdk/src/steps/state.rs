@@ -18,7 +18,7 @@ use super::saved_waits::SavedWaits;
 use super::stale_output::StaleOutput;
 use super::waiters::Waiters;
 use super::writes::Writes;
-use leasehold_core::steps::{StepEntry, TaskSteps};
+use leasehold_core::steps::StepEntry;
 use leasehold_fleet::HandlerOutcome;
 use std::any::Any;
 
@@ -69,26 +69,13 @@ pub(super) struct RunState {
     pub saved_waits: SavedWaits,
     /// The output of earlier attempts that readers must discard.
     pub stale_output: StaleOutput,
-    has_version_2: bool,
     /// Once this is set, no step returns or begins.
     stop: Option<Stop>,
 }
 
 impl RunState {
-    /// `steps` is the claim's description of the journal.
-    pub fn new(journal: Journal, steps: Option<&TaskSteps>) -> Self {
-        Self {
-            writes: Writes::new(journal.is_begun),
-            fallbacks: Fallbacks::new(&journal),
-            has_version_2: steps.is_some_and(|steps| steps.version >= Some(2)),
-            journal,
-            ..Self::default()
-        }
-    }
-
-    /// Returns true if the engine accepts `gave_up`, `close`, adoptions of children, and writes after a cancel.
-    pub const fn has_version_2(&self) -> bool {
-        self.has_version_2
+    pub fn new(journal: Journal) -> Self {
+        Self { writes: Writes::new(journal.is_begun), fallbacks: Fallbacks::new(&journal), journal, ..Self::default() }
     }
 
     /// Ends the run. The first cause counts.

@@ -50,7 +50,7 @@ impl Steps {
         site.check_holds_key();
         let name = site.name.clone();
         let begin: Begin<'a> = Box::new(move |calls, pointer, interrupted| {
-            async move { crate::waits::suspend(&calls, &name, pointer, interrupted, true, wait).await }.boxed()
+            async move { crate::waits::suspend(&calls, &name, pointer, interrupted, wait).await }.boxed()
         });
         async move { site.awaiting().await?.end(suspend(&site, begin).await) }.boxed()
     }

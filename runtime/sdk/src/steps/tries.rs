@@ -309,24 +309,17 @@ impl Site {
         }
     }
 
-    /// Stops the run as a misuse unless each step in `undoes` has a result, and the server can drop their undos. The
-    /// body would otherwise reverse work that was never done, or that the engine would reverse again.
+    /// Stops the run as a misuse unless each step in `undoes` has a result. The body would otherwise reverse work
+    /// that was never done.
     async fn check_undoes(&self, undoes: &[String]) -> Result<(), StepFailed> {
-        let is_served = self.run.context.steps().is_some_and(|steps| steps.version >= Some(3));
         self.until(|state| {
             let is_done = |name: &str| {
                 let stored = state.journal.stored(name);
                 state.names.contains(name)
                     && matches!(stored, Some(Stored::Result { .. } | Stored::Child { end: Some((_, Ok(_))), .. }))
             };
-            let mistake = match undoes.iter().find(|name| !is_done(name)) {
-                Some(name) => format!("it undoes {name:?}, which has no result in this run; await that step first"),
-                None if is_served => return Ok(()),
-                None => {
-                    "this server does not support undoes; upgrade all nodes, and run `leasehold migrate`".to_owned()
-                }
-            };
-            Err(Blocked::Misuse(mistake))
+            let Some(name) = undoes.iter().find(|name| !is_done(name)) else { return Ok(()) };
+            Err(Blocked::Misuse(format!("it undoes {name:?}, which has no result in this run; await that step first")))
         })
         .await
     }
@@ -374,7 +367,7 @@ impl Site {
             };
 
             // After a cancel, the engine waits only for the bodies of an execution that has a journal.
-            if kind == BodyKind::Shielded && state.has_version_2() {
+            if kind == BodyKind::Shielded {
                 state.writes.require_journal();
             }
             state.fallbacks.mark(&state.journal, &mut state.writes);

@@ -60,8 +60,7 @@ pub(crate) async fn unreadable(
             }
         }
         (Some(_), _) => "this worker's codec cannot decode the execution's data".to_owned(),
-        (None, None) => "this server does not support steps; upgrade all nodes, and run `leasehold migrate`".to_owned(),
-        (None, Some(_)) => format!("could not read the journal: {error}"),
+        (None, _) => format!("could not read the journal: {error}"),
     };
     if undecoded(error).is_none() {
         return give_back(context, task, &reason);

@@ -1,17 +1,9 @@
 //! Makes the engine calls that a wait for signals needs, and converts their errors into a [`Halt`].
-//!
-//! A wait *notifies* the senders of its signals if it has a `Wait::telling` function. Its *pointer* is a text that is
-//! stored with the suspension, by which a later run recognises the wait. Its *subject* is what approvers see.
 
 use super::Halt;
 use crate::worker::Coded;
-use leasehold_contract::{
-    CloseWaitpoint, Engine, EngineError, EngineResult, GiveUp, PendingWaitpoint, ResumeExecution, SuspendArgs,
-    SuspendOutcome, SuspensionView,
-};
-use leasehold_core::ids::WaitpointId;
-use leasehold_core::record::{ResumeTrigger, TimeoutBehavior};
-use leasehold_core::suspension::note::Notification;
+use leasehold_contract::{Engine, EngineError, EngineResult, SuspendArgs, SuspendOutcome, SuspensionView};
+use leasehold_core::record::TimeoutBehavior;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, SuspendError};
 use std::time::Duration;
@@ -68,58 +60,12 @@ impl WaitCalls {
         Ok(last)
     }
 
-    /// Encodes a pointer that holds the values of earlier waits.
-    pub fn encode(&self, pointer: String) -> Result<String, Halt> {
-        self.0.codec.encoder(self.engine(), || self.0.fence()).text(pointer).map_err(|error| self.halt(&error))
-    }
-
-    /// Returns false if a retry or a replay has made a suspension obsolete.
-    pub async fn still_applies(&self, last: &SuspensionView) -> Result<bool, Halt> {
-        self.call(|| last.still_applies(self.engine(), self.0.execution_id())).await
-    }
-
-    /// Creates a waitpoint ahead of its suspension, so that its token can be sent out first.
-    pub async fn create_waitpoint(&self, key: String, expires_in: Duration) -> Result<PendingWaitpoint, Halt> {
-        let handle = self.0.handle();
-        self.call(|| self.engine().create_waitpoint(&handle, key.clone(), ms(expires_in))).await
-    }
-
-    pub async fn close_waitpoint(&self, waitpoint_id: WaitpointId) -> Result<(), Halt> {
-        let close =
-            || CloseWaitpoint { execution_id: self.0.execution_id(), waitpoint_id, because: GiveUp::Abandonment };
-        self.call(|| self.engine().close_waitpoint(close())).await.map(drop)
-    }
-
-    /// Suspends the execution. If an older server refuses the `subject`, tries again without it.
-    pub async fn suspend(&self, args: SuspendArgs, subject: Option<&str>) -> Result<SuspendOutcome, Halt> {
-        let answer = match subject {
-            None => self.0.suspend_anew(args).await,
-            Some(subject) => match self.0.suspend_anew(args.clone().with_subject(subject)).await {
-                Err(SuspendError::Refused(error)) if self.0.engine().fault(&error) == Fault::Content => {
-                    let warn =
-                        || tracing::warn!(%error, "approvers will not see this wait's `subject`; upgrade the server");
-                    self.0.suspend(args).await.inspect(|_| warn())
-                }
-                answer => answer,
-            },
-        };
-        answer.map_err(|error| self.suspend_failed(error))
-    }
-
-    /// Opens a suspension and keeps the lease. Returns `None` if the server or its store format is too old for that.
-    pub async fn start_notification(
-        &self,
-        mut args: SuspendArgs,
-        subject: Option<&str>,
-    ) -> Result<Option<SuspendOutcome>, Halt> {
-        if let Some(subject) = subject {
-            args = args.with_subject(subject);
-        }
-        match self.0.suspend_anew(args.with_notification(Notification::Started)).await {
-            // If the arguments are invalid for another reason, the fallback reports that.
-            Err(SuspendError::Refused(error)) if self.0.engine().fault(&error) == Fault::Content => Ok(None),
-            answer => answer.map(Some).map_err(|error| self.suspend_failed(error)),
-        }
+    /// Suspends the execution, or reports a stage of its notification.
+    pub async fn suspend(&self, args: SuspendArgs) -> Result<SuspendOutcome, Halt> {
+        self.0.suspend_anew(args).await.map_err(|error| match error {
+            SuspendError::Refused(error) => self.halt(&error),
+            misused => Halt::Misused(misused.to_string()),
+        })
     }
 
     /// Returns once the open suspension has closed or reached a timeout that ends it.
@@ -142,28 +88,5 @@ impl WaitCalls {
             return Ok(false);
         };
         Ok(timeout.at <= self.engine().server_time_ms().await?)
-    }
-
-    fn suspend_failed(&self, error: SuspendError) -> Halt {
-        match error {
-            SuspendError::Refused(error) => self.halt(&error),
-            misused => Halt::Misused(misused.to_string()),
-        }
-    }
-
-    /// Resumes the execution after a pause, so that its wait begins anew. Ignores one that was resumed meanwhile.
-    pub async fn begin_anew(&self, pause: Duration) -> Result<(), Halt> {
-        let execution_id = self.0.execution_id();
-        let resume = ResumeExecution { execution_id, trigger: ResumeTrigger::AutoResume, resume_delay_ms: ms(pause) };
-        loop {
-            match self.engine().resume_execution(resume.clone()).await {
-                // The call has no fence, so it is retried only if it certainly had no effect.
-                Err(error) if error.code() == "resource_exhausted" => {
-                    self.0.engine().clock().sleep(Duration::from_secs(1)).await;
-                }
-                Err(error) if error.code() != "execution_not_suspended" => return Err(self.halt(&error)),
-                _ => return Ok(()),
-            }
-        }
     }
 }

@@ -6,10 +6,6 @@
 //! 1. Open the suspension and keep the lease ([`Notification::Started`]).
 //! 2. Run the user's function with the waitpoints.
 //! 3. Report [`Notification::Sent`] to release the lease, or [`Notification::Failed`] to close the waitpoints.
-//!
-//! Stores before format 7 cannot do the first stage, and use [`NotifyingWait::run_before_format_7`].
-//!
-//! The *pointer* is a text that is stored with the suspension, by which a later run recognises its wait.
 
 use super::calls::ms;
 use super::wait::Timeout;
@@ -25,9 +21,6 @@ use leasehold_core::time::TimestampMs;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-/// The lifetime of a waitpoint created before its suspension. It bounds the time for notifying the senders.
-const PENDING: Duration = Duration::from_hours(1);
-
 /// The delay before a wait with several waitpoints starts again, after notifying the senders has failed.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
@@ -38,25 +31,20 @@ type Notifying<'a> = BoxFuture<'a, Result<(), HandlerError>>;
 
 /// Suspends the execution and ends the run. If signals end the wait first, returns its suspension instead.
 ///
-/// `interrupted` is a suspension that an earlier run has opened for this step, and is continued. `is_step` is true for
-/// `Steps::wait`, and false for the older `Waits`.
+/// `pointer` is stored with the suspension, so that a later run recognises its wait. `interrupted` is a suspension that
+/// an earlier run has opened for this step, and is continued.
 pub(crate) async fn suspend<T: Tell>(
     calls: &WaitCalls,
     step: &str,
     pointer: String,
     interrupted: Option<SuspensionId>,
-    is_step: bool,
     wait: Wait<T>,
 ) -> Result<Option<SuspensionView>, Halt> {
     // The engine would postpone a dropped wait that is still open, as if a crash had interrupted it.
     calls.0.close_dropped_wait().await;
 
     let now = calls.now().await?;
-    let mut args = arguments(calls, step, pointer, now, &wait)?;
-    // From version 4 of the steps protocol, the engine is told that the wait is a step.
-    if is_step && calls.0.steps().is_some_and(|steps| steps.version >= Some(4)) {
-        args = args.for_step();
-    }
+    let mut args = arguments(calls, step, pointer, now, &wait)?.for_step();
     let Wait { tell, subject, .. } = wait;
 
     let outcome = if T::TELLS || interrupted.is_some() {
@@ -66,7 +54,7 @@ pub(crate) async fn suspend<T: Tell>(
         let notifying = NotifyingWait { calls, step, subject: subject.as_deref() };
         notifying.run(args, Box::new(move |issued| tell.tell(issued).boxed())).await?
     } else {
-        calls.suspend(args, subject.as_deref()).await?
+        calls.suspend(with_subject(args, subject.as_deref())).await?
     };
 
     match outcome {
@@ -105,6 +93,14 @@ fn arguments<T>(
     Ok(if wait.until_rejected { args.until_rejected() } else { args })
 }
 
+/// Adds what approvers see. Only the call that opens a suspension needs it.
+fn with_subject(args: SuspendArgs, subject: Option<&str>) -> SuspendArgs {
+    match subject {
+        Some(subject) => args.with_subject(subject),
+        None => args,
+    }
+}
+
 /// Turns a panic into a failed notification. As a failed step, it would let the run continue without its quota slot.
 fn failing_on_panic(notify: Notify<'_>, issued: Vec<Issued>) -> Notifying<'_> {
     let caught = AssertUnwindSafe(async move { notify(issued).await }).catch_unwind();
@@ -121,12 +117,11 @@ struct NotifyingWait<'a> {
 impl NotifyingWait<'_> {
     /// Notifies the senders before it releases the lease, so that another worker takes over after a crash.
     async fn run(&self, mut args: SuspendArgs, notify: Notify<'_>) -> Result<SuspendOutcome, Halt> {
-        let details = match self.calls.start_notification(args.clone(), self.subject).await? {
+        let opening = with_subject(args.clone(), self.subject).with_notification(Notification::Started);
+        let details = match self.calls.suspend(opening).await? {
             // This outcome means that the worker has kept its lease. The details hold the waitpoints and their tokens.
-            Some(SuspendOutcome::AlreadySatisfied { details }) => details,
-            // A server that ignores unknown fields has suspended the execution.
-            Some(suspended) => return self.notify_afterwards(suspended, notify).await,
-            None => return self.run_before_format_7(args, notify).await,
+            SuspendOutcome::AlreadySatisfied { details } => details,
+            suspended @ SuspendOutcome::Suspended { .. } => return Ok(suspended),
         };
 
         let issued = Issued::all(self.calls.0.execution_id(), details);
@@ -146,69 +141,31 @@ impl NotifyingWait<'_> {
         };
 
         let Err(error) = notified else {
-            return self.calls.suspend(args.with_notification(Notification::Sent), None).await;
+            return self.calls.suspend(args.with_notification(Notification::Sent)).await;
         };
         // A shutdown may have caused the failure. The next worker then continues with the same waitpoints.
         if self.calls.0.internal_token().is_cancelled() {
-            return Err(Halt::Untold(error));
+            return Err(Halt::NotificationFailed(error));
         }
 
         // With one waitpoint, the failure goes to the step. With several, the wait starts again after a delay.
         args.resume_policy.resume_delay_ms = (!has_one_waitpoint).then(|| ms(RESTART_DELAY));
-        let outcome = self.calls.suspend(args.with_notification(Notification::Failed), None).await?;
+        let outcome = self.calls.suspend(args.with_notification(Notification::Failed)).await?;
         if has_one_waitpoint {
-            return Err(Halt::Untold(error));
+            return Err(Halt::NotificationFailed(error));
         }
-        self.log_restart(&error);
+        let execution = self.calls.0.execution_id();
+        tracing::warn!(%execution, step = self.step, ?error, "a wait's notification failed; the wait starts again");
         Ok(outcome)
     }
 
     /// Lets the workflow continue in another run, while this one finishes a notification that has outlasted its wait.
     async fn release_early(&self, args: SuspendArgs, notification: Notifying<'_>) -> Result<SuspendOutcome, Halt> {
-        let outcome = self.calls.suspend(args.with_notification(Notification::Sent), None).await?;
+        let outcome = self.calls.suspend(args.with_notification(Notification::Sent)).await?;
         if let Err(error) = notification.await {
             let execution = self.calls.0.execution_id();
             tracing::warn!(%execution, step = self.step, ?error, "a notification failed after its wait had ended");
         }
         Ok(outcome)
-    }
-
-    /// Suspends in one call. Only a single waitpoint can be created and sent out before that call.
-    async fn run_before_format_7(&self, mut args: SuspendArgs, notify: Notify<'_>) -> Result<SuspendOutcome, Halt> {
-        let [WaitpointBinding::Fresh { waitpoint_key, .. }] = args.waitpoints.as_slice() else {
-            return self.notify_afterwards(self.calls.suspend(args, self.subject).await?, notify).await;
-        };
-
-        let pending = self.calls.create_waitpoint(waitpoint_key.clone(), PENDING).await?;
-        let issued = Issued {
-            execution_id: self.calls.0.execution_id(),
-            waitpoint_id: pending.waitpoint_id,
-            waitpoint_key: waitpoint_key.clone(),
-            token: pending.hmac_token,
-        };
-        if let Err(error) = notify(vec![issued]).await {
-            self.calls.close_waitpoint(pending.waitpoint_id).await?;
-            return Err(Halt::Untold(error));
-        }
-
-        args.waitpoints = vec![WaitpointBinding::UsePending { waitpoint_id: pending.waitpoint_id }];
-        self.calls.suspend(args, self.subject).await
-    }
-
-    /// Notifies the senders after the execution is suspended. If that fails, resumes it so that the wait starts again.
-    async fn notify_afterwards(&self, outcome: SuspendOutcome, notify: Notify<'_>) -> Result<SuspendOutcome, Halt> {
-        if let SuspendOutcome::Suspended { details, .. } = &outcome
-            && let Err(error) = notify(Issued::all(self.calls.0.execution_id(), details.clone())).await
-        {
-            self.log_restart(&error);
-            self.calls.begin_anew(RESTART_DELAY).await?;
-        }
-        Ok(outcome)
-    }
-
-    /// Logs that a notification has failed.
-    fn log_restart(&self, error: &HandlerError) {
-        let execution = self.calls.0.execution_id();
-        tracing::warn!(%execution, step = self.step, ?error, "a wait's notification failed; the wait starts again");
     }
 }

@@ -182,7 +182,6 @@ async fn decline(call: &Call, was_missing: bool) -> HandlerOutcome {
     let context = call.erased();
     match context.decline(None).await {
         Ok(_) => match context.leave().await {},
-        // An older server lacks the operation.
         Err(error) => steps::give_back(&context, &call.task, &format!("its actor is not running ({error})")),
     }
 }

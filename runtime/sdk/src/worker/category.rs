@@ -28,9 +28,6 @@ pub const ACTOR_DIED: &str = "actor_died";
 /// An actor's method does what a method must not. Its message fails permanently.
 pub const ACTOR_MISUSED: &str = "actor_misused";
 
-/// The handler waits in a way that cannot work.
-pub const WAIT_MISUSED: &str = "wait_misused";
-
 /// The engine refuses a wait, or could not be asked.
 pub const WAIT_REFUSED: &str = "wait_refused";
 
@@ -57,7 +54,7 @@ pub const BUDGET_EXCEEDED: &str = "budget_exceeded";
 
 /// The SDK's own permanent failures. In a mailbox, a permanent error that the handler has chosen *rejects* its message,
 /// and the next one runs. The handler has not chosen these, so they reject no message.
-pub(super) const UNCHOSEN: [&str; 9] = [
+pub(super) const UNCHOSEN: [&str; 8] = [
     ACTOR_MISUSED,
     BUDGET_EXCEEDED,
     EXTRACTOR_NOT_REMOTE,
@@ -65,6 +62,5 @@ pub(super) const UNCHOSEN: [&str; 9] = [
     HANDLER_RESULT,
     STEP_MISUSED,
     STEP_REFUSED,
-    WAIT_MISUSED,
     WAIT_REFUSED,
 ];

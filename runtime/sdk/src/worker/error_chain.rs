@@ -8,7 +8,7 @@
 //! They also dereference to `dyn Error`, as `anyhow::Error` does, which is all that thiserror's `#[from]` needs.
 
 use super::{HandlerError, SpendError};
-use crate::{Halt, StepFailed};
+use crate::StepFailed;
 use ref_cast::RefCast;
 use std::cell::OnceCell;
 use std::error::Error;
@@ -228,4 +228,4 @@ macro_rules! into_application_errors {
     )*};
 }
 
-into_application_errors!(HandlerError, StepFailed, Halt, SpendError);
+into_application_errors!(HandlerError, StepFailed, SpendError);

@@ -18,7 +18,6 @@ use std::any::{Any, TypeId, type_name};
 use std::collections::HashMap;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_util::sync::CancellationToken;
 
 /// Shared values by their type.
@@ -64,22 +63,19 @@ pub struct Call {
     origin: Origin,
     data: Arc<DataMap>,
     pub(crate) codec: Codec,
-    /// True once the handler has extracted `Waits`, or if it may not do so.
-    waits_taken: AtomicBool,
     /// The run, if the handler takes steps.
     pub(crate) steps: Option<Arc<Shared>>,
 }
 
 impl Call {
     pub(crate) fn new(task: Task, origin: Origin, data: Arc<DataMap>, codec: Codec) -> Self {
-        Self { task, origin, data, codec, waits_taken: AtomicBool::new(false), steps: None }
+        Self { task, origin, data, codec, steps: None }
     }
 
     /// Returns a copy of this call, which shares its run.
     pub(crate) fn duplicate(&self) -> Self {
         Self {
             steps: self.steps.clone(),
-            waits_taken: self.waits_taken.load(Ordering::Relaxed).into(),
             ..Self::new(self.task.clone(), self.origin.clone(), self.data.clone(), self.codec.clone())
         }
     }
@@ -146,11 +142,6 @@ impl Call {
             Origin::Remote(context) => context.steps(),
         };
         steps.is_some_and(|steps| steps.length > 0)
-    }
-
-    /// Marks the call's waits as taken. Returns true only the first time.
-    pub(crate) fn take_waits(&self) -> bool {
-        !self.waits_taken.swap(true, Ordering::Relaxed)
     }
 }
 

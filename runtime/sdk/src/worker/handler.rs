@@ -313,19 +313,15 @@ async fn without_handler(call: Call, patience: Duration) -> HandlerOutcome {
         || call.actor().is_some_and(|actor| !actor.ordered)
         || task.tags.get(UNDO_TAG.0).is_some_and(|role| role == UNDO_TAG.1);
     if must_wait || !patience.is_zero() {
-        steps::decline(&context, (!must_wait).then_some(patience)).await;
+        return steps::decline(&context, task, (!must_wait).then_some(patience)).await;
     }
 
-    // `decline` has returned, so the engine has not taken the task back, as with an older server.
+    // The failure is transient, because another worker of the lane may have a handler.
     let reason = format!("no handler for {:?}", task.execution_kind);
-    if must_wait || Duration::from_millis(steps::engine_time(&context, task).since(task.created_at)) < patience {
-        return steps::give_back(&context, task, &format!("this worker has {reason}"));
-    }
-    // Another worker of the lane may have one.
     HandlerOutcome::Fail { reason, category: category::RUNTIME_NO_HANDLER.to_owned(), class: FailureClass::Transient }
 }
 
-/// Declines a task whose input has an enum variant that this worker lacks. Returns only if the engine refuses that.
+/// Declines a task whose input has an enum variant that this worker lacks. Returns only if that call fails.
 async fn leave_to_newer_code(context: &Coded, reason: &str) {
     let execution = context.execution_id();
     match context.decline(None).await {
@@ -336,7 +332,6 @@ async fn leave_to_newer_code(context: &Coded, reason: &str) {
             }
             match context.leave().await {}
         }
-        // An older server lacks the operation, so the attempt fails as for any other payload.
         Err(error) => tracing::debug!(%execution, %error, "could not decline a task"),
     }
 }

@@ -48,9 +48,12 @@ async fn order(
     Data(release): Data<u32>,
     steps: Steps,
 ) -> Result<Json<u32>, HandlerError> {
-    steps.run("charge", |step| effect(number, "charge", step.key())).undo(|()| Child::json(REFUND, &number)).await?;
+    steps
+        .run("charge", |step| effect(number, "charge", step.idempotency_key()))
+        .undo(|()| Child::json(REFUND, &number))
+        .await?;
     let packed = steps.call::<u32>("pack", Child::json(pack_kind(*release), &number).timeout(TIMEOUT)).await?;
-    steps.run("ship", |step| effect(number, "ship", step.key())).await?;
+    steps.run("ship", |step| effect(number, "ship", step.idempotency_key())).await?;
     Ok(Json(packed))
 }
 

@@ -3,7 +3,7 @@
 use super::time;
 use crate::Fallible;
 use bytes::Bytes;
-use leasehold::{Data, HandlerError, How, Issued, Payload, RemoteWorker, TaskInfo, TimeoutBehavior, Wait, Waits};
+use leasehold::{Data, HandlerError, How, Issued, Payload, RemoteWorker, Steps, TaskInfo, TimeoutBehavior, Wait};
 use leasehold_contract::{CreateExecution, DeliverSignal, FlowEdgeSpec, FlowNodeSpec, FlowSpec, PollTasks};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{
@@ -214,16 +214,12 @@ async fn slow(number: Payload<u64>, shared: Data<Shared>) -> String {
     plain(number).await
 }
 
-async fn paused(number: Payload<u64>, mut waits: Waits) -> Result<String, HandlerError> {
-    waits.wait("pause", Wait::pause(Duration::from_secs(1))).await?;
+async fn paused(number: Payload<u64>, steps: Steps) -> Result<String, HandlerError> {
+    steps.wait("pause", Wait::pause(Duration::from_secs(1))).await?;
     Ok(plain(number).await)
 }
 
-async fn signalled(
-    Payload(number): Payload<u64>,
-    shared: Data<Shared>,
-    mut waits: Waits,
-) -> Result<String, HandlerError> {
+async fn signalled(Payload(number): Payload<u64>, shared: Data<Shared>, steps: Steps) -> Result<String, HandlerError> {
     let (waitpoints, now, timeout) = (shared.waitpoints.clone(), time::wall(), shared.ttl * 2);
     let send = move |all: Vec<Issued>| {
         let waitpoint = |issued| Waitpoint { issued, open: now..now.plus(timeout.as_millis() as u64) };
@@ -231,6 +227,6 @@ async fn signalled(
     };
     // A worker that never learns of its suspension cannot pass the waitpoint on.
     let wait = Wait::signal().timeout(timeout, TimeoutBehavior::AutoResumeWithTimeoutSignal);
-    let resumed = waits.wait("go", wait.telling(send)).await?;
+    let resumed = steps.wait("go", wait.telling(send)).await?;
     Ok(signal_result(&number.to_string(), resumed.how == How::Satisfied))
 }

@@ -106,7 +106,8 @@ impl Driver {
 
     /// Records an effect, and returns how often it has happened.
     pub async fn record(&self, effect: &str, step: Option<&Step>) -> u64 {
-        let (key, step, attempt) = (step.map(Step::key), step.map(Step::name), self.task.claimed.attempt_index);
+        let (key, step, attempt) =
+            (step.map(Step::idempotency_key), step.map(Step::name), self.task.claimed.attempt_index);
         self.ask(json!({"effect": effect, "key": key, "step": step, "attempt": attempt}))
             .await
             .as_u64()

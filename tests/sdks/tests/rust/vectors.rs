@@ -9,7 +9,7 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_sdk::contract::{Suspension, Work};
 use leasehold_sdk::ids::{BudgetId, ExecutionId, LaneId, QuotaPolicyId, WorkerId, WorkerInstanceId};
 use leasehold_sdk::time::TimestampMs;
-use leasehold_sdk::{Child, FleetOptions, HandlerError, Json, Payload, Steps, Transcript, Wait, Waits, WorkerRuntime};
+use leasehold_sdk::{Child, FleetOptions, HandlerError, Json, Payload, Steps, Transcript, Wait, WorkerRuntime};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -105,7 +105,7 @@ async fn these_tasks_may_wait_in_an_earned_prefetch() {
 }
 
 /// Returns the key of a step. The generation is the place of a restart in the journal.
-async fn key(Payload(row): Payload<Value>, steps: Steps) -> Result<Json<String>, HandlerError> {
+async fn key(Payload(row): Payload<Value>, steps: Steps) -> Result<(), HandlerError> {
     let generation: u64 = cell(&row, "generation");
     if generation > 0 && steps.carried::<bool>().await?.is_none() {
         for filler in 1..generation {
@@ -114,18 +114,19 @@ async fn key(Payload(row): Payload<Value>, steps: Steps) -> Result<Json<String>,
         return steps.restart(&true).await;
     }
     let name: String = cell(&row, "name");
-    Ok(Json(steps.run(name, |step| async move { Ok::<_, HandlerError>(step.key()) }).await?))
+    steps.wait(name, Wait::operator()).await?;
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
-async fn steps_have_these_keys() {
+async fn waits_have_these_keys_as_pointers() {
     for row in rows("step_keys") {
         let (stage, id) = (Stage::at(cell(&row, "created_at")).await, cell(&row, "execution_id"));
         WorkerRuntime::builder(stage.engine.clone()).on("key", key).start().await.unwrap();
         stage.client.submit_json("key", &row).execution_id(id).await.unwrap();
         stage.settle().await;
-        let outcome = stage.client.wait(id, Duration::ZERO).await.unwrap();
-        assert_eq!(outcome.json::<Value>().unwrap(), row["key"], "{row}");
+        let suspension = stage.engine.read_suspension(id).await.unwrap().unwrap();
+        assert_eq!(json!(suspension.continuation_metadata_pointer), row["key"], "{row}");
         stage.engine.shutdown().await;
     }
 }
@@ -164,27 +165,5 @@ async fn the_steps_of_a_child_have_these_idempotency_keys() {
         let outcome = stage.client.wait(child, Duration::ZERO).await.unwrap();
         assert_eq!(outcome.json::<Value>().unwrap(), row["key"], "{row}");
         stage.engine.shutdown().await;
-    }
-}
-
-/// Passes a wait for each kept value, and stays at the last one.
-async fn wait(Payload(row): Payload<Value>, mut waits: Waits) -> Result<(), HandlerError> {
-    for (step, value) in cell::<Map<_, _>>(&row, "kept") {
-        waits.step(&step, Wait::pause(Duration::from_secs(1)), |_| value).await?;
-    }
-    waits.wait(&cell::<String>(&row, "step"), Wait::operator()).await?;
-    Ok(())
-}
-
-#[tokio::test(start_paused = true)]
-async fn waits_have_these_pointers() {
-    let stage = Stage::at(TimestampMs(1_700_000_000_000)).await;
-    WorkerRuntime::builder(stage.engine.clone()).on("wait", wait).start().await.unwrap();
-    for row in rows("wait_pointers") {
-        let id = stage.client.submit_json("wait", &row).await.unwrap().execution_id;
-        let end = stage.engine.env().time.now().plus(10_000);
-        stage.until(|| stage.engine.env().time.now() >= end).await;
-        let suspension = stage.engine.read_suspension(id).await.unwrap().unwrap();
-        assert_eq!(json!(suspension.continuation_metadata_pointer), row["pointer"]);
     }
 }

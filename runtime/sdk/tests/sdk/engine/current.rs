@@ -8,7 +8,7 @@ use leasehold_sdk::{Json, Step, Steps};
 
 async fn library() -> Ended {
     let body = |step: Step| {
-        assert_eq!(Step::current().unwrap().key(), step.key());
+        assert_eq!(Step::current().unwrap().idempotency_key(), step.idempotency_key());
         assert!(Steps::current().is_none());
         ok(())
     };

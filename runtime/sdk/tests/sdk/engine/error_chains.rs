@@ -10,7 +10,7 @@ use leasehold_core::ids::{BudgetId, ExecutionId};
 use leasehold_core::state::PublicState::Failed;
 use leasehold_sdk::codec::BoxError;
 use leasehold_sdk::{
-    AskError, Data, DurableActor, ErrorContext, Halt, HandlerError, Json, Me, OnBug, Spend, StepFailed, Steps, TaskInfo,
+    AskError, Data, DurableActor, ErrorContext, HandlerError, Json, Me, OnBug, Spend, StepFailed, Steps, TaskInfo,
 };
 use std::error::Error;
 use std::time::Duration;
@@ -59,9 +59,6 @@ fn an_error_of_the_sdk_is_recovered_from_anyhow_and_from_a_box() {
     let once = HandlerError::from(bare().context("a").context("b").unwrap_err());
     let twice = HandlerError::from(anyhow!(once).context("c"));
     assert_eq!(twice, HandlerError::permanent("c: b: a: declined").with_category("card"));
-
-    let halted = HandlerError::from(anyhow!(Halt::Misused("twice".to_owned())).context("waiting"));
-    assert_eq!(halted, HandlerError::permanent("waiting: twice").with_category("wait_misused"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::engine::rig::{Rig, retries};
 use leasehold_sdk::codec::BoxError;
-use leasehold_sdk::{Data, Halt, HandlerError, Payload, SpendError, StepFailed, Steps};
+use leasehold_sdk::{Data, HandlerError, Payload, SpendError, StepFailed, Steps};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -16,8 +16,6 @@ enum ShopError {
     Transparent(StepFailed),
     #[error("internal error")]
     Handler(#[from] HandlerError),
-    #[error("internal error")]
-    Halt(#[from] Halt),
     #[error("internal error")]
     Spend(#[from] SpendError),
     #[error("{}", HandlerError::permanent(format!("card {} declined", .0)).with_category("card"))]

@@ -1,9 +1,10 @@
 //! Arguments that would silently mean something else.
 
 use crate::engine::rig::Rig;
+use crate::engine::steps::{begin, misuse};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
-use leasehold_sdk::{HandlerError, HandlerOutcome, Wait, Waits};
+use leasehold_sdk::{HandlerError, HandlerOutcome, Steps, Wait};
 
 const SECONDS: TimestampMs = TimestampMs(1_799_136_000);
 
@@ -33,17 +34,17 @@ async fn a_mistaken_argument_is_refused_alone_in_a_flow_and_for_the_inbox() {
 }
 
 #[tokio::test]
-async fn a_handler_that_gives_seconds_fails_with_both_readings() {
+async fn a_handler_that_gives_seconds_is_told_both_readings() {
     let rig = Rig::start().await;
-    let wait = |mut waits: Waits| async move {
-        waits.wait("then", Wait::until(SECONDS)).await.map(drop).map_err(HandlerError::from)
+    let wait = |steps: Steps| async move {
+        steps.wait("then", Wait::until(SECONDS)).await.map(drop).map_err(HandlerError::from)
     };
     rig.worker().on("wait", wait).on("delay", || async { HandlerOutcome::Delay(SECONDS) }).start().await.unwrap();
-    for kind in ["wait", "delay"] {
-        let id = rig.client.submit(kind, "").await.unwrap().execution_id;
-        assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
-        assert!(rig.client.status(id).await.unwrap().unwrap().reason.unwrap().contains("as seconds"));
-    }
+    assert!(misuse(&rig, begin(&rig, "wait").await).await.contains("as seconds"));
+
+    let id = rig.client.submit("delay", "").await.unwrap().execution_id;
+    assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
+    assert!(rig.client.status(id).await.unwrap().unwrap().reason.unwrap().contains("as seconds"));
 }
 
 #[tokio::test]

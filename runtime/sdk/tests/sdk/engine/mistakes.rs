@@ -9,7 +9,7 @@ use leasehold_core::record::SuspensionReason;
 use leasehold_core::state::{AttemptType, PublicState};
 use leasehold_core::suspension::{ResumeCondition, SignalMatcher, WaitpointBinding};
 use leasehold_memory::CommitFault;
-use leasehold_sdk::{Context, Data, Halt, HandlerError, HandlerOutcome, Issued, TaskInfo, Wait, Waits};
+use leasehold_sdk::{Context, Data, HandlerError, HandlerOutcome, Issued, Steps, TaskInfo, Wait};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -30,10 +30,10 @@ pub async fn revoke(rig: &Rig, id: ExecutionId) {
 async fn nothing_behind_a_wait_happens_before_it_is_passed() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
-    let swallows = |desk: Data<Desk>, mut waits: Waits| async move {
+    let swallows = |desk: Data<Desk>, steps: Steps| async move {
         let wait = Wait::signal().telling(|issued| desk.mail(issued));
         // Whatever comes of it: the suspension is no value to be dropped.
-        drop(waits.wait("step", wait).await);
+        drop(steps.wait("step", wait).await);
         desk.begin();
         "done"
     };
@@ -46,49 +46,10 @@ async fn nothing_behind_a_wait_happens_before_it_is_passed() {
     assert!(rig.outcome(id).await.is_success());
 }
 
-async fn misused(rig: &Rig, id: ExecutionId) -> String {
-    assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
-    let attempts = rig.attempts(id).await;
-    assert_eq!(attempts.len(), 1, "it will happen again");
-    assert_eq!(attempts[0].failure_category.as_deref(), Some("wait_misused"));
-    attempts[0].failure_reason.clone().unwrap()
-}
-
-#[tokio::test]
-async fn waiting_in_the_wrong_way_fails_the_attempt_for_good_and_says_why() {
-    let rig = Rig::start().await;
-    let spawned = |mut waits: Waits| async move {
-        tokio::spawn(async move { waits.wait_for_approval("step").await.map(drop) }).await??;
-        Ok::<_, HandlerError>(())
-    };
-    let twice = |mut waits: Waits| async move {
-        let at = leasehold_core::time::TimestampMs(0).plus(1_700_000_000_000);
-        waits.wait_until("step", at).await?;
-        waits.wait_until("step", at).await?;
-        Ok::<_, HandlerError>(())
-    };
-    let both = |_: Waits, _: Waits| async {};
-    let much = |mut waits: Waits| async move {
-        waits.step("first", Wait::pause(Duration::from_secs(1)), |_| "x".repeat(20_000)).await?;
-        waits.wait_for_approval("second").await.map(drop)
-    };
-    rig.worker().on("spawned", spawned).on("twice", twice).on("both", both).on("much", much).start().await.unwrap();
-    for (kind, says) in [
-        ("spawned", "cannot suspend from a spawned Tokio task"),
-        ("twice", "named twice"),
-        ("both", "takes Waits once"),
-        ("much", "keep less of them"),
-    ] {
-        let id = rig.submit(kind, &crate::engine::rig::retries(3)).await;
-        let reason = misused(&rig, id).await;
-        assert!(reason.contains(says), "{kind}: {reason}");
-    }
-}
-
 #[tokio::test]
 async fn a_wait_that_the_engine_refuses_fails_under_its_own_category() {
     let rig = Rig::start().await;
-    let none = |mut waits: Waits| async move { waits.wait_for_any("race", Vec::<String>::new()).await.map(drop) };
+    let none = |steps: Steps| async move { steps.wait("race", Wait::any_of(Vec::<String>::new())).await.map(drop) };
     rig.worker().on("none", none).start().await.unwrap();
     let id = rig.submit("none", &plain()).await;
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
@@ -96,54 +57,49 @@ async fn a_wait_that_the_engine_refuses_fails_under_its_own_category() {
 }
 
 #[tokio::test]
-async fn a_wait_of_an_execution_that_was_cancelled_is_told_so() {
+async fn an_execution_that_was_cancelled_begins_no_wait() {
     let rig = Rig::start().await;
-    let (halts, mut halted) = tokio::sync::mpsc::unbounded_channel();
     let (begun, gate) = (std::sync::Arc::new(Notify::new()), std::sync::Arc::new(Notify::new()));
     let slow = {
         let (begun, gate) = (begun.clone(), gate.clone());
-        move |mut waits: Waits| {
-            let (begun, gate, halts) = (begun.clone(), gate.clone(), halts.clone());
+        move |steps: Steps| {
+            let (begun, gate) = (begun.clone(), gate.clone());
             async move {
                 begun.notify_one();
                 gate.notified().await;
-                let halt = waits.wait_for_approval("step").await.unwrap_err();
-                halts.send(halt.clone()).unwrap();
-                Err::<(), _>(halt)
+                steps.wait("step", Wait::approval()).await.map(drop)
             }
         }
     };
-    rig.worker().on("slow", slow).start().await.unwrap();
+    let worker = rig.worker().on("slow", slow).start().await.unwrap();
 
     let id = rig.submit("slow", &plain()).await;
     rig.until(begun.notified()).await;
     rig.until(rig.client.cancel(id, "changed its mind")).await.unwrap();
     gate.notify_one();
-    let halt = rig.until(halted.recv()).await.unwrap();
-    assert!(matches!(halt, Halt::Ended(_)), "{halt:?}");
+    rig.pass(Duration::from_secs(1)).await;
+    assert_eq!(worker.status().running, 0);
+    assert!(rig.engine.read_suspension(id).await.unwrap().is_none());
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Cancelled);
 }
 
 #[tokio::test]
-async fn a_wait_whose_lease_was_lost_is_told_so_and_whoever_reclaims_goes_on_behind_the_wait() {
+async fn after_a_lost_lease_the_next_run_goes_on_behind_the_wait() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
     let (begun, gate) = (std::sync::Arc::new(Notify::new()), std::sync::Arc::new(Notify::new()));
     let dies = {
         let (begun, gate) = (begun.clone(), gate.clone());
-        move |info: TaskInfo, desk: Data<Desk>, mut waits: Waits| {
+        move |info: TaskInfo, desk: Data<Desk>, steps: Steps| {
             let (begun, gate) = (begun.clone(), gate.clone());
             async move {
-                let resumed = waits.wait("answer", Wait::callback().telling(|issued| desk.mail(issued))).await?;
+                let resumed = steps.wait("answer", Wait::callback().telling(|issued| desk.mail(issued))).await?;
                 if info.claimed.kind == HandleKind::Resumed {
                     begun.notify_one();
                     gate.notified().await;
-                    let halt = waits.wait_for_approval("more").await.unwrap_err();
-                    assert!(matches!(halt, Halt::LeaseLost(_) | Halt::Ended(_)), "{halt:?}");
-                    desk.begin();
-                    return Err(HandlerError::from(halt));
+                    steps.wait("more", Wait::approval()).await?;
                 }
-                Ok(format!("{:?} {}", info.claimed.attempt_type, resumed.signals[0].name))
+                Ok::<_, HandlerError>(format!("{:?} {}", info.claimed.attempt_type, resumed.signals[0].name))
             }
         }
     };
@@ -166,7 +122,7 @@ async fn a_suspension_whose_outcome_is_unknown_is_asked_for_again() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
     let faults = rig.faults.clone();
-    let one = move |desk: Data<Desk>, mut waits: Waits| {
+    let one = move |desk: Data<Desk>, steps: Steps| {
         let faults = faults.clone();
         async move {
             let before = desk.begin();
@@ -176,7 +132,7 @@ async fn a_suspension_whose_outcome_is_unknown_is_asked_for_again() {
                 }
                 desk.mail(issued).await
             };
-            waits.wait("answer", Wait::callback().telling(tell)).await?;
+            steps.wait("answer", Wait::callback().telling(tell)).await?;
             Ok::<_, HandlerError>(())
         }
     };
@@ -191,21 +147,21 @@ async fn a_suspension_whose_outcome_is_unknown_is_asked_for_again() {
 }
 
 #[tokio::test]
-async fn a_wait_that_is_dropped_halfway_ends_the_run_and_suspends_all_the_same() {
+async fn a_suspension_that_is_dropped_halfway_ends_the_run_and_suspends_all_the_same() {
     let rig = Rig::start().await;
     let behind = std::sync::Arc::new(AtomicU32::new(0));
     let hasty = {
         let behind = behind.clone();
-        move |mut waits: Waits| {
+        move |Context(context): Context| {
             let behind = behind.clone();
             async move {
                 let patience = async {
-                    // Enough turns for the wait to ask, too few for an answer.
+                    // Enough turns to send the call, too few for an answer.
                     tokio::task::yield_now().await;
                 };
                 tokio::select! {
                     biased;
-                    waited = waits.wait("pause", Wait::pause(Duration::from_secs(60))) => { waited?; }
+                    suspended = context.suspend(args(&context, 60)) => { suspended?; }
                     () = patience => { tokio::task::yield_now().await; }
                 }
                 behind.fetch_add(1, Ordering::SeqCst);
@@ -220,7 +176,8 @@ async fn a_wait_that_is_dropped_halfway_ends_the_run_and_suspends_all_the_same()
     assert_eq!(behind.load(Ordering::SeqCst), 0);
 }
 
-fn args(context: &leasehold_sdk::HandlerContext, number: u128) -> SuspendArgs {
+/// Returns a suspension with one waitpoint, whose ids are made from `number`.
+pub fn args(context: &leasehold_actors::fleet::HandlerContext, number: u128) -> SuspendArgs {
     let condition = ResumeCondition::Single { waitpoint_key: "k".to_owned(), matcher: SignalMatcher::Wildcard };
     let waitpoint =
         WaitpointBinding::Fresh { waitpoint_id: Uuid::from_u128(number).into(), waitpoint_key: "k".to_owned() };

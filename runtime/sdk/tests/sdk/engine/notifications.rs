@@ -1,14 +1,14 @@
 //! Tests waits whose worker is interrupted while it notifies the senders of signals.
 
 use crate::engine::mistakes::revoke;
-use crate::engine::rig::{Rig, limited, plain, retries};
+use crate::engine::rig::{Rig, limited, plain};
 use crate::engine::waits::Desk;
 use leasehold_contract::{CreateQuotaPolicy, ListApprovals, Quotas, Reads, Suspension};
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;
 use leasehold_fleet::Host;
 use leasehold_sdk::{
-    Context, Data, HandlerError, Issued, Json, Payload, Resumed, Steps, TimeoutBehavior, Wait, Waits, WorkerBuilder,
+    Context, Data, HandlerError, Issued, Json, Payload, Resumed, Steps, TimeoutBehavior, Wait, WorkerBuilder,
 };
 use std::time::Duration;
 
@@ -31,30 +31,25 @@ fn keys_of(resumed: Resumed) -> Json<Vec<String>> {
     Json(resumed.signals.into_iter().map(|signal| signal.key).collect())
 }
 
-/// Returns a worker with the same wait for both extractors. The payload lists the waitpoints.
+/// Returns a worker whose workflow waits at the waitpoints that its payload lists.
 fn worker(rig: &Rig, desk: Desk) -> WorkerBuilder {
     let steps = |Payload(keys): Payload<Vec<String>>, desk: Data<Desk>, context: Context, steps: Steps| async move {
         let wait = Wait::all_of(keys).telling(|issued| hang_once(&desk, &context, issued));
         Ok::<_, HandlerError>(keys_of(steps.wait("vote", wait).await?))
     };
-    let waits = |Payload(keys): Payload<Vec<String>>, desk: Data<Desk>, context: Context, mut waits: Waits| async move {
-        let wait = Wait::all_of(keys).telling(|issued| hang_once(&desk, &context, issued));
-        Ok::<_, HandlerError>(keys_of(waits.wait("vote", wait).await?))
-    };
-    rig.worker().data(desk).on("steps", steps).on("waits", waits)
+    rig.worker().data(desk).on("steps", steps)
 }
 
-const CASES: [(&str, &[&str]); 4] =
-    [("steps", &["ann"]), ("steps", &["ann", "ben"]), ("waits", &["ann"]), ("waits", &["ann", "ben"])];
+const CASES: [&[&str]; 2] = [&["ann"], &["ann", "ben"]];
 
 #[tokio::test]
 async fn the_next_worker_sends_the_same_waitpoints_and_keeps_earlier_signals() {
-    for (kind, keys) in CASES {
+    for keys in CASES {
         for is_graceful in [false, true] {
             let rig = Rig::start().await;
             let (desk, mut letters) = Desk::new();
             let first_worker = worker(&rig, desk).start().await.unwrap();
-            let id = rig.client.submit_json(kind, &keys).await.unwrap().execution_id;
+            let id = rig.client.submit_json("steps", &keys).await.unwrap().execution_id;
             let issued = rig.until(letters.recv()).await.unwrap();
             let (last, earlier) = issued.split_last().unwrap();
             for waitpoint in earlier {
@@ -71,7 +66,7 @@ async fn the_next_worker_sends_the_same_waitpoints_and_keeps_earlier_signals() {
                 revoke(&rig, id).await;
             }
 
-            assert_eq!(rig.until(letters.recv()).await.unwrap(), issued, "{kind} {keys:?}");
+            assert_eq!(rig.until(letters.recv()).await.unwrap(), issued, "{keys:?}");
             rig.settle().await;
             assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Suspended));
             rig.until(rig.client.signal(last, "done").send()).await.unwrap();
@@ -82,11 +77,11 @@ async fn the_next_worker_sends_the_same_waitpoints_and_keeps_earlier_signals() {
 
 #[tokio::test]
 async fn a_wait_that_ends_before_the_reclaim_notifies_nobody_again() {
-    for (kind, keys) in CASES {
+    for keys in CASES {
         let rig = Rig::start().await;
         let (desk, mut letters) = Desk::new();
         worker(&rig, desk).start().await.unwrap();
-        let id = rig.client.submit_json(kind, &keys).await.unwrap().execution_id;
+        let id = rig.client.submit_json("steps", &keys).await.unwrap().execution_id;
         for waitpoint in rig.until(letters.recv()).await.unwrap() {
             rig.until(rig.client.signal(&waitpoint, "done").send()).await.unwrap();
         }
@@ -100,10 +95,10 @@ async fn a_wait_that_ends_before_the_reclaim_notifies_nobody_again() {
 #[tokio::test]
 async fn the_resume_delay_applies_to_a_wait_that_ends_during_the_notification() {
     let rig = Rig::start().await;
-    let race = |client: Data<leasehold_sdk::Client>, mut waits: Waits| async move {
+    let race = |client: Data<leasehold_sdk::Client>, steps: Steps| async move {
         let tell = |issued: Vec<Issued>| async move { client.signal(&issued[1], "done").send().await.map(drop) };
         let wait = Wait::any_of(["a", "b"]).resume_delay(Duration::from_secs(90)).telling(tell);
-        Ok::<_, HandlerError>(keys_of(waits.wait("race", wait).await?))
+        Ok::<_, HandlerError>(keys_of(steps.wait("race", wait).await?))
     };
     rig.worker().data(rig.client.clone()).on("race", race).start().await.unwrap();
     let id = rig.submit("race", &plain()).await;
@@ -113,24 +108,28 @@ async fn the_resume_delay_applies_to_a_wait_that_ends_during_the_notification() 
 
 #[tokio::test]
 async fn a_panic_in_the_notification_closes_the_waitpoints_and_the_wait_starts_again() {
-    for (keys, retry_count) in [(&["b"][..], 1), (&["a", "b"], 0)] {
+    for keys in [&["b"][..], &["a", "b"]] {
         let rig = Rig::start().await;
         let (desk, mut letters) = Desk::new();
-        let vote = move |desk: Data<Desk>, mut waits: Waits| async move {
+        let vote = move |desk: Data<Desk>, steps: Steps| async move {
             let tell = |issued| async move {
                 desk.mail(issued).await?;
                 assert_ne!(desk.begin(), 0, "the first notification panics");
                 Ok::<_, HandlerError>(())
             };
-            Ok::<_, HandlerError>(keys_of(waits.wait("vote", Wait::any_of(keys.iter().copied()).telling(tell)).await?))
+            Ok::<_, HandlerError>(keys_of(steps.wait("vote", Wait::any_of(keys.iter().copied()).telling(tell)).await?))
         };
         rig.worker().data(desk).on("vote", vote).start().await.unwrap();
-        let id = rig.submit("vote", &retries(retry_count)).await;
+        let id = rig.submit("vote", &plain()).await;
         let stale = rig.until(letters.recv()).await.unwrap();
         rig.settle().await;
-        assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Delayed));
+        assert!(rig.engine.read_suspension(id).await.unwrap().unwrap().closed.is_some());
         let refused = rig.until(rig.client.signal(&stale[0], "done").send()).await.unwrap_err();
-        assert_eq!(refused.code(), "target_not_signalable");
+        // With one waitpoint, the run waits out the short backoff of its step instead.
+        if keys.len() > 1 {
+            assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Delayed));
+            assert_eq!(refused.code(), "target_not_signalable");
+        }
 
         let issued = rig.until(letters.recv()).await.unwrap();
         rig.until(rig.client.signal(issued.last().unwrap(), "done").send()).await.unwrap();
@@ -327,23 +326,18 @@ fn worker_with_added_wait(rig: &Rig, desk: Desk) -> WorkerBuilder {
         let wait = Wait::all_of(keys).telling(|issued| desk.mail(issued));
         Ok::<_, HandlerError>(keys_of(steps.wait("vote", wait).await?))
     };
-    let waits = |Payload(keys): Payload<Vec<String>>, desk: Data<Desk>, mut waits: Waits| async move {
-        waits.wait("added", Wait::all_of(["ann"]).telling(|issued| desk.mail(issued))).await?;
-        let wait = Wait::all_of(keys).telling(|issued| desk.mail(issued));
-        Ok::<_, HandlerError>(keys_of(waits.wait("vote", wait).await?))
-    };
-    rig.worker().data(desk).on("steps", steps).on("waits", waits)
+    rig.worker().data(desk).on("steps", steps)
 }
 
 #[tokio::test]
 async fn signals_survive_a_deploy_that_adds_an_earlier_wait() {
-    for (kind, keys) in CASES {
+    for keys in CASES {
         for last_signal in ["before the added wait", "during it", "after it"] {
             let rig = Rig::start().await;
             let signal = async |to: &Issued| rig.until(rig.client.signal(to, "done").send()).await.unwrap();
             let (desk, mut letters) = Desk::new();
             let old_worker = worker(&rig, desk).start().await.unwrap();
-            let id = rig.client.submit_json(kind, &keys).await.unwrap().execution_id;
+            let id = rig.client.submit_json("steps", &keys).await.unwrap().execution_id;
             let issued = rig.until(letters.recv()).await.unwrap();
             let (last, earlier) = issued.split_last().unwrap();
             for waitpoint in earlier {
@@ -367,20 +361,20 @@ async fn signals_survive_a_deploy_that_adds_an_earlier_wait() {
                 assert_eq!(rig.until(letters.recv()).await.unwrap(), issued);
                 signal(last).await;
             }
-            assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys, "{kind}, {last_signal}");
+            assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys, "{keys:?}, {last_signal}");
         }
     }
 }
 
 #[tokio::test]
 async fn signals_survive_an_older_worker_that_cannot_decode_the_payload() {
-    for (kind, keys) in CASES {
+    for keys in CASES {
         for last_signal in ["before the failure", "during the backoff", "after the retry"] {
             let rig = Rig::start().await;
             let signal = async |to: &Issued| rig.until(rig.client.signal(to, "done").send()).await.unwrap();
             let (desk, mut letters) = Desk::new();
             let new_worker = worker(&rig, desk).start().await.unwrap();
-            let id = rig.client.submit_json(kind, &keys).retries(1).await.unwrap().execution_id;
+            let id = rig.client.submit_json("steps", &keys).retries(1).await.unwrap().execution_id;
             let issued = rig.until(letters.recv()).await.unwrap();
             let (last, earlier) = issued.split_last().unwrap();
             for waitpoint in earlier {
@@ -391,7 +385,7 @@ async fn signals_survive_an_older_worker_that_cannot_decode_the_payload() {
             if last_signal == "before the failure" {
                 signal(last).await;
             }
-            let old_worker = rig.worker().on(kind, |_: Payload<u8>| async {}).start().await.unwrap();
+            let old_worker = rig.worker().on("steps", |_: Payload<u8>| async {}).start().await.unwrap();
             rig.settle().await;
             rig.until(old_worker.drain(Duration::ZERO)).await;
             assert_eq!(rig.failures(id).await, [Some("extractor_payload_decode".to_owned())]);
@@ -406,7 +400,7 @@ async fn signals_survive_an_older_worker_that_cannot_decode_the_payload() {
                 assert_eq!(rig.until(letters.recv()).await.unwrap(), issued);
                 signal(last).await;
             }
-            assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys, "{kind}, {last_signal}");
+            assert_eq!(rig.outcome(id).await.json::<Vec<String>>().unwrap(), keys, "{keys:?}, {last_signal}");
             assert!(letters.try_recv().is_err());
         }
     }

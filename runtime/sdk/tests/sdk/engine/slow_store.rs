@@ -4,7 +4,7 @@ use crate::engine::rig::{Rig, plain};
 use leasehold_actors::EngineOptions;
 use leasehold_contract::EntryKind;
 use leasehold_memory::{CallFault, CommitFault, FaultPlan};
-use leasehold_sdk::{Child, Client, Context, Data, HandlerError, Steps, Wait, Waits};
+use leasehold_sdk::{Child, Client, Context, Data, HandlerError, Steps, Wait};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Duration;
@@ -81,9 +81,9 @@ async fn an_error_of_the_store_fails_no_step() {
 #[tokio::test]
 async fn a_late_wait_begins() {
     let (rig, bank) = start(Trouble::SlowLoad).await;
-    let pause = |bank: Data<Bank>, mut waits: Waits| async move {
+    let pause = |bank: Data<Bank>, steps: Steps| async move {
         bank.pay().await?;
-        waits.wait("pause", Wait::pause(Duration::from_secs(30))).await?;
+        steps.wait("pause", Wait::pause(Duration::from_secs(30))).await?;
         Ok::<_, HandlerError>(())
     };
     rig.worker().data(bank).on("pause", pause).start().await.unwrap();

@@ -11,7 +11,7 @@ use leasehold_core::ids::{ExecutionId, NodeId};
 use leasehold_core::record::{Record, RecordKey};
 use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
-use leasehold_sdk::{Cancel, Child, Data, HandlerError, Issued, Json, OnBug, Payload, Steps, Wait, Waits};
+use leasehold_sdk::{Cancel, Child, Data, HandlerError, Issued, Json, OnBug, Payload, Steps, Wait};
 use serde::{Deserialize, Serialize};
 use std::future::{Ready, ready};
 use std::time::Duration;
@@ -58,7 +58,7 @@ async fn pay(order: &Order, key: String) -> std::io::Result<(usize, String)> {
 }
 
 async fn order(Payload(order): Payload<Order>, steps: Steps) -> Result<Json<String>, HandlerError> {
-    steps.run("charge", |step| pay(&order, step.key())).undo(|paid| Child::json("refund", paid)).await?;
+    steps.run("charge", |step| pay(&order, step.idempotency_key())).undo(|paid| Child::json("refund", paid)).await?;
     let packs = order.items.iter().map(|item| steps.spawn(("pack", item.id), Child::json("pack", item)));
     let parcels: Vec<u64> = steps.all(packs).await?;
     // tidy: sleep because it is a step
@@ -96,12 +96,12 @@ async fn misuse_names_its_line_and_its_remedy() {
     let rig = Rig::start().await;
     let spawned = |steps: Steps| async move { Ended::Ok(Json(tokio::spawn(steps.run("a", |_| ok(()))).await??)) };
     let long = |steps: Steps| async move { Ended::Ok(Json(steps.run("x".repeat(257), |_| ok(())).await?)) };
-    let both = |_: Waits, _: Steps| async {};
-    rig.worker().on("spawned", spawned).on("long", long).on("both", both).start().await.unwrap();
+    let wait = |steps: Steps| async move { Ended::Ok(Json(tokio::spawn(steps.wait("a", Wait::approval())).await??)) };
+    rig.worker().on("spawned", spawned).on("long", long).on("wait", wait).start().await.unwrap();
     let reason = misuse(&rig, begin(&rig, "spawned").await).await;
     assert!(reason.contains(file!()) && reason.contains("spawned task"), "{reason}");
     assert!(misuse(&rig, begin(&rig, "long").await).await.contains("got 257"));
-    assert!(misuse(&rig, begin(&rig, "both").await).await.contains("Steps or Waits"));
+    assert!(misuse(&rig, begin(&rig, "wait").await).await.contains("spawned task"));
 }
 
 #[tokio::test]

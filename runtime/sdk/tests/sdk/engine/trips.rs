@@ -1,11 +1,13 @@
 //! Counts the store's round trips with and without each path that only saves a read.
 //! `docs/design/storage.md#saved-reads` lists the counts.
 
+use crate::engine::mistakes::args;
 use crate::engine::rig::Rig;
-use leasehold_contract::Suspension;
+use leasehold_contract::{SuspendOutcome, Suspension};
+use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::ExecutionId;
 use leasehold_memory::CommitFault;
-use leasehold_sdk::{HandlerError, Issued, PayloadBytes, Submission, Wait, Waits};
+use leasehold_sdk::{Context, Issued, PayloadBytes, Submission, TaskInfo};
 
 /// Returns the reads and the commits that `work` causes.
 async fn trips<T>(rig: &Rig, work: impl Future<Output = T>) -> (u64, u64) {
@@ -63,12 +65,26 @@ async fn a_partition_that_began_empty_does_not_look_up_a_new_key() {
 #[tokio::test]
 async fn a_resumed_handler_reads_nothing_unless_its_signals_are_large() {
     let rig = Rig::start().await;
-    let (desk, mut letters) = tokio::sync::mpsc::unbounded_channel::<Vec<Issued>>();
-    let handler = move |mut waits: Waits| {
+    let (desk, mut letters) = tokio::sync::mpsc::unbounded_channel();
+    // The handler takes no steps, so that the trips of a journal do not count.
+    let handler = move |TaskInfo(task): TaskInfo, Context(context): Context| {
         let desk = desk.clone();
         async move {
-            let wait = Wait::signal().telling(|issued| async move { desk.send(issued) });
-            Ok::<_, HandlerError>(waits.wait("step", wait).await?.signals.remove(0).payload.unwrap().len().to_string())
+            let execution_id = context.execution_id();
+            if task.claimed.kind != HandleKind::Resumed {
+                let suspended = context.suspend_anew(args(&context, execution_id.uuid().as_u128())).await.unwrap();
+                let SuspendOutcome::Suspended { details, .. } = suspended else { panic!("{suspended:?}") };
+                let waitpoint_id = details.primary.waitpoint_id;
+                let token = details.primary.waitpoint_token;
+                desk.send(Issued { execution_id, waitpoint_id, waitpoint_key: "k".to_owned(), token }).unwrap();
+                return String::new();
+            }
+
+            let last = match task.suspension.as_deref() {
+                Some(last) => last.clone(),
+                None => context.engine().read_suspension(execution_id).await.unwrap().unwrap(),
+            };
+            last.signals[0].signal.payload.as_ref().unwrap().len().to_string()
         }
     };
     rig.worker().on("wait", handler).start().await.unwrap();
@@ -76,7 +92,7 @@ async fn a_resumed_handler_reads_nothing_unless_its_signals_are_large() {
     for bytes in [10, 1000, 64 << 10] {
         let id = rig.client.submit("wait", "").await.unwrap().execution_id;
         let issued = letters.recv().await.unwrap();
-        let resume = async { rig.client.signal(&issued[0], "go").payload(vec![0; bytes]).await.unwrap() };
+        let resume = async { rig.client.signal(&issued, "go").payload(vec![0; bytes]).await.unwrap() };
         counts.push((trips(&rig, resume).await, trips(&rig, rig.engine.read_suspension(id)).await.0));
         assert_eq!(rig.outcome(id).await.result.unwrap(), bytes.to_string());
     }

@@ -6,7 +6,7 @@ use leasehold_contract::{ListPendingWaitpoints, Reads, ResumeExecution, SignalOu
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_core::state::PublicState;
-use leasehold_sdk::{Data, HandlerError, How, Issued, Json, Payload, Resumed, TaskInfo, TimeoutBehavior, Wait, Waits};
+use leasehold_sdk::{Data, HandlerError, How, Issued, Json, Payload, Resumed, Steps, TaskInfo, TimeoutBehavior, Wait};
 use std::future::{Ready, ready};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -51,9 +51,9 @@ fn summary(resumed: &Resumed) -> String {
     format!("{:?} {}", resumed.how, signals.join(" "))
 }
 
-async fn one(desk: Data<Desk>, mut waits: Waits) -> Result<String, HandlerError> {
+async fn one(desk: Data<Desk>, steps: Steps) -> Result<String, HandlerError> {
     desk.begin();
-    let resumed = waits.wait("answer", Wait::callback().telling(|issued| desk.mail(issued))).await?;
+    let resumed = steps.wait("answer", Wait::callback().telling(|issued| desk.mail(issued))).await?;
     let answer = resumed.first().unwrap();
     assert!(resumed.is_satisfied());
     Ok(format!("{} {} says {}", answer.source_type, answer.source_identity, answer.json::<String>()?))
@@ -99,12 +99,13 @@ async fn a_signal_that_is_sent_again_by_its_clone_is_a_duplicate_to_a_partition_
     assert_eq!(again, SignalOutcome::Duplicate { existing_signal_id: signal_id });
 }
 
-async fn three_steps(desk: Data<Desk>, mut waits: Waits) -> Result<String, HandlerError> {
+async fn three_steps(desk: Data<Desk>, steps: Steps) -> Result<String, HandlerError> {
     let before = desk.begin();
-    let first = waits.wait("first", Wait::signal().telling(|issued| desk.mail(issued))).await?;
+    let first = steps.wait("first", Wait::signal().telling(|issued| desk.mail(issued))).await?;
     let second = Wait::signal().telling(|issued| desk.mail(issued));
-    let second: usize = waits.step("second", second, |resumed| resumed.signals.len() + before as usize).await?;
-    let third = waits.wait("third", Wait::signal().telling(|issued| desk.mail(issued))).await?;
+    let second = steps.wait("second", second).await?;
+    let second = steps.run("count", |_| ready(Ok::<_, HandlerError>(second.signals.len() + before as usize))).await?;
+    let third = steps.wait("third", Wait::signal().telling(|issued| desk.mail(issued))).await?;
     Ok(format!("{} | {second} | {}", summary(&first), summary(&third)))
 }
 
@@ -133,12 +134,12 @@ async fn a_signal_that_comes_before_the_suspension_lets_the_wait_return_in_the_s
     let rig = Rig::start().await;
     let (desk, _letters) = Desk::new();
     let client = rig.client.clone();
-    let early = move |desk: Data<Desk>, mut waits: Waits| {
+    let early = move |desk: Data<Desk>, steps: Steps| {
         let client = client.clone();
         async move {
             let before = desk.begin();
             let tell = |issued: Vec<Issued>| async move { client.signal(&issued[0], "early").send().await.map(drop) };
-            let resumed = waits.wait("step", Wait::signal().telling(tell)).await?;
+            let resumed = steps.wait("step", Wait::signal().telling(tell)).await?;
             Ok::<_, HandlerError>(Json((before, resumed)))
         }
     };
@@ -149,18 +150,18 @@ async fn a_signal_that_comes_before_the_suspension_lets_the_wait_return_in_the_s
     assert_eq!(rig.attempts(id).await[0].lease_epoch.0, 1);
 }
 
-async fn quorum(desk: Data<Desk>, mut waits: Waits) -> Result<Json<(bool, Resumed)>, HandlerError> {
+async fn quorum(desk: Data<Desk>, steps: Steps) -> Result<Json<(bool, Resumed)>, HandlerError> {
     desk.begin();
     let wait = Wait::quorum(2, ["ann", "ben", "cleo"]).telling(|issued| desk.mail(issued));
-    let vote = waits.wait("vote", wait).await?;
+    let vote = steps.wait("vote", wait).await?;
     Ok(Json((vote.is_approved(), vote)))
 }
 
 #[tokio::test]
 async fn a_quorum_until_rejected_ends_once_it_is_reached_or_cannot_be() {
-    async fn vote(desk: Data<Desk>, mut waits: Waits) -> Result<Json<(bool, bool)>, HandlerError> {
+    async fn vote(desk: Data<Desk>, steps: Steps) -> Result<Json<(bool, bool)>, HandlerError> {
         let quorum = Wait::quorum(2, ["ann", "ben", "cleo"]).until_rejected().subject("v2");
-        let vote = waits.wait("vote", quorum.telling(|issued| desk.mail(issued))).await?;
+        let vote = steps.wait("vote", quorum.telling(|issued| desk.mail(issued))).await?;
         Ok(Json((vote.is_approved(), vote.is_rejected())))
     }
     let rig = Rig::start().await;
@@ -197,9 +198,9 @@ async fn a_quorum_counts_each_approver_once_and_only_approvals() {
 async fn sources_count_each_sender_once_at_one_waitpoint() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
-    let two = |desk: Data<Desk>, mut waits: Waits| async move {
+    let two = |desk: Data<Desk>, steps: Steps| async move {
         let wait = Wait::sources(2).named("approved").telling(|issued| desk.mail(issued));
-        Ok::<_, HandlerError>(Json(waits.wait("vote", wait).await?))
+        Ok::<_, HandlerError>(Json(steps.wait("vote", wait).await?))
     };
     rig.worker().data(desk).on("two", two).start().await.unwrap();
     let id = rig.submit("two", &plain()).await;
@@ -218,9 +219,9 @@ async fn sources_count_each_sender_once_at_one_waitpoint() {
 async fn the_first_of_several_waitpoints_resumes_a_race() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
-    let race = |desk: Data<Desk>, mut waits: Waits| async move {
+    let race = |desk: Data<Desk>, steps: Steps| async move {
         let wait = Wait::any_of(["left", "right"]).telling(|issued| desk.mail(issued));
-        let won = waits.wait("race", wait).await?;
+        let won = steps.wait("race", wait).await?;
         Ok::<_, HandlerError>(Json((won.at("left").is_some(), won.at("right").is_some())))
     };
     rig.worker().data(desk).on("race", race).start().await.unwrap();
@@ -232,10 +233,10 @@ async fn the_first_of_several_waitpoints_resumes_a_race() {
     assert_eq!(late.code(), "target_not_signalable");
 }
 
-async fn timed(Payload(behavior): Payload<String>, mut waits: Waits) -> Result<Json<Resumed>, HandlerError> {
+async fn timed(Payload(behavior): Payload<String>, steps: Steps) -> Result<Json<Resumed>, HandlerError> {
     let behavior = TimeoutBehavior::read(&behavior).unwrap();
     let wait = Wait::approval().timeout(Duration::from_mins(5), behavior);
-    Ok(Json(waits.wait("vote", wait).await?))
+    Ok(Json(steps.wait("vote", wait).await?))
 }
 
 #[tokio::test]
@@ -262,8 +263,8 @@ async fn a_deadline_ends_the_wait_as_it_was_told_to() {
 #[tokio::test]
 async fn a_time_is_waited_for_without_a_slot() {
     let rig = Rig::start().await;
-    let later = |TaskInfo(task): TaskInfo, mut waits: Waits| async move {
-        let resumed = waits.wait_until("nine", task.created_at.plus(90_000)).await?;
+    let later = |TaskInfo(task): TaskInfo, steps: Steps| async move {
+        let resumed = steps.wait("nine", Wait::until(task.created_at.plus(90_000))).await?;
         Ok::<_, HandlerError>(Json(resumed.is_timed_out()))
     };
     let worker = rig.worker().on("later", later).start().await.unwrap();
@@ -278,9 +279,9 @@ async fn a_time_is_waited_for_without_a_slot() {
 async fn an_operator_overrides_a_wait() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
-    let wait = |desk: Data<Desk>, mut waits: Waits| async move {
+    let wait = |desk: Data<Desk>, steps: Steps| async move {
         let wait = Wait::quorum(2, ["ann", "ben"]).telling(|issued| desk.mail(issued));
-        Ok::<_, HandlerError>(summary(&waits.wait("vote", wait).await?))
+        Ok::<_, HandlerError>(summary(&steps.wait("vote", wait).await?))
     };
     rig.worker().data(desk).on("wait", wait).start().await.unwrap();
     let id = rig.submit("wait", &plain()).await;
@@ -292,11 +293,11 @@ async fn an_operator_overrides_a_wait() {
 }
 
 #[tokio::test]
-async fn a_retry_asks_again() {
+async fn a_retry_does_not_ask_again() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
-    let fails = |info: TaskInfo, desk: Data<Desk>, mut waits: Waits| async move {
-        let resumed = waits.wait("answer", Wait::callback().telling(|issued| desk.mail(issued))).await?;
+    let fails = |info: TaskInfo, desk: Data<Desk>, steps: Steps| async move {
+        let resumed = steps.wait("answer", Wait::callback().telling(|issued| desk.mail(issued))).await?;
         if info.claimed.attempt_index == AttemptIndex(0) {
             return Err(HandlerError::transient("after the answer"));
         }
@@ -304,26 +305,23 @@ async fn a_retry_asks_again() {
     };
     rig.worker().data(desk).on("fails", fails).start().await.unwrap();
     let id = rig.submit("fails", &retries(1)).await;
-    for name in ["one", "two"] {
-        let issued = letter(&rig, &mut letters).await;
-        rig.until(rig.client.signal(&issued, name).send()).await.unwrap();
-    }
-    assert_eq!(rig.outcome(id).await.result.as_deref(), Some(&b"Satisfied answer:two"[..]));
+    let issued = letter(&rig, &mut letters).await;
+    rig.until(rig.client.signal(&issued, "one").send()).await.unwrap();
+    assert_eq!(rig.outcome(id).await.result.as_deref(), Some(&b"Satisfied answer:one"[..]));
+    assert!(letters.try_recv().is_err());
     assert_eq!(rig.failures(id).await, [Some("handler_error".to_owned()), None]);
 }
 
 #[tokio::test]
 async fn a_wait_nobody_could_be_told_of_suspends_nothing() {
     let rig = Rig::start().await;
-    let untold = |mut waits: Waits| async move {
+    let untold = |steps: Steps| async move {
         let tell = |_: Vec<Issued>| async { Err(HandlerError::permanent("no mail today").with_category("mail")) };
-        waits.wait("answer", Wait::callback().telling(tell)).await?;
-        Ok::<_, HandlerError>(())
+        steps.wait("answer", Wait::callback().telling(tell)).await.unwrap_err().category
     };
     rig.worker().on("untold", untold).start().await.unwrap();
     let id = rig.submit("untold", &plain()).await;
-    assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
-    assert_eq!(rig.failures(id).await, [Some("mail".to_owned())]);
+    assert_eq!(rig.outcome(id).await.result.unwrap(), "mail");
     let closed = rig.engine.read_suspension(id).await.unwrap().unwrap().closed.unwrap();
     assert_eq!(closed.resume_trigger, Some(ResumeTrigger::AutoResume));
     let list = ListPendingWaitpoints { execution_id: id, after: None, limit: None };
@@ -334,12 +332,12 @@ async fn a_wait_nobody_could_be_told_of_suspends_nothing() {
 async fn several_waitpoints_nobody_could_be_told_of_are_made_anew() {
     let rig = Rig::start().await;
     let (desk, mut letters) = Desk::new();
-    let shaky = |desk: Data<Desk>, mut waits: Waits| async move {
+    let shaky = |desk: Data<Desk>, steps: Steps| async move {
         let before = desk.begin();
         let tell = |issued: Vec<Issued>| async move {
             if before < 2 { Err(HandlerError::transient("no mail now")) } else { desk.mail(issued).await }
         };
-        Ok::<_, HandlerError>(summary(&waits.wait("race", Wait::any_of(["a", "b"]).telling(tell)).await?))
+        Ok::<_, HandlerError>(summary(&steps.wait("race", Wait::any_of(["a", "b"]).telling(tell)).await?))
     };
     rig.worker().data(desk).on("shaky", shaky).start().await.unwrap();
     let id = rig.submit("shaky", &plain()).await;

@@ -8,8 +8,8 @@ use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::state::PublicState;
 use leasehold_sdk::{
-    Data, Flow, HandlerError, Json, OnSatisfied, Payload, RemoteClient, Submission, Trace, TraceContext, Upstreams,
-    Wait, Waits,
+    Data, Flow, HandlerError, Json, OnSatisfied, Payload, RemoteClient, Steps, Submission, Trace, TraceContext,
+    Upstreams, Wait,
 };
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -192,8 +192,8 @@ async fn what_a_request_cannot_carry_is_refused_and_not_dropped() {
 async fn a_signal_resumes_a_wait() {
     let (rig, remote) = start().await;
     let (desk, mut letters) = tokio::sync::mpsc::unbounded_channel();
-    let ask = |desk: Data<Desk>, mut waits: Waits| async move {
-        let resumed = waits.wait("build", Wait::callback().telling(|issued| desk.mail(issued))).await?;
+    let ask = |desk: Data<Desk>, steps: Steps| async move {
+        let resumed = steps.wait("build", Wait::callback().telling(|issued| desk.mail(issued))).await?;
         Ok::<_, HandlerError>(resumed.signals[0].name.clone())
     };
     tokio::spawn(rig.worker().data(Desk(desk)).on("ask", ask).run(CancellationToken::new()));
@@ -231,18 +231,4 @@ async fn submissions_of_one_key_arrive_in_the_order_of_their_calls() {
     let calls = (1..=9).map(|number| remote.submit_json("index", &number).debounce("k", HOUR).send());
     let id = futures::future::try_join_all(calls).await.unwrap()[0].execution_id;
     assert_eq!(rig.engine.read_execution_context(id).await.unwrap().input_payload, "9");
-}
-
-#[tokio::test]
-async fn a_server_that_refuses_a_token_gets_none_for_a_while() {
-    let body = r#"{"error":"unknown member","code":"invalid_policy_json","message":"unknown member"}"#;
-    let head = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: application/json";
-    let refusal = format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).leak();
-    let rig = Rig::start().await;
-    let (url, tokens) = listen(&rig, "submit_token", refusal);
-    let remote = RemoteClient::new(&url, None).unwrap();
-    for key in ["a", "b"] {
-        assert!(!remote.submit("sync", "").replacing(key).await.unwrap().duplicate);
-    }
-    assert_eq!((*tokens.borrow(), count(&remote).await), (1, 2));
 }

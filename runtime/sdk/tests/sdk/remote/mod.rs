@@ -18,6 +18,7 @@ mod traces;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 mod transact;
 mod typed;
+mod version;
 
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{SystemClock, SystemEntropy};
@@ -30,7 +31,7 @@ use leasehold_http::{HttpOptions, router, serve};
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use leasehold_sdk::{
     Cancel, Client, Context, Data, HandlerError, Issued, Json, Payload, Received, RemoteError, RemoteWorker, Resumed,
-    Subscription, Wait, Waits,
+    Steps, Subscription, Wait,
 };
 use std::future::{Ready, ready};
 use std::sync::Arc;
@@ -93,13 +94,13 @@ impl Desk {
 async fn release(
     Payload(version): Payload<u32>,
     desk: Data<Desk>,
-    mut waits: Waits,
+    steps: Steps,
 ) -> Result<Json<(u32, String, Resumed)>, HandlerError> {
     let quorum = Wait::quorum(2, ["ann", "ben", "cleo"]).telling(|issued| desk.mail(issued));
-    let by = waits.step("approval", quorum, |vote| vote.signals.iter().map(|one| one.key.clone()).collect::<String>());
-    let by = by.await?;
-    waits.wait("cool off", Wait::pause(Duration::from_millis(50))).await?;
-    let built = waits.wait("build", Wait::callback().telling(|issued| desk.mail(issued))).await?;
+    let vote = steps.wait("approval", quorum).await?;
+    let by = vote.signals.into_iter().map(|one| one.key).collect();
+    steps.wait("cool off", Wait::pause(Duration::from_millis(50))).await?;
+    let built = steps.wait("build", Wait::callback().telling(|issued| desk.mail(issued))).await?;
     Ok(Json((version, by, built)))
 }
 
@@ -133,8 +134,8 @@ async fn a_handler_waits_at_several_steps_over_http() {
 async fn a_wait_over_http_frees_the_slot_and_nothing_behind_it_happens() {
     let rig = Rig::start().await;
     let mut events = rig.client.subscribe().unwrap();
-    let waits_for_ever = |mut waits: Waits| async move {
-        drop(waits.wait_for_approval("step").await);
+    let waits_for_ever = |steps: Steps| async move {
+        drop(steps.wait("step", Wait::approval()).await);
         "behind"
     };
     let stop = CancellationToken::new();
@@ -148,18 +149,18 @@ async fn a_wait_over_http_frees_the_slot_and_nothing_behind_it_happens() {
     worker.await.unwrap().unwrap();
     assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Suspended));
     let last = rig.engine.read_suspension(id).await.unwrap().unwrap();
-    assert_eq!(last.continuation_metadata_pointer.as_deref(), Some(r#"{"step":"step"}"#));
+    uuid::Uuid::try_parse(&last.continuation_metadata_pointer.unwrap()).expect("the pointer is the key of the step");
 }
 
 #[tokio::test]
 async fn a_signal_before_the_suspension_lets_a_remote_wait_return_in_the_same_run() {
     let rig = Rig::start().await;
     let client = rig.client.clone();
-    let early = move |mut waits: Waits| {
+    let early = move |steps: Steps| {
         let client = client.clone();
         async move {
             let tell = |issued: Vec<Issued>| async move { client.signal(&issued[0], "early").send().await.map(drop) };
-            let resumed = waits.wait("step", Wait::signal().telling(tell)).await?;
+            let resumed = steps.wait("step", Wait::signal().telling(tell)).await?;
             Ok::<_, HandlerError>(resumed.signals[0].name.clone())
         }
     };
@@ -177,18 +178,13 @@ async fn handlers_fail_remotely_under_the_same_categories() {
     let fails = || async { Err::<(), _>(HandlerError::permanent("no such account").with_category("no_account")) };
     let local = |_: Context| async {};
     let large = || async { vec![0u8; (1 << 20) + 1] };
-    let spawned = |mut waits: Waits| async move {
-        tokio::spawn(async move { waits.wait_for_approval("step").await.map(drop) }).await??;
-        Ok::<_, HandlerError>(())
-    };
     let worker = rig.worker().on("panics", panics).on("fails", fails).on("local", local).on("large", large);
-    tokio::spawn(worker.wait_for_handlers(Duration::ZERO).on("spawned", spawned).run(CancellationToken::new()));
+    tokio::spawn(worker.wait_for_handlers(Duration::ZERO).run(CancellationToken::new()));
     for (kind, category) in [
         ("panics", "handler_panic"),
         ("fails", "no_account"),
         ("local", "extractor_not_remote"),
         ("large", "handler_result"),
-        ("spawned", "wait_misused"),
         ("unknown", "runtime_no_handler"),
     ] {
         let id = rig.client.submit(kind, "").await.unwrap().execution_id;

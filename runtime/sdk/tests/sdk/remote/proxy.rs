@@ -3,10 +3,11 @@
 use crate::remote::{PATIENCE, Rig};
 use leasehold_contract::{Reads, ResumeExecution, Suspension};
 use leasehold_core::record::ResumeTrigger;
-use leasehold_sdk::{Cancel, Child, Frames, HandlerError, Payload, RemoteError, RemoteWorker, Steps, Wait, Waits};
+use leasehold_sdk::{Cancel, Child, Data, Frames, HandlerError, Payload, RemoteError, RemoteWorker, Steps, Wait};
 use leasehold_services::{Connection, Tap, TcpProxy};
 use std::io;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -142,37 +143,43 @@ async fn a_renewal_without_an_answer_does_not_hide_that_the_lease_is_over() {
     tokio::time::timeout(PATIENCE, started.recv().await.unwrap().cancelled()).await.unwrap();
 }
 
-/// Lets the first call of the route fail after the lease has lapsed for the worker, but not for the engine.
-async fn outlast_the_lease(route: &'static str) {
+/// Waits, in the first run only, until the lease has lapsed for the worker.
+async fn lapse_once(has_run: &AtomicBool, token: &CancellationToken) {
+    if !has_run.swap(true, Ordering::Relaxed) {
+        token.cancelled().await;
+    }
+}
+
+/// Lets the lease lapse for the worker but not for the engine, and fails the first call of the route.
+async fn outlast_the_lease(route: &'static str, register: impl FnOnce(RemoteWorker) -> RemoteWorker) {
     let mut rig = Rig::start().await;
     // The engine counts the renewal whose answer the worker never gets.
     rig.url = listen(&rig, "/renew HTTP", WITHHOLD).0;
     let outage = "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-    let (worker, calls) = proxy(&rig, route, outage);
-    let handler = move |Cancel(token), frames: Frames, mut waits: Waits| {
-        let is_first = *calls.borrow() == 0;
-        async move {
-            if is_first {
-                token.cancelled().await;
-            }
-            frames.send("text").await?;
-            waits.wait("step", Wait::pause(Duration::from_millis(1))).await?;
-            Ok::<_, HandlerError>(())
-        }
-    };
-    tokio::spawn(worker.slots(1).lease_ttl(Duration::from_secs(1)).on("work", handler).run(CancellationToken::new()));
+    let worker = proxy(&rig, route, outage).0.slots(1).lease_ttl(Duration::from_secs(1)).data(AtomicBool::new(false));
+    tokio::spawn(register(worker).run(CancellationToken::new()));
     let id = rig.client.submit("work", "").await.unwrap().execution_id;
     assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
 }
 
 #[tokio::test]
 async fn an_outage_that_outlasts_the_lease_does_not_fail_a_wait() {
-    outlast_the_lease("/v1/time HTTP").await;
+    async fn work(has_run: Data<AtomicBool>, Cancel(token): Cancel, steps: Steps) -> Result<(), HandlerError> {
+        lapse_once(&has_run, &token).await;
+        steps.wait("step", Wait::pause(Duration::from_millis(1))).await?;
+        Ok(())
+    }
+    outlast_the_lease("/v1/time HTTP", |worker| worker.on("work", work)).await;
 }
 
 #[tokio::test]
 async fn an_outage_that_outlasts_the_lease_does_not_fail_a_frame() {
-    outlast_the_lease("/frames HTTP").await;
+    async fn work(has_run: Data<AtomicBool>, Cancel(token): Cancel, frames: Frames) -> Result<(), HandlerError> {
+        lapse_once(&has_run, &token).await;
+        frames.send("text").await?;
+        Ok(())
+    }
+    outlast_the_lease("/frames HTTP", |worker| worker.on("work", work)).await;
 }
 
 /// Runs a backlog on 64 slots. Every fourth fails; each must end with its first attempt.
@@ -249,8 +256,8 @@ async fn a_resumed_handler_gets_its_suspension_with_the_task() {
     let rig = Rig::start().await;
     let (worker, reads) = proxy(&rig, "/suspension HTTP", PASS);
     let mut events = rig.client.subscribe().unwrap();
-    let handler = |mut waits: crate::remote::Waits| async move {
-        Ok::<_, HandlerError>(format!("{:?}", waits.wait("step", crate::remote::Wait::operator()).await?.how))
+    let handler = |steps: Steps| async move {
+        Ok::<_, HandlerError>(format!("{:?}", steps.wait("step", Wait::operator()).await?.how))
     };
     tokio::spawn(worker.on("work", handler).run(CancellationToken::new()));
     let execution_id = rig.client.submit("work", "").await.unwrap().execution_id;
@@ -287,11 +294,11 @@ async fn renewals_that_are_pending_together_share_a_request_and_keep_their_own_a
 }
 
 #[tokio::test]
-async fn a_worker_lists_itself_and_works_where_the_server_has_no_registry() {
+async fn a_worker_lists_itself_and_works_even_if_that_fails() {
     use leasehold_contract::{ListWorkers, Workers};
     let rig = Rig::start().await;
-    let older = "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 20\r\n\r\n{\"error\":\"no route\"}";
-    let (worker, mut registrations) = proxy(&rig, "/v1/workers HTTP", older);
+    let no_route = "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 20\r\n\r\n{\"error\":\"no route\"}";
+    let (worker, mut registrations) = proxy(&rig, "/v1/workers HTTP", no_route);
     tokio::spawn(worker.on("work", || async {}).run(CancellationToken::new()));
     registrations.changed().await.unwrap();
     let id = rig.client.submit("work", "").await.unwrap().execution_id;
@@ -333,9 +340,9 @@ async fn a_frame_whose_answer_is_lost_is_appended_once() {
 #[tokio::test]
 async fn a_stopping_worker_lets_its_poll_end_and_gives_the_task_back() {
     use leasehold_contract::Work;
-    use leasehold_core::handle::HandleKind::{Fresh, Resumed};
-    let older = "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 20\r\n\r\n{\"error\":\"no route\"}";
-    for (route, answer, kind) in [("/exchange HTTP", OUTLAST, Fresh), ("/give-back HTTP", older, Resumed)] {
+    use leasehold_core::handle::HandleKind::Fresh;
+    let no_route = "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 20\r\n\r\n{\"error\":\"no route\"}";
+    for (route, answer) in [("/exchange HTTP", OUTLAST), ("/give-back HTTP", no_route)] {
         let rig = Rig::start().await;
         let (stop, worker) = (CancellationToken::new(), proxy(&rig, route, answer).0);
         let worker = tokio::spawn(worker.on("work", || async { "too early" }).run(stop.clone()));
@@ -352,8 +359,7 @@ async fn a_stopping_worker_lets_its_poll_end_and_gives_the_task_back() {
         let options = leasehold_sdk::FleetOptions::new("w".parse().unwrap(), "w-1".parse().unwrap(), lanes);
         let task = rig.engine.poll_tasks(options.poll(1, Duration::from_secs(5))).await.unwrap().remove(0).claimed;
         assert_eq!((task.execution_id, task.attempt_index.0), (id, 0));
-        // On a slow machine the poll may have ended before the submit. Then nothing was given back.
-        assert_eq!(task.kind, if task.lease_epoch.0 == 1 { Fresh } else { kind });
+        assert_eq!(task.kind, Fresh);
     }
 }
 

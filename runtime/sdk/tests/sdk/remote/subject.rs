@@ -1,26 +1,22 @@
 //! The subject of an approval, and its votes.
 
-use super::proxy::{PASS, listen};
 use super::{PATIENCE, Rig};
 use leasehold_contract::{ListApprovals, SignalOutcome};
-use leasehold_sdk::{HandlerError, Json, RemoteClient, RemoteWorker, Steps, Wait};
+use leasehold_sdk::{HandlerError, Json, RemoteClient, Steps, Wait};
 use tokio_util::sync::CancellationToken;
 
 #[tokio::test]
-async fn a_long_subject_is_shortened_and_a_refused_one_is_left_out() {
+async fn a_long_subject_is_shortened() {
     async fn refund(steps: Steps) -> Result<(), HandlerError> {
         steps.wait("vote", Wait::approval().subject("refund ".repeat(1000))).await?;
         Ok(())
     }
-    let refusal = "HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
-    for (answer, due) in [(PASS, Some("refund")), (refusal, None)] {
-        let rig = Rig::start().await;
-        let ((url, _), mut events) = (listen(&rig, "/suspend HTTP", answer), rig.client.subscribe().unwrap());
-        tokio::spawn(RemoteWorker::new(&url, None).unwrap().on("refund", refund).run(CancellationToken::new()));
-        rig.suspended(&mut events, rig.client.submit("refund", "").await.unwrap().execution_id).await;
-        let approvals = rig.client.approvals(ListApprovals::default()).await.unwrap();
-        assert_eq!(approvals.items[0].subject.as_ref().map(|subject| &subject[..6]), due);
-    }
+    let rig = Rig::start().await;
+    let mut events = rig.client.subscribe().unwrap();
+    tokio::spawn(rig.worker().on("refund", refund).run(CancellationToken::new()));
+    rig.suspended(&mut events, rig.client.submit("refund", "").await.unwrap().execution_id).await;
+    let approvals = rig.client.approvals(ListApprovals::default()).await.unwrap();
+    assert!(approvals.items[0].subject.as_ref().unwrap().starts_with("refund"));
 }
 
 #[tokio::test]

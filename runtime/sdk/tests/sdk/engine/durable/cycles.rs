@@ -97,7 +97,7 @@ async fn a_yield_undoes_its_steps_and_repeats_them_under_new_keys() {
     async fn holding(me: &mut Me<Wallet>, given: Offer, steps: Steps) -> Done {
         let world = me.ctx::<Data<World>>()?;
         let hold = steps.run("hold", |step| {
-            world.note(&step.key());
+            world.note(&step.idempotency_key());
             ok(())
         });
         hold.undo(undo).await?;
