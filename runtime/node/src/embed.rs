@@ -1,21 +1,17 @@
-//! A node inside your program, with its options, the details of its live actors, its dashboard and the inboxes for
-//! transactional submits.
+//! A node inside your program, with its options, the details of its live actors, and its dashboard.
 
 #[cfg(feature = "dashboard")]
 pub mod dashboard;
 
 pub use leasehold_actors::{EngineHandle, EngineOptions, ShutdownReport, WaitpointKey};
-pub use leasehold_core::event;
 #[cfg(feature = "memory")]
 pub use leasehold_memory::MemoryStore;
-#[cfg(feature = "postgres")]
-pub use leasehold_postgres::inbox as postgres_inbox;
 #[cfg(feature = "redis")]
 pub use leasehold_redis::Durability;
 pub use leasehold_sdk::live::{Gap, LiveActorBuilder, LiveAsk, LiveMethodFn, LiveValue, Subscriber};
-pub use leasehold_sdk::{ActorOptions, Received, Subscription};
+pub use leasehold_sdk::ActorOptions;
 #[cfg(feature = "sqlite")]
-pub use leasehold_sqlite::{Synchronous, inbox as sqlite_inbox};
+pub use leasehold_sqlite::Synchronous;
 
 use crate::heartbeat::HeartbeatThread;
 use crate::runtime::engine_threads;
@@ -25,7 +21,7 @@ use leasehold_backend::background::BackgroundRuntime;
 use leasehold_backend::{Backend, Clock, Entropy, StoreError, SystemClock, SystemEntropy};
 use leasehold_contract::EngineResult;
 use leasehold_core::error::{BackendErrorKind, EngineError};
-use leasehold_sdk::{Client, DrainReport, WorkerBuilder, WorkerRuntime};
+use leasehold_sdk::{Client, DrainReport, WorkerBuilder};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -419,12 +415,12 @@ impl Node {
 
     /// A client.
     pub fn client(&self) -> Client {
-        Client::new(self.engine.clone())
+        Client::embedded(self.engine.clone())
     }
 
     /// A worker of this name, to be given handlers and started.
     pub fn worker(&self, name: impl AsRef<str>) -> WorkerBuilder {
-        WorkerRuntime::builder(self.engine.clone()).worker_id(name)
+        WorkerBuilder::embedded(self.engine.clone()).worker_id(name)
     }
 
     /// Begins to register a [`LiveActor`](crate::LiveActor). Add its methods, and then call `start`.

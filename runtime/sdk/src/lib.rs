@@ -37,8 +37,8 @@
 //!
 //! | Feature | Adds |
 //! |---|---|
-//! | `engine` (default) | `Client`, workers and live actors of an embedded engine. Turn it off if you use a server |
-//! | `remote` | `RemoteClient` and `RemoteWorker`, which reach a server over HTTP |
+//! | `engine` (default) | Clients, workers and live actors of an embedded engine. Turn it off if you use a server |
+//! | `remote` | Clients and workers of a server, also named `RemoteClient` and `RemoteWorker` |
 //! | `anyhow` | `anyhow::Result` in handlers, steps and actor methods. The examples use it |
 //! | `eyre` | The same for `eyre::Result` |
 //! | `transact-postgres`, `transact-sqlite` | `Steps::transact`, which commits a step in your own sqlx transaction |
@@ -64,15 +64,15 @@ mod task_defaults;
 pub mod waits;
 pub mod worker;
 
-#[cfg(feature = "engine")]
-pub use client::{Client, forward_events};
 #[cfg(any(feature = "engine", feature = "remote"))]
-pub use client::{Flow, Message, Outcome, Schedule, ScheduleHandle, Signal, Submission, Submitted, SubmittedFlow};
+pub use client::{Client, Flow, Message, Outcome, Schedule, ScheduleHandle, Signal, Submission, Submitted, SubmittedFlow};
 #[cfg(feature = "anyhow")]
 pub use worker::ErrorContext;
-pub use worker::Next;
+pub use worker::{Next, Worker};
 #[cfg(feature = "engine")]
-pub use worker::{ActorHandler, ActorTask, Context, Worker, WorkerBuilder, WorkerRuntime};
+pub use worker::{ActorHandler, ActorTask, Context};
+#[cfg(any(feature = "engine", feature = "remote"))]
+pub use worker::WorkerBuilder;
 pub use worker::{
     Call, Cancel, Data, FenceOf, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
     Rejection, Reserved, Spend, SpendError, TaskHandler, TaskInfo, TaskOptions, Trace, Upstreams, category,
@@ -95,12 +95,7 @@ pub use waits::{Answer, How, Issued, Resumed, Wait};
 pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};
 
 #[cfg(feature = "engine")]
-pub use leasehold_actors::events::{Received, Subscription};
-#[cfg(feature = "engine")]
-#[doc(hidden)]
-pub use leasehold_actors::fleet::HandlerContext;
-#[cfg(feature = "engine")]
-pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
+pub use leasehold_actors::fleet_control::{FleetReport, FleetState, FleetView, SilentNode};
 #[cfg(feature = "engine")]
 pub use leasehold_actors::live::{ActorOptions, HookError};
 pub use leasehold_contract as contract;

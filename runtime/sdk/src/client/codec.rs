@@ -3,6 +3,7 @@
 //! An *object* holds one large value in the codec's object storage. A *draft* is a submission that is not sent yet. A
 //! *salt* makes the encoding of equal payloads differ.
 
+use super::Client;
 use super::draft::{Draft, FlowDraft};
 use super::target::Target;
 use crate::codec::{Encoder, Reencrypted, Role, Sweep, Usage};
@@ -13,67 +14,65 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
-both_clients!(
-    impl Clients {
-        /// Returns the objects that [`Self::remove_unused`] would delete now, and changes nothing.
-        pub async fn unused(&self, older_than: Duration) -> EngineResult<Vec<String>> {
-            sweep(&*self.target, older_than, Sweep::DryRun).await
-        }
-
-        /// Marks this engine's unused objects that are older than `older_than`, and deletes those that an earlier call
-        /// marked at least that long ago.
-        ///
-        /// It returns the names of the deleted ones. It reads all executions, actors and schedules, so it needs an
-        /// unconfined key with `read` and `payloads`.
-        ///
-        /// An object that is used or written between the two calls is kept. Set `older_than` to at least a day, so that
-        /// it also protects the objects of submits whose transaction has not committed yet. An object that was written
-        /// during an outage or a crash may have no owner, and is then kept until you call `adopt_objects`.
-        ///
-        /// It sends at least three requests for each stored execution, and needs permission to list, get, put and
-        /// delete objects.
-        pub async fn remove_unused(&self, older_than: Duration) -> EngineResult<Vec<String>> {
-            sweep(&*self.target, older_than, Sweep::Remove).await
-        }
-
-        /// Gives this engine the objects without an owner, and those that its store wrote before it was restored or
-        /// moved. Returns their number.
-        ///
-        /// [`Self::remove_unused`] may then delete them. So call it only if no other engine needs them, and never on a
-        /// copy that runs beside its original.
-        pub async fn adopt_objects(&self) -> EngineResult<u64> {
-            self.target.codec().adopt(self.engine()).await
-        }
-
-        /// Counts the stored values of each key, and names the missing objects. It reads as [`Self::unused`] does.
-        ///
-        /// A value that is counted under `?` may still need the old key. The count misses uncommitted transactions and
-        /// concurrent writes, so on a busy server, wait until two calls in a row do not show the old key.
-        ///
-        /// It sends at least six requests for each stored execution, one after another, so it is too slow for a large
-        /// store. There, before you remove an old key, check that `reencrypt` skips nothing and that every reminder has
-        /// been set again. Then let all open executions finish, and wait for your longest retention period.
-        pub async fn codec_usage(&self) -> EngineResult<Usage> {
-            self.target.codec().usage(self.engine()).await
-        }
-
-        /// Rewrites the actor states and schedules that are unencrypted or use an old key.
-        ///
-        /// It skips an actor that is running a method, values that it cannot decode, and states that would exceed the
-        /// size limit once encrypted. To encrypt such large states, add object storage to the codec. An actor's state
-        /// also gets the new key with its next successful message.
-        ///
-        /// It also skips a state or schedule that changes during the call, so call it again. A declared schedule
-        /// gets the new key when its worker declares it again, so delete any schedules that workers no longer declare.
-        /// A periodic reminder that a method sets again keeps its timing if its period is unchanged.
-        ///
-        /// It needs an API key with the scopes `read`, `payloads`, `operate` and `submit`. With a namespace-scoped API
-        /// key, it covers only that namespace.
-        pub async fn reencrypt(&self) -> EngineResult<Reencrypted> {
-            self.target.codec().reencrypt(self.engine()).await
-        }
+impl Client {
+    /// Returns the objects that [`Self::remove_unused`] would delete now, and changes nothing.
+    pub async fn unused(&self, older_than: Duration) -> EngineResult<Vec<String>> {
+        sweep(&*self.target, older_than, Sweep::DryRun).await
     }
-);
+
+    /// Marks this engine's unused objects that are older than `older_than`, and deletes those that an earlier call
+    /// marked at least that long ago.
+    ///
+    /// It returns the names of the deleted ones. It reads all executions, actors and schedules, so it needs an
+    /// unconfined key with `read` and `payloads`.
+    ///
+    /// An object that is used or written between the two calls is kept. Set `older_than` to at least a day, so that
+    /// it also protects the objects of submits whose transaction has not committed yet. An object that was written
+    /// during an outage or a crash may have no owner, and is then kept until you call `adopt_objects`.
+    ///
+    /// It sends at least three requests for each stored execution, and needs permission to list, get, put and
+    /// delete objects.
+    pub async fn remove_unused(&self, older_than: Duration) -> EngineResult<Vec<String>> {
+        sweep(&*self.target, older_than, Sweep::Remove).await
+    }
+
+    /// Gives this engine the objects without an owner, and those that its store wrote before it was restored or
+    /// moved. Returns their number.
+    ///
+    /// [`Self::remove_unused`] may then delete them. So call it only if no other engine needs them, and never on a
+    /// copy that runs beside its original.
+    pub async fn adopt_objects(&self) -> EngineResult<u64> {
+        self.target.codec().adopt(self.engine()).await
+    }
+
+    /// Counts the stored values of each key, and names the missing objects. It reads as [`Self::unused`] does.
+    ///
+    /// A value that is counted under `?` may still need the old key. The count misses uncommitted transactions and
+    /// concurrent writes, so on a busy server, wait until two calls in a row do not show the old key.
+    ///
+    /// It sends at least six requests for each stored execution, one after another, so it is too slow for a large
+    /// store. There, before you remove an old key, check that `reencrypt` skips nothing and that every reminder has
+    /// been set again. Then let all open executions finish, and wait for your longest retention period.
+    pub async fn codec_usage(&self) -> EngineResult<Usage> {
+        self.target.codec().usage(self.engine()).await
+    }
+
+    /// Rewrites the actor states and schedules that are unencrypted or use an old key.
+    ///
+    /// It skips an actor that is running a method, values that it cannot decode, and states that would exceed the
+    /// size limit once encrypted. To encrypt such large states, add object storage to the codec. An actor's state
+    /// also gets the new key with its next successful message.
+    ///
+    /// It also skips a state or schedule that changes during the call, so call it again. A declared schedule
+    /// gets the new key when its worker declares it again, so delete any schedules that workers no longer declare.
+    /// A periodic reminder that a method sets again keeps its timing if its period is unchanged.
+    ///
+    /// It needs an API key with the scopes `read`, `payloads`, `operate` and `submit`. With a namespace-scoped API
+    /// key, it covers only that namespace.
+    pub async fn reencrypt(&self) -> EngineResult<Reencrypted> {
+        self.target.codec().reencrypt(self.engine()).await
+    }
+}
 
 /// Finds, and unless it is a dry run marks or deletes, the unused objects that are older than `older_than`.
 async fn sweep(target: &dyn Target, older_than: Duration, mode: Sweep) -> EngineResult<Vec<String>> {

@@ -1,5 +1,6 @@
 //! Sends messages to one durable actor, and reads its state.
 
+use super::Client;
 use super::asked::{AskError, Asked};
 use super::outbox::{Destination, is_temporary};
 use super::sending::{Sending, Unsent, Verb};
@@ -54,25 +55,10 @@ pub struct Snapshot<A> {
     pub version: Option<uuid::Uuid>,
 }
 
-both_clients!(
-    impl Clients {
-        /// Returns the handle of a [durable actor](crate::durable), without sending anything.
-        pub fn durable<A: DurableActor>(&self, address: Address<A>) -> ActorHandle<A> {
-            ActorHandle { target: self.target.clone(), address, namespace: None }
-        }
-    }
-);
-
-#[cfg(feature = "remote")]
-impl crate::RemoteClient {
-    /// Returns a token with which a browser reads and watches these top-level fields of a state, or all with `*`.
-    pub async fn actor_token<A: DurableActor>(
-        &self,
-        actor: &ActorHandle<A>,
-        fields: &[&str],
-        ttl: Option<Duration>,
-    ) -> EngineResult<leasehold_client::wire::ActorTokenAnswer> {
-        self.engine().actor_token(&actor.reading(), fields.iter().map(ToString::to_string).collect(), ttl).await
+impl Client {
+    /// Returns the handle of a [durable actor](crate::durable), without sending anything.
+    pub fn durable<A: DurableActor>(&self, address: Address<A>) -> ActorHandle<A> {
+        ActorHandle { target: self.target.clone(), address, namespace: None }
     }
 }
 
@@ -159,7 +145,7 @@ impl<A: DurableActor> ActorHandle<A> {
     }
 
     /// Returns the arguments that read this actor's state.
-    fn reading(&self) -> ReadActor {
+    pub(super) fn reading(&self) -> ReadActor {
         ReadActor::new(self.address.name(), self.address.key()).in_namespace(self.namespace.clone())
     }
 

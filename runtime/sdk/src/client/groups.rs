@@ -1,5 +1,6 @@
 //! Cancels all work of a *group*, a name that submissions can carry and that their children inherit.
 
+use super::Client;
 use super::overload::ClockTimer;
 use super::target::Target;
 use futures::future::{BoxFuture, FutureExt};
@@ -18,33 +19,31 @@ pub struct CancelAll {
     namespace: Option<String>,
 }
 
-both_clients!(
-    impl Clients {
-        /// Cancels all open work of a [group](super::Submission::group), and returns once no member is open.
-        ///
-        /// Work that you submit or replay after the call has started is not cancelled. Neither are undos and failure
-        /// hooks. The returned count leaves out executions that were cancelled indirectly, for example through their
-        /// parent.
-        ///
-        /// A child inherits its group even with `detached`, `spread` or `ordered_by`. A child that sets a different
-        /// group counts as a new submit to that group.
-        ///
-        /// This call writes to every partition, so `cancel` is cheaper if you want to cancel just one execution.
-        ///
-        /// If the server is down, the call waits up to 90 s and then continues. After an error, call it again.
-        ///
-        /// A group is a name within a namespace. Call this from outside the group, or the calling task is cancelled
-        /// too. Running handlers may need a moment to stop, and undos run afterwards. Undos, `after_failure` tasks and
-        /// messages to actors do not inherit the group, and `without_group` keeps a child out. A replayed execution
-        /// keeps its group.
-        ///
-        /// To list the members, search for the tag `leasehold.group`. The search can miss a member that finishes while
-        /// you page through the results, so for a complete list, search again after all members have finished.
-        pub fn cancel_all(&self, group: impl Into<String>) -> CancelAll {
-            CancelAll { target: self.target.clone(), args: CancelGroup::new(group), namespace: None }
-        }
+impl Client {
+    /// Cancels all open work of a [group](super::Submission::group), and returns once no member is open.
+    ///
+    /// Work that you submit or replay after the call has started is not cancelled. Neither are undos and failure
+    /// hooks. The returned count leaves out executions that were cancelled indirectly, for example through their
+    /// parent.
+    ///
+    /// A child inherits its group even with `detached`, `spread` or `ordered_by`. A child that sets a different
+    /// group counts as a new submit to that group.
+    ///
+    /// This call writes to every partition, so `cancel` is cheaper if you want to cancel just one execution.
+    ///
+    /// If the server is down, the call waits up to 90 s and then continues. After an error, call it again.
+    ///
+    /// A group is a name within a namespace. Call this from outside the group, or the calling task is cancelled
+    /// too. Running handlers may need a moment to stop, and undos run afterwards. Undos, `after_failure` tasks and
+    /// messages to actors do not inherit the group, and `without_group` keeps a child out. A replayed execution
+    /// keeps its group.
+    ///
+    /// To list the members, search for the tag `leasehold.group`. The search can miss a member that finishes while
+    /// you page through the results, so for a complete list, search again after all members have finished.
+    pub fn cancel_all(&self, group: impl Into<String>) -> CancelAll {
+        CancelAll { target: self.target.clone(), args: CancelGroup::new(group), namespace: None }
     }
-);
+}
 
 impl CancelAll {
     /// Sets the namespace. The default is that of a confined key, or else `default`.

@@ -1,4 +1,4 @@
-//! Defines the client of an engine in the same process. It generates the ids of executions itself, and retries the
+//! Connects a client to an engine in the same process. It generates the ids of executions itself, and retries the
 //! calls that a busy node refuses.
 
 use super::codec::encode_all;
@@ -7,11 +7,10 @@ use super::key_order::{KeyOrder, Position};
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::overload::{ClockTimer, retrying};
 use super::target::{Outboxes, Target, in_order, sendable};
-use super::{Flow, Submission, lost_response};
+use super::{Client, Flow, lost_response};
 use crate::codec::Codec;
 use futures::FutureExt;
 use leasehold_actors::EngineHandle;
-use leasehold_actors::events::Subscription;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::retry::{OVERLOAD_MAX, is_overload, resend_refused};
 use leasehold_contract::{
@@ -27,32 +26,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
-/// Submits tasks, messages actors and reads results on an embedded node.
-///
-/// Get one from `node.client()`. It is cheap to clone, so you can use it as the state of an axum router.
-///
-/// If another node stalls or crashes before it confirms a task, the client resends the task under the same id for up to
-/// 30 seconds. You get `outcome_unknown` instead for ordered, singleton, replacing and debounced tasks, for those with
-/// your own id, if retention could remove the task within a minute, and in a batch that contains one of these.
-///
-/// ```
-/// # use leasehold_sdk::{Client, TaskDef};
-/// # use std::time::Duration;
-/// const DOUBLE: TaskDef<u64, u64> = TaskDef::new("double");
-///
-/// # async fn example(client: Client) -> anyhow::Result<()> {
-/// let task = client.submit_task(DOUBLE, &21).await?;
-/// assert_eq!(task.result(Duration::from_secs(30)).await?, 42);
-/// # Ok(())
-/// # }
-/// ```
-#[derive(Clone)]
-pub struct Client {
-    pub(super) target: Arc<Local>,
-}
-
 /// The [`Target`] of an embedded client.
-pub(super) struct Local {
+struct Local {
     engine: EngineHandle,
     /// Keeps the sends to each mailbox in order.
     outboxes: Outboxes,
@@ -67,6 +42,10 @@ type Create = (CreateExecution, bool);
 type Results = Vec<EngineResult<CreateOutcome>>;
 
 impl Local {
+    fn new(engine: EngineHandle, codec: Codec) -> Self {
+        Self { engine, outboxes: Outboxes::default(), codec, order: KeyOrder::default() }
+    }
+
     /// Sends creates, and retries those that are refused for overload.
     ///
     /// `key_guards` holds back this client's later submissions of the same keys. See [`KeyOrder`].
@@ -127,53 +106,14 @@ impl Local {
 }
 
 impl Client {
-    /// A client of an engine.
-    pub fn new(engine: EngineHandle) -> Self {
-        Self::of(engine, Codec::new())
+    /// Returns a client of an engine in this process. Applications call `node.client()`.
+    pub fn embedded(engine: EngineHandle) -> Self {
+        Self { target: Arc::new(Local::new(engine, Codec::new())) }
     }
 
-    /// Sets the [codec](crate::codec) of all values. Its workers need the same.
-    #[must_use]
-    pub fn codec(self, codec: Codec) -> Self {
-        Self::of(self.engine().clone(), codec)
-    }
-
-    fn of(engine: EngineHandle, codec: Codec) -> Self {
-        let local = Local { engine, outboxes: Outboxes::default(), codec, order: KeyOrder::default() };
-        Self { target: Arc::new(local) }
-    }
-
-    /// Returns the engine, which has every operation of the contract.
-    pub fn engine(&self) -> &EngineHandle {
-        &self.target.engine
-    }
-
-    /// Returns the events that are committed from now on. A subscriber that is too slow is told how many it has missed.
-    ///
-    /// The events of another node arrive only while that node is reachable. [`Self::events`] has no gaps.
-    ///
-    /// # Errors
-    ///
-    /// `unavailable` on an engine without a node.
-    pub fn subscribe(&self) -> EngineResult<Subscription> {
-        self.engine().subscribe().ok_or(EngineError::Unavailable { op: "subscribe" })
-    }
-}
-
-impl<T> Submission<T> {
-    /// Returns the arguments for `postgres_inbox::create` or `sqlite_inbox::create`, which need sqlx 0.9 and an
-    /// embedded node. Prefer [`Self::into_insert`], which needs neither.
-    ///
-    /// # Errors
-    ///
-    /// A validation error such as `invalid_input`, or `unavailable` if the builder comes from a remote client.
-    pub fn into_create(mut self) -> EngineResult<CreateExecution> {
-        self.draft.check_for_inbox()?;
-        let engine = self.target.local().ok_or(EngineError::Unavailable { op: "into_create" })?;
-        self.draft.encode_inline(&*self.target, None)?;
-        let (args, _) = place(engine, self.draft)?;
-        args.check()?;
-        Ok(args)
+    /// Returns the engine, or `None` for a client of a server.
+    pub(crate) fn local(&self) -> Option<&EngineHandle> {
+        self.target.local()
     }
 }
 
@@ -217,6 +157,10 @@ impl Target for Local {
 
     fn codec(&self) -> &Codec {
         &self.codec
+    }
+
+    fn with_codec(&self, codec: Codec) -> Arc<dyn Target> {
+        Arc::new(Self::new(self.engine.clone(), codec))
     }
 
     fn clock(&self) -> &dyn Clock {
@@ -307,11 +251,5 @@ impl Target for Local {
 impl std::fmt::Debug for Local {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Local")
-    }
-}
-
-impl std::fmt::Debug for Client {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Client").finish_non_exhaustive()
     }
 }

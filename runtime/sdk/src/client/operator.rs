@@ -1,5 +1,6 @@
 //! Gives clients an operator's calls: reading an execution's status, changing its start time, and replaying a flow.
 
+use super::Client;
 use super::overload::retrying;
 use super::target::Target;
 use leasehold_contract::{
@@ -8,47 +9,45 @@ use leasehold_contract::{
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::time::TimestampMs;
 
-both_clients!(
-    impl Clients {
-        /// Returns an execution's state, its progress, and the reason for which it waits or has failed.
-        pub async fn status(&self, id: ExecutionId) -> EngineResult<Option<ExecutionStatus>> {
-            let found = retrying(&*self.target, || self.engine().read_execution_status(id)).await?;
-            let Some(mut status) = found else { return Ok(None) };
-            self.target.codec().open_reason(&mut status.failure_reason).await;
-            self.target.codec().open_reason(&mut status.reason).await;
-            Ok(Some(status))
-        }
-
-        /// Gives a delayed or waiting execution another start time.
-        ///
-        /// # Errors
-        ///
-        /// `execution_not_eligible` in any other state; `invalid_input` for a number that can only be seconds.
-        pub async fn reschedule(&self, id: ExecutionId, at: TimestampMs) -> EngineResult<Rescheduled> {
-            let delay_until = Some(leasehold_input::instant_ms(at.0)?);
-            self.engine().reschedule_execution(RescheduleExecution { execution_id: id, delay_until }).await
-        }
-
-        /// Ends an execution's delay now.
-        pub async fn promote(&self, id: ExecutionId) -> EngineResult<Rescheduled> {
-            self.engine().reschedule_execution(RescheduleExecution { execution_id: id, delay_until: None }).await
-        }
-
-        /// Replays a flow's failed members and those skipped because of them, and returns them.
-        /// With `from`, the replay starts at the member of that name.
-        ///
-        /// # Errors
-        ///
-        /// `unsafe_replay` if a member could build on reversed work. Replay that member by its id first.
-        pub async fn replay_flow(
-            &self,
-            flow_id: FlowId,
-            from: Option<&str>,
-            reason: impl Into<String>,
-        ) -> EngineResult<Vec<ReplayedMember>> {
-            let requested_by = Some(super::CREATOR.to_owned());
-            let reason = Some(reason.into());
-            self.engine().replay_flow(ReplayFlow { from: from.map(str::to_owned), requested_by, reason, ..ReplayFlow::new(flow_id) }).await
-        }
+impl Client {
+    /// Returns an execution's state, its progress, and the reason for which it waits or has failed.
+    pub async fn status(&self, id: ExecutionId) -> EngineResult<Option<ExecutionStatus>> {
+        let found = retrying(&*self.target, || self.engine().read_execution_status(id)).await?;
+        let Some(mut status) = found else { return Ok(None) };
+        self.target.codec().open_reason(&mut status.failure_reason).await;
+        self.target.codec().open_reason(&mut status.reason).await;
+        Ok(Some(status))
     }
-);
+
+    /// Gives a delayed or waiting execution another start time.
+    ///
+    /// # Errors
+    ///
+    /// `execution_not_eligible` in any other state; `invalid_input` for a number that can only be seconds.
+    pub async fn reschedule(&self, id: ExecutionId, at: TimestampMs) -> EngineResult<Rescheduled> {
+        let delay_until = Some(leasehold_input::instant_ms(at.0)?);
+        self.engine().reschedule_execution(RescheduleExecution { execution_id: id, delay_until }).await
+    }
+
+    /// Ends an execution's delay now.
+    pub async fn promote(&self, id: ExecutionId) -> EngineResult<Rescheduled> {
+        self.engine().reschedule_execution(RescheduleExecution { execution_id: id, delay_until: None }).await
+    }
+
+    /// Replays a flow's failed members and those skipped because of them, and returns them.
+    /// With `from`, the replay starts at the member of that name.
+    ///
+    /// # Errors
+    ///
+    /// `unsafe_replay` if a member could build on reversed work. Replay that member by its id first.
+    pub async fn replay_flow(
+        &self,
+        flow_id: FlowId,
+        from: Option<&str>,
+        reason: impl Into<String>,
+    ) -> EngineResult<Vec<ReplayedMember>> {
+        let requested_by = Some(super::CREATOR.to_owned());
+        let reason = Some(reason.into());
+        self.engine().replay_flow(ReplayFlow { from: from.map(str::to_owned), requested_by, reason, ..ReplayFlow::new(flow_id) }).await
+    }
+}

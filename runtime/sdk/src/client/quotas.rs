@@ -3,6 +3,7 @@
 //!
 //! A quota's limits apply to each quota key. Its *total* is an optional limit over all keys together.
 
+use super::Client;
 use leasehold_contract::{
     CreateQuotaPolicyWithWarnings, Engine, EngineError, EngineResult, QuotaStatus, UpdateQuotaPolicyWithTotal,
 };
@@ -10,33 +11,31 @@ use leasehold_contract::{
 /// The window of a quota policy that names none.
 const WINDOW_SECONDS: u64 = 60;
 
-both_clients!(
-    impl Clients {
-        /// Creates a quota policy, or gives an existing one these limits. A limit that is left out has its default, so
-        /// leaving out the total over all keys removes that total. A quota without any limit is refused, and so is a
-        /// total of 0. To block all work, call the engine's `stop_quota_policy`.
-        ///
-        /// To change only some limits, call the engine's `update_quota_policy_with_total` with an
-        /// `UpdateQuotaPolicyWithTotal`.
-        ///
-        /// If you call this at startup, every restart overwrites the limits that an operator has changed. To keep an
-        /// existing quota's limits, call `create_quota_policy_with_warnings` on `client.engine()`. Updating a quota
-        /// keeps the overrides of its keys, deleting it deletes them, and stopping it stops all keys.
-        ///
-        /// A rate counts each start of a handler. A step's retry counts only if the workflow parks during the backoff,
-        /// and retries inside an HTTP library never count. An execution counts toward the concurrency limit only while
-        /// it runs. After a cancellation or a timeout, it keeps counting until the handler has stopped or its lease has
-        /// expired.
-        ///
-        /// When a quota has capacity again, waiting executions start by priority, and then roughly oldest first.
-        /// Executions of a low priority also get a turn once they have waited a long time. The total rate uses the
-        /// quota's time window by default. When the total is reached, the keys take equal turns to start work of the
-        /// same priority, so one customer's backlog does not block the others.
-        pub async fn put_quota(&self, quota: impl Into<CreateQuotaPolicyWithWarnings>) -> EngineResult<QuotaStatus> {
-            put(super::Target::engine(&*self.target), quota.into()).await
-        }
+impl Client {
+    /// Creates a quota policy, or gives an existing one these limits. A limit that is left out has its default, so
+    /// leaving out the total over all keys removes that total. A quota without any limit is refused, and so is a
+    /// total of 0. To block all work, call the engine's `stop_quota_policy`.
+    ///
+    /// To change only some limits, call the engine's `update_quota_policy_with_total` with an
+    /// `UpdateQuotaPolicyWithTotal`.
+    ///
+    /// If you call this at startup, every restart overwrites the limits that an operator has changed. To keep an
+    /// existing quota's limits, call `create_quota_policy_with_warnings` on `client.engine()`. Updating a quota
+    /// keeps the overrides of its keys, deleting it deletes them, and stopping it stops all keys.
+    ///
+    /// A rate counts each start of a handler. A step's retry counts only if the workflow parks during the backoff,
+    /// and retries inside an HTTP library never count. An execution counts toward the concurrency limit only while
+    /// it runs. After a cancellation or a timeout, it keeps counting until the handler has stopped or its lease has
+    /// expired.
+    ///
+    /// When a quota has capacity again, waiting executions start by priority, and then roughly oldest first.
+    /// Executions of a low priority also get a turn once they have waited a long time. The total rate uses the
+    /// quota's time window by default. When the total is reached, the keys take equal turns to start work of the
+    /// same priority, so one customer's backlog does not block the others.
+    pub async fn put_quota(&self, quota: impl Into<CreateQuotaPolicyWithWarnings>) -> EngineResult<QuotaStatus> {
+        put(self.engine(), quota.into()).await
     }
-);
+}
 
 /// Refuses a 0 that is meant to allow nothing, because the engine reads it as no limit.
 fn check(quota: &CreateQuotaPolicyWithWarnings) -> EngineResult<()> {

@@ -1,22 +1,24 @@
-//! Defines the client that reaches a server over HTTP.
+//! Connects a client to a server over HTTP.
 //!
 //! Only the server knows its partitions, so it chooses the ids of executions. Delays count from its clock.
 //!
-//! A singleton, replacing or debounced submission carries a random *submit token*, by which the server recognises a
+//! A singleton, replacing or debounced submission carries a random token, by which the server recognises a
 //! retry of the same call.
 
+use super::{ActorHandle, Client};
 use super::codec::encode_all;
 use super::draft::{Draft, FlowDraft};
 use super::key_order::KeyOrder;
 use super::outbox::held_back;
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::target::{Outboxes, Target, in_order, sendable};
+use crate::DurableActor;
 use crate::codec::Codec;
 use crate::remote::{Addresses, RemoteError};
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::HttpEngine;
 use leasehold_client::wire::{
-    CreateExecutionAnswer, CreateExecutionRequest, CreateFlowAnswer, CreateFlowRequest, ReadTokenAnswer, unreadable,
+    ActorTokenAnswer, CreateExecutionAnswer, CreateExecutionRequest, CreateFlowAnswer, CreateFlowRequest, ReadTokenAnswer, unreadable,
 };
 use leasehold_contract::{
     CreateExecution, DeliverSignal, Engine, EngineError, EngineResult, Maintenance, Reads, SignalOutcome, Suspension,
@@ -36,55 +38,8 @@ const BATCH_BYTES: usize = 512 << 10;
 /// The time beyond a wait's limit that the server has for its answer.
 const ANSWER_GRACE: Duration = Duration::from_secs(2);
 
-/// Submits executions to a server and reads them, with the builders of the local `Client`.
-///
-/// Clones are cheap and share their connections. Concurrent submissions share requests.
-/// [`HttpEngine`] lists the errors that the network adds.
-///
-/// A request without an answer is sent again only if that cannot create a second execution.
-/// A submission without an idempotency key or an id returns `outcome_unknown` instead.
-///
-/// Each server has 30 s to respond. After a lost response, the client repeats a submit with an idempotency key or an
-/// id, a batch of such submits, a singleton, a replacement, a debounce, a flow, a message to a durable actor, and a
-/// signal with an idempotency key. `is_duplicate` is then true if the first request had arrived. If no server responds,
-/// the error code is `transport` or `outcome_unknown`. After 30 s of HTTP 429 it is `resource_exhausted`, or
-/// `outcome_unknown` if an earlier try lost its response.
-///
-/// If you drop the future of a submit, the client does not retry it, but a request that was already sent may still
-/// create the execution. A message to an actor or a submit with an ordered key is sent even if you drop its future.
-///
-/// `Flow::into_spec`, `actor`, `fleets`, `subscribe`, `ask` and `tell` need an embedded node. Durable actors, `events`
-/// and `follow` work with both clients.
-///
-/// If you have only an execution id, call `client.wait`, which returns an untyped `Outcome`. When that wait runs out,
-/// you get the error `timeout`, or the last connection error if the server is still unreachable.
-///
-/// The client logs the server's warnings when you replay an execution.
-///
-/// If several submits share an idempotency, singleton, replacing or debounce key, a client sends them in the order in
-/// which you first poll their futures.
-///
-/// The options `delay` and `deadline` are relative to the server's clock, so the client makes an extra request to read
-/// that clock.
-///
-/// `submit_many` splits a large batch into requests of at most 500 submits, or 512 KiB of payloads and policies.
-///
-/// ```
-/// # use leasehold_sdk::{RemoteClient, TaskDef};
-/// # use std::time::Duration;
-/// const DOUBLE: TaskDef<u64, u64> = TaskDef::new("double");
-///
-/// # async fn example(token: &str) -> anyhow::Result<()> {
-/// let client = RemoteClient::new("http://127.0.0.1:7420", Some(token))?;
-/// let task = client.submit_task(DOUBLE, &21).await?;
-/// assert_eq!(task.result(Duration::from_secs(30)).await?, 42);
-/// # Ok(())
-/// # }
-/// ```
-#[derive(Clone, Debug)]
-pub struct RemoteClient {
-    pub(super) target: Arc<Remote>,
-}
+/// A name for [`Client`] in programs that connect to a server.
+pub type RemoteClient = Client;
 
 /// The [`Target`] of a remote client.
 pub(super) struct Remote {
@@ -101,16 +56,23 @@ pub(super) struct Remote {
     partitions: OnceCell<(PartitionConfig, Runs)>,
 }
 
-impl RemoteClient {
+impl Client {
     /// Creates a client of the server at `http[s]://host[:port]`, without sending anything.
     ///
     /// The client does not follow redirects or read `HTTPS_PROXY`.
+    ///
+    /// ```
+    /// # fn example(token: &str) -> anyhow::Result<()> {
+    /// let client = leasehold_sdk::Client::new("http://127.0.0.1:7420", Some(token))?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     ///
     /// [`RemoteError::Address`].
     pub fn new(url: &str, token: Option<&str>) -> Result<Self, RemoteError> {
-        Addresses::new(url, token).map(|addresses| Self::of(addresses, Codec::new()))
+        Ok(Self { target: Arc::new(Remote::new(Addresses::new(url, token)?, Codec::new())) })
     }
 
     /// Adds the address of another node of the same cluster, with the same token and authorities.
@@ -119,7 +81,7 @@ impl RemoteClient {
     ///
     /// [`RemoteError::Address`].
     pub fn or(self, url: &str) -> Result<Self, RemoteError> {
-        self.target.addresses.clone().or(url).map(|addresses| Self::of(addresses, self.target.codec.clone()))
+        self.with_addresses(|addresses| addresses.or(url))
     }
 
     /// Trusts the certificate authorities in this PEM file instead of those in `LEASEHOLD_CA_FILE`, or the system's.
@@ -130,52 +92,59 @@ impl RemoteClient {
     ///
     /// [`RemoteError::Address`] if the file is unreadable or holds no certificate.
     pub fn ca_file(self, path: impl AsRef<std::path::Path>) -> Result<Self, RemoteError> {
-        self.target
-            .addresses
-            .clone()
-            .ca_file(path.as_ref())
-            .map(|addresses| Self::of(addresses, self.target.codec.clone()))
-    }
-
-    /// Sets the [codec](crate::codec) of all values. Its workers need the same.
-    #[must_use]
-    pub fn codec(self, codec: Codec) -> Self {
-        Self::of(self.target.addresses.clone(), codec)
+        self.with_addresses(|addresses| addresses.ca_file(path.as_ref()))
     }
 
     /// Returns a token with which a browser follows one execution. It lasts 15 minutes by default, and a day at most.
     ///
     /// # Errors
     ///
-    /// `execution_not_found`, or a refusal if the key lacks the scope `payloads`.
+    /// `execution_not_found`, or a refusal if the key lacks the scope `payloads`. Only a server issues tokens, so the
+    /// client of an embedded node returns `invalid_input`.
     pub async fn read_token(&self, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<ReadTokenAnswer> {
-        self.target.engine.read_token(id, ttl).await
+        self.token_issuer()?.read_token(id, ttl).await
     }
 
-    /// Returns the engine of the server, which has every operation of the contract.
-    pub fn engine(&self) -> &HttpEngine {
-        &self.target.engine
+    /// Returns a token with which a browser reads and watches these top-level fields of a state, or all with `*`.
+    ///
+    /// Like [`Self::read_token`], it needs a server.
+    pub async fn actor_token<A: DurableActor>(
+        &self,
+        actor: &ActorHandle<A>,
+        fields: &[&str],
+        ttl: Option<Duration>,
+    ) -> EngineResult<ActorTokenAnswer> {
+        self.token_issuer()?.actor_token(&actor.reading(), fields.iter().map(ToString::to_string).collect(), ttl).await
     }
 
-    fn of(addresses: Addresses, codec: Codec) -> Self {
-        // `merging` lets concurrent submissions share a request.
-        let engine = addresses.engine().merging();
-        Self {
-            target: Arc::new(Remote {
-                addresses,
-                codec,
-                engine,
-                clock: SystemClock::default(),
-                entropy: SystemEntropy::default(),
-                order: KeyOrder::default(),
-                outboxes: Outboxes::default(),
-                partitions: OnceCell::new(),
-            }),
-        }
+    fn token_issuer(&self) -> EngineResult<&HttpEngine> {
+        let engine = self.target.remote().map(|remote| &remote.engine);
+        engine.ok_or_else(|| {
+            EngineError::invalid_input("only a server issues tokens; create the client with Client::new(url, token)")
+        })
+    }
+
+    fn with_addresses(self, change: impl FnOnce(Addresses) -> Result<Addresses, RemoteError>) -> Result<Self, RemoteError> {
+        let remote = self.target.remote().ok_or(RemoteError::EMBEDDED)?;
+        Ok(Self { target: Arc::new(Remote::new(change(remote.addresses.clone())?, remote.codec.clone())) })
     }
 }
 
 impl Remote {
+    fn new(addresses: Addresses, codec: Codec) -> Self {
+        Self {
+            // `merging` lets concurrent submissions share a request.
+            engine: addresses.engine().merging(),
+            addresses,
+            codec,
+            clock: SystemClock::default(),
+            entropy: SystemEntropy::default(),
+            order: KeyOrder::default(),
+            outboxes: Outboxes::default(),
+            partitions: OnceCell::new(),
+        }
+    }
+
     /// Reads the server's clock only if a delay or a deadline counts from it.
     async fn now(&self, is_needed: bool) -> EngineResult<TimestampMs> {
         if is_needed { self.engine.server_time_ms().await } else { Ok(self.clock.now()) }
@@ -270,6 +239,14 @@ impl Target for Remote {
         &self.codec
     }
 
+    fn with_codec(&self, codec: Codec) -> Arc<dyn Target> {
+        Arc::new(Self::new(self.addresses.clone(), codec))
+    }
+
+    fn remote(&self) -> Option<&Self> {
+        Some(self)
+    }
+
     fn clock(&self) -> &dyn Clock {
         &self.clock
     }
@@ -351,7 +328,7 @@ impl Target for Remote {
         // First ask for the state and the result in one request.
         let end = self.clock.monotonic() + max;
         let (left, grace) = match self.with_timeout(max + ANSWER_GRACE / 2, self.engine.wait_result(id, max)).await {
-            // An older server lacks `wait_result`.
+            // This API key cannot wait for a result in one request.
             Some(Err(EngineError::Unavailable { .. })) => (end.saturating_sub(self.clock.monotonic()), ANSWER_GRACE),
             Some(ending) => return Ok(ending?.map(|(public_state, result)| Outcome { public_state, result })),
             // The response may be slow because the result is large. Reading a result does not count toward `max`.

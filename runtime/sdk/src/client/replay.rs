@@ -1,5 +1,6 @@
 //! Runs a finished execution again.
 
+use super::Client;
 use super::CREATOR;
 use super::target::Target;
 use futures::future::{BoxFuture, FutureExt};
@@ -16,39 +17,37 @@ pub struct Replay {
     from: Option<String>,
 }
 
-both_clients!(
-    impl Clients {
-        /// Runs a finished execution again, and logs the engine's warnings.
-        ///
-        /// A replay does not release an execution that is on hold. A bulk replay, a flow replay and the replay of a
-        /// `skipped` execution also respect a start time that is still in the future.
-        ///
-        /// You can replay a child alone if it is detached, or once its parent has called `restart`, been deleted, or
-        /// finished and run its undos. A bulk replay rejects children that are still attached to their parent. You can
-        /// replay an undo if its parent is failed, cancelled, expired or deleted.
-        ///
-        /// # Errors
-        ///
-        /// `execution_not_found`, `execution_not_terminal`, `max_replays_exhausted`, and `unsafe_replay` if the replay
-        /// could build on work that was reversed.
-        pub fn replay(&self, id: ExecutionId, reason: impl Into<String>) -> Replay {
-            let args = ReplayExecution { reason: Some(reason.into()), ..ReplayExecution::new(id) };
-            Replay { target: self.target.clone(), args, from: None }
-        }
-
-        /// Replays an execution that has ended, from a step or a scope on. Earlier steps keep their results.
-        ///
-        /// A failed step runs again with the same idempotency key, and a step that had a result gets a new key. A plain
-        /// replay does not repeat a finished sleep, so name the sleep here to sleep again.
-        ///
-        /// # Errors
-        ///
-        /// `invalid_input` if the journal has no such step, and the refusals of [`Self::replay`].
-        pub fn replay_from(&self, id: ExecutionId, name: &str) -> Replay {
-            Replay { target: self.target.clone(), args: ReplayExecution::new(id), from: Some(name.to_owned()) }
-        }
+impl Client {
+    /// Runs a finished execution again, and logs the engine's warnings.
+    ///
+    /// A replay does not release an execution that is on hold. A bulk replay, a flow replay and the replay of a
+    /// `skipped` execution also respect a start time that is still in the future.
+    ///
+    /// You can replay a child alone if it is detached, or once its parent has called `restart`, been deleted, or
+    /// finished and run its undos. A bulk replay rejects children that are still attached to their parent. You can
+    /// replay an undo if its parent is failed, cancelled, expired or deleted.
+    ///
+    /// # Errors
+    ///
+    /// `execution_not_found`, `execution_not_terminal`, `max_replays_exhausted`, and `unsafe_replay` if the replay
+    /// could build on work that was reversed.
+    pub fn replay(&self, id: ExecutionId, reason: impl Into<String>) -> Replay {
+        let args = ReplayExecution { reason: Some(reason.into()), ..ReplayExecution::new(id) };
+        Replay { target: self.target.clone(), args, from: None }
     }
-);
+
+    /// Replays an execution that has ended, from a step or a scope on. Earlier steps keep their results.
+    ///
+    /// A failed step runs again with the same idempotency key, and a step that had a result gets a new key. A plain
+    /// replay does not repeat a finished sleep, so name the sleep here to sleep again.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` if the journal has no such step, and the refusals of [`Self::replay`].
+    pub fn replay_from(&self, id: ExecutionId, name: &str) -> Replay {
+        Replay { target: self.target.clone(), args: ReplayExecution::new(id), from: Some(name.to_owned()) }
+    }
+}
 
 impl Replay {
     /// Replays even if that could build on reversed work, such as shipping an order that was refunded.

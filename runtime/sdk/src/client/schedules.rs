@@ -3,6 +3,7 @@
 //! A *run* is one execution or flow that a schedule creates. A *declared* schedule is defined in a program's code, and
 //! belongs to an *owner*. It is *retired* when its owner no longer declares it.
 
+use super::Client;
 use super::schedule::Schedule;
 use super::target::Target;
 use super::warnings::log_warnings;
@@ -16,49 +17,47 @@ use leasehold_core::time::TimestampMs;
 use leasehold_core::trace::TraceContext;
 use std::sync::Arc;
 
-both_clients!(
-    impl Clients {
-        /// Creates a schedule, or replaces its definition.
-        ///
-        /// The response says whether the schedule was `created`, `updated` or `unchanged`, and lists the next five run
-        /// times in `upcoming`.
-        pub async fn put_schedule(&self, schedule: Schedule) -> EngineResult<ScheduleAnswer> {
-            let mut args = schedule.finish()?;
-            self.target.codec().encode_schedules(self.engine(), std::slice::from_mut(&mut args)).await?;
-            let answer = self.engine().put_schedule(args).await?;
-            log_warnings(answer.schedule.iter().flat_map(|schedule| &schedule.warnings));
-            Ok(answer)
-        }
-
-        /// Declares all schedules of an owner once, and retires the owner's other schedules.
-        ///
-        /// The server remembers the owner's eight previous sets. Declaring one of them has the outcome `superseded` and
-        /// leaves the current set in effect. If only a previous set is declared for three minutes, that set is
-        /// restored.
-        ///
-        /// A worker declares its set when it starts, and again every minute. Keep the current time and host names out
-        /// of the set, or each worker looks like a new deploy.
-        pub async fn declare_schedules(
-            &self,
-            owner: impl Into<String>,
-            schedules: impl IntoIterator<Item = Schedule>,
-        ) -> EngineResult<SchedulesDeclared> {
-            let mut set = Schedule::set(owner.into(), schedules.into_iter().collect())?;
-            self.target.codec().encode_schedules(self.engine(), &mut set.schedules).await?;
-            self.engine().declare_schedules(set).await.inspect(|answer| log_warnings(&answer.warnings))
-        }
-
-        /// Returns a page of schedules. Only an absent `next` marks the end.
-        pub async fn list_schedules(&self, list: ListSchedules) -> EngineResult<SchedulePage> {
-            self.engine().list_schedules(list).await
-        }
-
-        /// Names a stored schedule, without sending anything. A declared one is `owner:name`.
-        pub fn schedule(&self, name: impl Into<String>) -> ScheduleHandle {
-            ScheduleHandle { target: self.target.clone(), name: name.into(), namespace: None, trace: None }
-        }
+impl Client {
+    /// Creates a schedule, or replaces its definition.
+    ///
+    /// The response says whether the schedule was `created`, `updated` or `unchanged`, and lists the next five run
+    /// times in `upcoming`.
+    pub async fn put_schedule(&self, schedule: Schedule) -> EngineResult<ScheduleAnswer> {
+        let mut args = schedule.finish()?;
+        self.target.codec().encode_schedules(self.engine(), std::slice::from_mut(&mut args)).await?;
+        let answer = self.engine().put_schedule(args).await?;
+        log_warnings(answer.schedule.iter().flat_map(|schedule| &schedule.warnings));
+        Ok(answer)
     }
-);
+
+    /// Declares all schedules of an owner once, and retires the owner's other schedules.
+    ///
+    /// The server remembers the owner's eight previous sets. Declaring one of them has the outcome `superseded` and
+    /// leaves the current set in effect. If only a previous set is declared for three minutes, that set is
+    /// restored.
+    ///
+    /// A worker declares its set when it starts, and again every minute. Keep the current time and host names out
+    /// of the set, or each worker looks like a new deploy.
+    pub async fn declare_schedules(
+        &self,
+        owner: impl Into<String>,
+        schedules: impl IntoIterator<Item = Schedule>,
+    ) -> EngineResult<SchedulesDeclared> {
+        let mut set = Schedule::set(owner.into(), schedules.into_iter().collect())?;
+        self.target.codec().encode_schedules(self.engine(), &mut set.schedules).await?;
+        self.engine().declare_schedules(set).await.inspect(|answer| log_warnings(&answer.warnings))
+    }
+
+    /// Returns a page of schedules. Only an absent `next` marks the end.
+    pub async fn list_schedules(&self, list: ListSchedules) -> EngineResult<SchedulePage> {
+        self.engine().list_schedules(list).await
+    }
+
+    /// Names a stored schedule, without sending anything. A declared one is `owner:name`.
+    pub fn schedule(&self, name: impl Into<String>) -> ScheduleHandle {
+        ScheduleHandle { target: self.target.clone(), name: name.into(), namespace: None, trace: None }
+    }
+}
 
 /// The calls on one schedule. For an unknown name each answers with the outcome `not_found`.
 #[must_use]

@@ -1,6 +1,7 @@
 //! Sends signals to waiting executions. A *vote* is a signal named `approved` or `rejected`, which needs no waitpoint
 //! token.
 
+use super::Client;
 use super::CREATOR;
 use super::target::Target;
 use crate::codec::Role;
@@ -30,54 +31,52 @@ pub struct Signal {
     sent: Arc<AtomicBool>,
 }
 
-both_clients!(
-    impl Clients {
-        /// Begins a signal to a waitpoint that [`Wait::telling`](crate::Wait::telling) has passed on. Set its options,
-        /// and then await it.
-        pub fn signal(&self, to: &Issued, name: impl Into<String>) -> Signal {
-            let args = DeliverSignal {
-                execution_id: to.execution_id,
-                waitpoint_id: to.waitpoint_id,
-                signal_id: self.target.entropy().uuid().into(),
-                signal_name: name.into(),
-                signal_category: String::new(),
-                source_type: "client".to_owned(),
-                source_identity: CREATOR.to_owned(),
-                payload: None,
-                payload_encoding: DEFAULT_SIGNAL_ENCODING.to_owned(),
-                correlation_id: None,
-                idempotency_key: None,
-                target_scope: "waitpoint".to_owned(),
-                created_at: None,
-                dedup_ttl_ms: DEFAULT_SIGNAL_DEDUP_TTL_MS,
-                resume_delay_ms: 0,
-                max_signals_per_execution: DEFAULT_MAX_SIGNALS_PER_EXECUTION,
-                waitpoint_token: to.token.clone(),
-            };
-            Signal { target: self.target.clone(), args, refused: None, sent: Arc::default() }
-        }
-
-        /// Votes for a wait that has begun. `key` is the step's name, or in a quorum the approver's.
-        ///
-        /// It needs no token, so authenticate the person `by` first. A repeat of their vote is a duplicate.
-        ///
-        /// # Errors
-        ///
-        /// `execution_not_found`, `waitpoint_not_found`, and the refusals of [`Signal::send`].
-        pub async fn approve(&self, id: ExecutionId, key: &str, by: &str) -> EngineResult<SignalOutcome> {
-            vote(&*self.target, id, key, by, "approved").await
-        }
-
-        /// Votes against a wait that has begun.
-        ///
-        /// # Errors
-        ///
-        /// As [`Self::approve`].
-        pub async fn reject(&self, id: ExecutionId, key: &str, by: &str) -> EngineResult<SignalOutcome> {
-            vote(&*self.target, id, key, by, "rejected").await
-        }
+impl Client {
+    /// Begins a signal to a waitpoint that [`Wait::telling`](crate::Wait::telling) has passed on. Set its options,
+    /// and then await it.
+    pub fn signal(&self, to: &Issued, name: impl Into<String>) -> Signal {
+        let args = DeliverSignal {
+            execution_id: to.execution_id,
+            waitpoint_id: to.waitpoint_id,
+            signal_id: self.target.entropy().uuid().into(),
+            signal_name: name.into(),
+            signal_category: String::new(),
+            source_type: "client".to_owned(),
+            source_identity: CREATOR.to_owned(),
+            payload: None,
+            payload_encoding: DEFAULT_SIGNAL_ENCODING.to_owned(),
+            correlation_id: None,
+            idempotency_key: None,
+            target_scope: "waitpoint".to_owned(),
+            created_at: None,
+            dedup_ttl_ms: DEFAULT_SIGNAL_DEDUP_TTL_MS,
+            resume_delay_ms: 0,
+            max_signals_per_execution: DEFAULT_MAX_SIGNALS_PER_EXECUTION,
+            waitpoint_token: to.token.clone(),
+        };
+        Signal { target: self.target.clone(), args, refused: None, sent: Arc::default() }
     }
-);
+
+    /// Votes for a wait that has begun. `key` is the step's name, or in a quorum the approver's.
+    ///
+    /// It needs no token, so authenticate the person `by` first. A repeat of their vote is a duplicate.
+    ///
+    /// # Errors
+    ///
+    /// `execution_not_found`, `waitpoint_not_found`, and the refusals of [`Signal::send`].
+    pub async fn approve(&self, id: ExecutionId, key: &str, by: &str) -> EngineResult<SignalOutcome> {
+        vote(&*self.target, id, key, by, "approved").await
+    }
+
+    /// Votes against a wait that has begun.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::approve`].
+    pub async fn reject(&self, id: ExecutionId, key: &str, by: &str) -> EngineResult<SignalOutcome> {
+        vote(&*self.target, id, key, by, "rejected").await
+    }
+}
 
 /// Delivers the vote `name` of the person `by` to the waitpoint with this key.
 async fn vote(target: &dyn Target, id: ExecutionId, key: &str, by: &str, name: &str) -> EngineResult<SignalOutcome> {

@@ -1,5 +1,6 @@
 //! Sends messages to executions, and lists their journals.
 
+use super::Client;
 use super::overload::retrying;
 use super::target::Target;
 use crate::codec::Role;
@@ -19,37 +20,35 @@ pub struct Message {
     args: EngineResult<SendMessage>,
 }
 
-both_clients!(
-    impl Clients {
-        /// Returns a message for [`Steps::receive`](crate::Steps::receive), with a value of at most 64 KiB as JSON.
-        ///
-        /// The execution keeps it until a step takes it. One that has ended refuses it with `execution_not_active`.
-        pub fn send(&self, id: ExecutionId, topic: impl Into<String>, value: &(impl Serialize + ?Sized)) -> Message {
-            let json = crate::json::to_vec(value).map_err(|error| EngineError::invalid_input(format!("value: {error}")));
-            Message { target: self.target.clone(), args: json.map(|json| SendMessage::new(id, topic).with_value(json)) }
-        }
+impl Client {
+    /// Returns a message for [`Steps::receive`](crate::Steps::receive), with a value of at most 64 KiB as JSON.
+    ///
+    /// The execution keeps it until a step takes it. One that has ended refuses it with `execution_not_active`.
+    pub fn send(&self, id: ExecutionId, topic: impl Into<String>, value: &(impl Serialize + ?Sized)) -> Message {
+        let json = crate::json::to_vec(value).map_err(|error| EngineError::invalid_input(format!("value: {error}")));
+        Message { target: self.target.clone(), args: json.map(|json| SendMessage::new(id, topic).with_value(json)) }
+    }
 
-        /// Returns an execution's whole journal, without the entries that a restart has deleted. `list_steps` of the
-        /// engine returns one page.
-        ///
-        /// The markers that workers store before a fallback are left out, so `seq` can have gaps.
-        pub async fn steps(&self, id: ExecutionId) -> EngineResult<Vec<StepEntry>> {
-            let mut args = ListSteps::new(id);
-            let mut entries = Vec::new();
-            loop {
-                let page = self.engine().list_steps(args).await?;
-                let is_marker = |entry: &StepEntry| entry.name.as_deref().is_some_and(is_fallback_marker);
-                entries.extend(page.items.into_iter().filter(|entry| !is_marker(entry)));
-                args.after = page.next;
-                if page.next.is_none() {
-                    self.target.codec().open_entries(&mut entries).await?;
-                    self.target.codec().open_undos(&mut entries).await?;
-                    return Ok(entries);
-                }
+    /// Returns an execution's whole journal, without the entries that a restart has deleted. `list_steps` of the
+    /// engine returns one page.
+    ///
+    /// The markers that workers store before a fallback are left out, so `seq` can have gaps.
+    pub async fn steps(&self, id: ExecutionId) -> EngineResult<Vec<StepEntry>> {
+        let mut args = ListSteps::new(id);
+        let mut entries = Vec::new();
+        loop {
+            let page = self.engine().list_steps(args).await?;
+            let is_marker = |entry: &StepEntry| entry.name.as_deref().is_some_and(is_fallback_marker);
+            entries.extend(page.items.into_iter().filter(|entry| !is_marker(entry)));
+            args.after = page.next;
+            if page.next.is_none() {
+                self.target.codec().open_entries(&mut entries).await?;
+                self.target.codec().open_undos(&mut entries).await?;
+                return Ok(entries);
             }
         }
     }
-);
+}
 
 impl Message {
     /// Makes a repeat a duplicate. The key counts once in the execution's life.

@@ -10,6 +10,7 @@ use leasehold_contract::{
     ActorMessage, CreateExecution, DeliverSignal, Engine, EngineError, EngineResult, SentMessage, SignalOutcome,
 };
 use leasehold_core::ids::ExecutionId;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The shortest pause before a wait for a result is repeated after a retryable error.
@@ -39,6 +40,9 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
 
     fn codec(&self) -> &Codec;
 
+    /// Returns a target for the same engine with another codec.
+    fn with_codec(&self, codec: Codec) -> Arc<dyn Target>;
+
     fn clock(&self) -> &dyn Clock;
 
     fn entropy(&self) -> &dyn Entropy;
@@ -48,6 +52,12 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
     /// Returns the engine if it is in this process.
     #[cfg(feature = "engine")]
     fn local(&self) -> Option<&leasehold_actors::EngineHandle> {
+        None
+    }
+
+    /// Returns this target if it is a server.
+    #[cfg(feature = "remote")]
+    fn remote(&self) -> Option<&super::remote::Remote> {
         None
     }
 

@@ -1,5 +1,6 @@
 //! Submits typed tasks, and waits for their output.
 
+use super::Client;
 use super::asked::{decode, describe_failure, explain_delay, read_failure};
 use super::target::{self, Target};
 use super::{Submission, Submitted};
@@ -16,21 +17,19 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-both_clients!(
-    impl Clients {
-        /// Begins a submission with the task's default options. Set further options, and then await it.
-        ///
-        /// You get a [`TaskHandle`] as soon as the task is stored. [`TaskDef`] has an example.
-        pub fn submit_task<I: Serialize, O>(&self, task: TaskDef<I, O>, input: &I) -> Submission<TaskHandle<O>> {
-            self.submit_json(task.kind(), input).with_defaults(&task.definition).returning(TaskHandle::new)
-        }
-
-        /// Returns the handle of a task that was submitted earlier. It sends no request, so the id is not checked.
-        pub fn task_handle<I, O>(&self, _task: TaskDef<I, O>, id: ExecutionId) -> TaskHandle<O> {
-            TaskHandle::new(self.target.clone(), Submitted { execution_id: id, duplicate: false })
-        }
+impl Client {
+    /// Begins a submission with the task's default options. Set further options, and then await it.
+    ///
+    /// You get a [`TaskHandle`] as soon as the task is stored. [`TaskDef`] has an example.
+    pub fn submit_task<I: Serialize, O>(&self, task: TaskDef<I, O>, input: &I) -> Submission<TaskHandle<O>> {
+        self.submit_json(task.kind(), input).with_defaults(&task.definition).returning(TaskHandle::new)
     }
-);
+
+    /// Returns the handle of a task that was submitted earlier. It sends no request, so the id is not checked.
+    pub fn task_handle<I, O>(&self, _task: TaskDef<I, O>, id: ExecutionId) -> TaskHandle<O> {
+        TaskHandle::new(self.target.clone(), Submitted { execution_id: id, duplicate: false })
+    }
+}
 
 /// A submitted task whose output is `O`. Dropping the handle does not cancel the task.
 ///

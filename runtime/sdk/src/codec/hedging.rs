@@ -54,7 +54,7 @@ impl Codec {
     /// If one request contains several large values, such as the results of parallel steps, the SDK transfers up to 16
     /// at once. To limit memory use, it uploads fewer at once if they would exceed about 32 MiB together.
     ///
-    /// Payloads that you build with `into_create` and `into_spec` are never moved to object storage.
+    /// Payloads that you build with `into_spec` are never moved to object storage.
     #[must_use]
     pub fn store(mut self, store: impl Store) -> Self {
         Arc::make_mut(&mut self.0).store = Some((Arc::new(Hedged(Arc::new(store))), hex_digest));

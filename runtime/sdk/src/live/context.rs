@@ -78,7 +78,7 @@ macro_rules! context_methods {
             /// The client has no codec. To use one, share your own client with `.data(client)`.
             pub fn client(&self) -> &Client {
                 let context = &self$(.$context)?;
-                context.client.get_or_init(|| Client::new(context.inputs.engine().clone()))
+                context.client.get_or_init(|| Client::embedded(context.inputs.engine().clone()))
             }
 
             /// Calls a method once, after `delay`. It replaces the timer with the same name, if there is one.

@@ -7,7 +7,6 @@ use leasehold_actors::live::{Message, Route, check_encoding, unpack};
 use leasehold_contract::EngineError;
 use leasehold_core::wire;
 use std::fmt::{self, Debug, Formatter};
-use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -18,8 +17,13 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Client {
     /// Returns the handle of a [`LiveActor`], without sending anything.
+    ///
+    /// Live actors need an embedded node. With a client of a server, each call fails with `invalid_input`.
     pub fn live<A: LiveActor>(&self, address: Address<A>) -> LiveHandle<A> {
-        LiveHandle { route: Arc::new(Route::new(self.engine(), address.name(), address.key())), actor: PhantomData }
+        LiveHandle(match self.local() {
+            Some(engine) => Reach::Node(Arc::new(Route::new(engine, address.name(), address.key()))),
+            None => Reach::NoNode(Arc::new(address)),
+        })
     }
 }
 
@@ -57,15 +61,19 @@ impl Client {
 /// account.ask(withdraw, 30).await;
 /// # }
 /// ```
-pub struct LiveHandle<A> {
-    route: Arc<Route>,
-    actor: PhantomData<fn() -> A>,
+pub struct LiveHandle<A>(Reach<A>);
+
+/// The way to an actor.
+enum Reach<A> {
+    Node(Arc<Route>),
+    /// The handle comes from a client of a server, so it knows only the address.
+    NoNode(Arc<Address<A>>),
 }
 
 impl<A: LiveActor> LiveHandle<A> {
     /// Calls a method and waits for its result, by default for 30 seconds. See [`LiveAsk::timeout`].
     pub fn ask<I: LiveValue, O: LiveValue>(&self, method: Method<A, I, O>, argument: I) -> LiveAsk<O> {
-        let unsent = self.message(method, argument).map(|message| (self.route.clone(), message));
+        let unsent = self.route().map(|route| (route.clone(), Self::message(route, method, argument)));
         LiveAsk { unsent: Some(unsent), timeout: ASK_TIMEOUT, running: None }
     }
 
@@ -73,50 +81,60 @@ impl<A: LiveActor> LiveHandle<A> {
     ///
     /// The actor's node logs the method's error.
     pub async fn tell<I: LiveValue, O>(&self, method: Method<A, I, O>, argument: I) -> Result<(), LiveError> {
-        self.route.tell(self.message(method, argument)?).await.map_err(LiveError::of)
+        let route = self.route()?;
+        route.tell(Self::message(route, method, argument)).await.map_err(LiveError::of)
     }
 
     /// Starts the actor if necessary, and returns the items that it publishes from now on.
     ///
     /// The actor does not become idle while it has a subscriber. A subscriber that reads slowly delays nobody.
     pub async fn subscribe<T: LiveValue + Clone>(&self, topic: Topic<A, T>) -> Result<Subscriber<T>, LiveError> {
-        self.check_name()?;
-        self.route.subscribe(topic.name().into()).await.map(Subscriber::new).map_err(LiveError::of)
+        self.route()?.subscribe(topic.name().into()).await.map(Subscriber::new).map_err(LiveError::of)
     }
 
     /// Returns the actor's address, which you can put into a message or a task.
     pub fn address(&self) -> Address<A> {
-        Address::named(self.route.kind(), self.route.key())
+        match &self.0 {
+            Reach::Node(route) => Address::named(route.kind(), route.key()),
+            Reach::NoNode(address) => Address::clone(address),
+        }
     }
 
     #[inline]
-    fn message<I: LiveValue, O>(&self, method: Method<A, I, O>, argument: I) -> Result<Message, LiveError> {
-        self.check_name()?;
+    fn message<I: LiveValue, O>(route: &Route, method: Method<A, I, O>, argument: I) -> Message {
         // On a `TestNode`, this warns about an argument that could not be sent to another node.
-        check_encoding(self.route.engine(), A::NAME, &argument, wire::decode_message);
-        Ok(Message::call(method.into_name(), Box::new(argument)))
+        check_encoding(route.engine(), A::NAME, &argument, wire::decode_message);
+        Message::call(method.into_name(), Box::new(argument))
     }
 
-    /// Rejects the address of another kind of actor. One that was deserialised or built with `Address::named` can have
-    /// any name.
-    fn check_name(&self) -> Result<(), LiveError> {
-        if self.route.kind() == A::NAME {
-            return Ok(());
-        }
-        let detail = format!("the address {} does not belong to the live actor {:?}", self.address(), A::NAME);
+    /// Returns the route, unless the address is that of another kind of actor. One that was deserialised or built with
+    /// `Address::named` can have any name.
+    #[inline]
+    fn route(&self) -> Result<&Arc<Route>, LiveError> {
+        let detail = match &self.0 {
+            Reach::Node(route) if route.kind() == A::NAME => return Ok(route),
+            Reach::Node(_) => format!("the address {} does not belong to the live actor {:?}", self.address(), A::NAME),
+            Reach::NoNode(address) => format!("the live actor {address} needs an embedded node; use `node.client()`"),
+        };
         Err(LiveError::NotRun(EngineError::invalid_input(detail)))
     }
 }
 
 impl<A> Clone for LiveHandle<A> {
     fn clone(&self) -> Self {
-        Self { route: self.route.clone(), actor: PhantomData }
+        Self(match &self.0 {
+            Reach::Node(route) => Reach::Node(route.clone()),
+            Reach::NoNode(address) => Reach::NoNode(address.clone()),
+        })
     }
 }
 
 impl<A> Debug for LiveHandle<A> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("LiveHandle").field(&self.route).finish()
+        match &self.0 {
+            Reach::Node(route) => f.debug_tuple("LiveHandle").field(route).finish(),
+            Reach::NoNode(address) => f.debug_tuple("LiveHandle").field(address).finish(),
+        }
     }
 }
 

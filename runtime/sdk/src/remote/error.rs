@@ -31,6 +31,10 @@ pub enum RemoteError {
 }
 
 impl RemoteError {
+    /// The error for an address or a certificate authority that is given to an embedded client or worker.
+    pub(crate) const EMBEDDED: Self =
+        Self::Address("a client or worker of an embedded node has no server address; create one with `new(url, token)`");
+
     /// Returns true if the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -89,6 +93,7 @@ impl RemoteError {
     /// refuse it.
     pub(crate) fn of_start(error: EngineError) -> Self {
         match error.code() {
+            "transport" => Self::Unreachable(error.to_string()),
             SERVER_TOO_OLD => Self::ServerTooOld(error.to_string()),
             code => Self::Refused { status: 400, code: code.to_owned(), message: error.to_string() },
         }

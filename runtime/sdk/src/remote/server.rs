@@ -80,7 +80,7 @@ pub(super) struct Shared {
     outage: OutageLog,
     /// Set when polls are refused for good.
     pub refused: SetOnce<RemoteError>,
-    /// Cancelled when the worker's future is dropped.
+    /// Cancelled when the worker has ended, or the future that runs it is dropped.
     pub dropped: CancellationToken,
 }
 

@@ -7,7 +7,7 @@ use super::handler::Handlers;
 use crate::client::{Schedule, log_warnings};
 use crate::codec::Codec;
 use leasehold_contract::{DeclareSchedules, EngineError, EngineResult, ScheduleOutcome, SchedulesDeclared};
-use leasehold_fleet::{FleetOptions, Host};
+use leasehold_fleet::Host;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -27,9 +27,8 @@ impl Declarations {
         self.0.entry(owner).or_default().extend(schedules);
     }
 
-    /// Declares each set once, unless the worker's options are wrong. An outage is no error, since a repeat follows.
-    pub async fn begin(self, host: &dyn Host, options: &FleetOptions, handlers: &Handlers) -> EngineResult<Declaring> {
-        options.validate()?;
+    /// Declares each set once. An outage is no error, since a repeat follows.
+    pub async fn begin(self, host: &dyn Host, handlers: &Handlers) -> EngineResult<Declaring> {
         let has_no_handler = handlers.is_empty() && !self.0.is_empty();
 
         let sets = self.0.into_iter().map(|(owner, schedules)| Schedule::set(owner, schedules).map(|set| (set, None)));

@@ -1,18 +1,19 @@
 //! Workers and their handlers: extractors, middleware, tracing and the control of running fleets.
 //!
-//! Both builders (`runtime` for an embedded node, and `crate::remote` for a server) collect their handlers in
-//! `handler::Handlers`. At the start, `fleets` plans one or two fleets from them. A fleet claims tasks and renews their
-//! leases, and calls `Handlers::run` for each task. That builds the handler's arguments (`extract`), runs it inside the
-//! `middleware`, and converts its return value (`outcome`).
+//! A [`WorkerBuilder`] collects its handlers in `handler::Handlers`. At the start, `fleets` plans one or two fleets from
+//! them. A fleet claims tasks and renews their leases, and calls `Handlers::run` for each task. That builds the
+//! handler's arguments (`extract`), runs it inside the `middleware`, and converts its return value (`outcome`).
 
 #![cfg_attr(not(any(feature = "engine", feature = "remote")), allow(dead_code, reason = "no worker calls handlers"))]
 
 #[cfg(feature = "engine")]
 mod actor_handler;
 #[cfg(any(feature = "engine", feature = "remote"))]
-mod builder_methods;
+mod builder;
 pub mod category;
 mod coded;
+#[cfg(feature = "engine")]
+mod context;
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub(crate) mod declarations;
 mod defaults;
@@ -24,8 +25,9 @@ mod handler;
 mod middleware;
 mod options;
 mod outcome;
-#[cfg(feature = "engine")]
-mod runtime;
+#[cfg(any(feature = "engine", feature = "remote"))]
+mod plan;
+mod running;
 mod spend;
 mod task_handler;
 mod trace;
@@ -34,7 +36,7 @@ mod upstreams;
 #[cfg(feature = "engine")]
 pub use actor_handler::{ActorHandler, ActorTask};
 #[cfg(any(feature = "engine", feature = "remote"))]
-pub(crate) use builder_methods::builder_methods;
+pub use builder::WorkerBuilder;
 pub(crate) use coded::Coded;
 #[cfg(feature = "codecs")]
 pub(crate) use coded::TRANSFERRING;
@@ -46,7 +48,7 @@ pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, 
 pub use frames::Frames;
 pub use handler::{IntoHandler, KindHandler};
 #[cfg(feature = "engine")]
-pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
+pub use leasehold_actors::fleet_control::{FleetReport, FleetState, FleetView, SilentNode};
 pub use leasehold_core::{backoff::FailureClass, trace::TraceContext};
 pub use leasehold_fleet::{DrainReport, FleetHealth, FleetOptions, FleetStatus, HandlerOutcome, SLOTS_MAX};
 pub use leasehold_fleet::{TraceBridge, set_trace_bridge};
@@ -56,10 +58,11 @@ pub use options::TaskOptions;
 pub(crate) use outcome::with_raised;
 pub use outcome::{HandlerError, IntoOutcome, Json};
 #[cfg(feature = "engine")]
-pub use runtime::{Context, Worker, WorkerBuilder, WorkerRuntime};
+pub use context::Context;
+pub use running::Worker;
 pub use spend::{Reserved, Spend, SpendError};
 pub use task_handler::TaskHandler;
 pub use trace::Trace;
 pub use upstreams::Upstreams;
 #[cfg(feature = "remote")]
-pub(crate) use {extract::Origin, handler::Handlers};
+pub(crate) use {builder::Source, extract::Origin, handler::Handlers, plan::Plan};

@@ -3,7 +3,8 @@
 use crate::steps::{OnBug, StepDefaults};
 use crate::task_defaults::Definition;
 
-/// The options of one handler, for `on_with`. They override those of its worker.
+/// The options of one handler, for [`TaskDef::task_options`](crate::TaskDef::task_options).
+/// They override those of its worker.
 #[derive(Clone, Debug, Default)]
 #[must_use = "options do nothing until they are given to a worker"]
 pub struct TaskOptions {
