@@ -3,6 +3,9 @@
 #[cfg(feature = "dashboard")]
 pub mod dashboard;
 
+#[cfg(feature = "http")]
+pub use crate::http_api::http_defaults;
+pub use crate::runtime::runtime;
 pub use leasehold_actors::{EngineHandle, EngineOptions, ShutdownReport, WaitpointKey};
 #[cfg(feature = "memory")]
 pub use leasehold_memory::MemoryStore;

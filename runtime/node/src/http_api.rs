@@ -1,6 +1,8 @@
 //! Serves an embedded node from the application's own axum router.
 
-use crate::{Node, health_check, http_extras, http_metrics, readiness_check};
+use crate::Node;
+use crate::health::{health_check, http_extras, readiness_check};
+use crate::metrics::http_metrics;
 use axum::Router;
 use futures::future::BoxFuture;
 use leasehold_backend::SystemEntropy;
@@ -119,10 +121,10 @@ impl HttpApi {
         extras.hosts = self.hosts;
         #[cfg(feature = "dashboard")]
         {
-            let mut dashboard = crate::dashboard::Options::default();
+            let mut dashboard = crate::embed::dashboard::Options::default();
             dashboard.hosts = extras.hosts.names().to_vec();
             dashboard.is_mounted_with_api = true;
-            extras.pages = Some(crate::dashboard::pages(dashboard));
+            extras.pages = Some(crate::embed::dashboard::pages(dashboard));
         }
 
         let node_stopped = self.node.engine().ended();

@@ -114,6 +114,7 @@
 //! | Give handlers a database pool or other shared state | [`Data`] |
 //! | Choose which errors are retried | [`HandlerError`] |
 //! | Delay, deduplicate or order tasks | [`Submission`] |
+//! | Limit rates, concurrency or spending | [`Quota`], [`Budget`] |
 //! | Run a task on a cron schedule | [`Schedule`] |
 //! | Run child tasks, undo steps, or wait for an approval | [`steps`], [`Wait`] |
 //! | Commit a step in your own sqlx transaction | [`Steps::transact`] |
@@ -149,7 +150,7 @@
 //! logs through `tracing`. It installs no subscriber, panic hook or signal handler, and registers no global name, so
 //! you can run several nodes in one process.
 
-#![doc(test(attr(allow(unused), deny(deprecated))))]
+#![doc(test(attr(allow(unused))))]
 
 pub mod cluster;
 pub mod embed;
@@ -186,16 +187,10 @@ pub use leasehold_sdk::live::{Later, Live, LiveActor, LiveContext, LiveError, Li
 pub use leasehold_sdk::{ActorHandle, Address, AskError, DurableActor, HookError, Me, Method, Remind};
 pub use leasehold_sdk::{Cancel, Data, Frames, HandlerError, Spend, TaskInfo, Worker, WorkerBuilder};
 pub use leasehold_sdk::{Child, Issued, OnBug, Step, StepDefaults, StepFailed, Steps, TimeoutBehavior, Wait};
+pub use leasehold_sdk::{Budget, Quota, StopWork};
 pub use leasehold_sdk::{Client, EngineError, Failure, Flow, Schedule, Submission, TaskDef, TaskError, TaskHandle};
 #[cfg(feature = "remote")]
 pub use leasehold_sdk::{RemoteClient, RemoteError, RemoteWorker};
 pub use leasehold_sdk::{client, codec, durable, ids, steps, worker};
 #[cfg(feature = "sqlite")]
 pub use leasehold_sqlite::SqliteOptions;
-
-// Released programs import these from the root.
-#[doc(hidden)]
-pub use {embed::*, leasehold_sdk::*, runtime::runtime};
-#[cfg(feature = "http")]
-#[doc(hidden)]
-pub use {health::health_check, health::http_extras, health::readiness_check, http_api::http_defaults, metrics::*};

@@ -79,7 +79,7 @@ pub use worker::{
 };
 
 #[cfg(any(feature = "engine", feature = "remote"))]
-pub use client::{ActorHandle, AskError, Asked, CancelAll, TaskError, TaskHandle};
+pub use client::{ActorHandle, AskError, Asked, Budget, CancelAll, Quota, TaskError, TaskHandle};
 pub use durable::{Address, DurableActor, Me, Method, Remind};
 pub use hook::Hook;
 pub use leasehold_contract::FindExecution;
@@ -103,7 +103,7 @@ pub use leasehold_contract::{CatchUp, Overlap, ScheduleOutcome, ScheduledExecuti
 pub use leasehold_contract::{
     CursorRolledBack, CursorTooOld, EventCursor, EventFamily, EventStream, EventView, Notice, Subscribe,
 };
-pub use leasehold_contract::{EngineError, Task};
+pub use leasehold_contract::{EngineError, StopWork, Task};
 pub use leasehold_contract::{FollowItem, Frame, Transcript};
 pub use leasehold_core::backoff::FailureClass;
 pub use leasehold_core::flow::OnSatisfied;

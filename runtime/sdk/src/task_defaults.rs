@@ -16,7 +16,7 @@ pub(crate) struct Definition {
     pub kind: &'static str,
     pub lane: Option<&'static str>,
     pub priority: Option<i32>,
-    pub quota: Option<Quota>,
+    pub quota: Option<QuotaRef>,
     pub retries: Option<u32>,
     pub timeout: Option<Duration>,
     pub policy: Option<fn() -> ExecutionPolicy>,
@@ -25,7 +25,7 @@ pub(crate) struct Definition {
 
 /// The quota of a task. A name is hashed into an id, which a `const fn` cannot do, so that happens at each use.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Quota {
+pub(crate) enum QuotaRef {
     Id(QuotaPolicyId),
     Named(&'static str),
 }
@@ -33,8 +33,8 @@ pub(crate) enum Quota {
 impl Definition {
     pub fn quota_id(&self) -> Option<QuotaPolicyId> {
         self.quota.map(|quota| match quota {
-            Quota::Id(id) => id,
-            Quota::Named(name) => QuotaPolicyId::named(name),
+            QuotaRef::Id(id) => id,
+            QuotaRef::Named(name) => QuotaPolicyId::named(name),
         })
     }
 

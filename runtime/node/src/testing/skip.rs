@@ -15,7 +15,7 @@ use super::clock::SkippingClock;
 use super::ending::{Declines, Ending, Endings, store_failed};
 use super::snapshot::NodeSnapshot;
 pub use super::snapshot::{Held, held_leases};
-use crate::EngineHandle;
+use crate::embed::EngineHandle;
 use leasehold_backend::Clock;
 use leasehold_contract::{EngineError, EngineResult, Leases, Work};
 use leasehold_core::command::RenewLease;

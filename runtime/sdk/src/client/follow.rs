@@ -1,8 +1,7 @@
 //! Follows the output of an execution, and the log of events.
 
 use super::Client;
-use super::target::Target;
-use leasehold_contract::{EngineResult, EventStream, Events, Feed, FollowExecution, FollowItem, Streams, Subscribe};
+use leasehold_contract::{EngineResult, EventStream, Feed, FollowExecution, FollowItem, Subscribe};
 use leasehold_core::ids::ExecutionId;
 
 impl Client {

@@ -1,7 +1,7 @@
 //! Lets a client pause, drain, disable or resume a lane.
 
 use super::Client;
-use leasehold_contract::{Controls, EngineResult, LaneChange, SetLaneState};
+use leasehold_contract::{EngineResult, LaneChange, SetLaneState};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 

@@ -7,6 +7,7 @@
 //! `outbox` (for a mailbox) or `key_order` (for a key that only one execution can hold).
 
 mod asked;
+mod budgets;
 mod by_key;
 mod codec;
 mod draft;
@@ -45,6 +46,7 @@ mod warnings;
 
 pub use crate::{DEFAULT_LANE, Hook};
 pub use asked::{AskError, Asked};
+pub use budgets::Budget;
 pub use durable::{ActorHandle, Snapshot};
 #[cfg(feature = "engine")]
 pub use fleets::Fleets;
@@ -56,6 +58,7 @@ pub use leasehold_core::{flow::OnSatisfied, policy, state};
 pub use outcome::{Outcome, Submitted, SubmittedFlow};
 #[cfg(feature = "remote")]
 pub use remote::RemoteClient;
+pub use quotas::Quota;
 pub use replay::Replay;
 pub use schedule::Schedule;
 pub use schedules::ScheduleHandle;

@@ -2,9 +2,8 @@
 
 use super::Client;
 use super::overload::retrying;
-use super::target::Target;
 use leasehold_contract::{
-    EngineResult, ExecutionStatus, Operator, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled,
+    EngineResult, ExecutionStatus, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled,
 };
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::time::TimestampMs;

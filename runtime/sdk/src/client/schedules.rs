@@ -8,7 +8,7 @@ use super::schedule::Schedule;
 use super::target::Target;
 use super::warnings::log_warnings;
 use leasehold_contract::{
-    BackfillSchedule, Controls, DeleteSchedule, EngineResult, GetSchedule, ListSchedules, PauseSchedule,
+    BackfillSchedule, DeleteSchedule, EngineResult, GetSchedule, ListSchedules, PauseSchedule,
     ResumeSchedule, ScheduleAnswer, ScheduleBackfilled, SchedulePage, ScheduleTriggered, SchedulesDeclared,
     TriggerSchedule,
 };

@@ -6,7 +6,7 @@ use super::target::Target;
 use crate::codec::Role;
 use crate::steps::is_fallback_marker;
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{EngineError, EngineResult, Streams};
+use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::steps::{ListSteps, MessageSent, SendMessage, StepEntry};
 use serde::Serialize;

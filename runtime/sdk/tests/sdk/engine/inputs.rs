@@ -1,6 +1,6 @@
 //! Arguments that would silently mean something else.
 
-use crate::engine::rig::Rig;
+use crate::engine::rig::{Rig, request};
 use crate::engine::steps::{begin, misuse};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
@@ -23,14 +23,14 @@ async fn a_mistaken_argument_is_refused_alone_in_a_flow_and_for_the_inbox() {
     ] {
         let error = submission.clone().await.unwrap_err();
         assert!(error.to_string().contains(cause), "{error}");
-        assert_eq!(submission.clone().into_create().unwrap_err().to_string(), error.to_string());
+        assert_eq!(submission.clone().into_insert().await.unwrap_err().to_string(), error.to_string());
         assert_eq!(rig.client.flow("f").node("a", submission).await.unwrap_err().to_string(), error.to_string());
     }
-    let kept = new().keep_for(std::time::Duration::from_secs(2)).policy_json("{}").into_create().unwrap();
+    let kept = request(new().keep_for(std::time::Duration::from_secs(2)).policy_json("{}")).await;
     assert_eq!(kept.policy_json.unwrap(), r#"{"retention_ms":2000}"#);
-    let stored = |json| new().policy_json(json).into_create().unwrap().policy_json.unwrap();
-    assert_eq!(stored(r#"{"max_retries": 2}"#), r#"{"retry_policy":{"max_retries":2}}"#);
-    assert_eq!(stored(r#"{ "retry_policy": {} }"#), r#"{ "retry_policy": {} }"#);
+    let stored = async |json| request(new().policy_json(json)).await.policy_json.unwrap();
+    assert_eq!(stored(r#"{"max_retries": 2}"#).await, r#"{"retry_policy":{"max_retries":2}}"#);
+    assert_eq!(stored(r#"{ "retry_policy": {} }"#).await, r#"{ "retry_policy": {} }"#);
 }
 
 #[tokio::test]

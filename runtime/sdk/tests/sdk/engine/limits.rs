@@ -1,15 +1,16 @@
 //! Handlers under budgets and quota policies.
 
-use crate::engine::rig::{Rig, retries};
+use crate::engine::rig::{Rig, request, retries};
 use leasehold_contract::{
     Budgets, CreateBudget, CreateQuotaPolicy, GetBudgetStatus, Quotas, ReserveBudget, ResetBudget, StopWork,
 };
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
 use leasehold_core::state::PublicState;
-use leasehold_sdk::{Spend, SpendError};
+use leasehold_sdk::{Budget, Quota, Spend, SpendError};
 use std::time::Duration;
 
 const BUDGET: BudgetId = BudgetId::from_uuid(uuid::Uuid::nil());
+const MINUTE: Duration = Duration::from_mins(1);
 const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::nil());
 
 async fn prompt(spend: Spend) -> Result<(), SpendError> {
@@ -42,7 +43,7 @@ async fn a_breach_fails_a_handler_for_good_or_suspends_it_until_the_reset() {
             assert_eq!(rig.outcome(second).await.public_state, PublicState::Completed);
             assert_eq!(rig.failures(second).await, [None]);
         }
-        let policy = submit().into_create().unwrap().policy_json.unwrap();
+        let policy = request(submit()).await.policy_json.unwrap();
         let policy: serde_json::Value = serde_json::from_slice(&policy).unwrap();
         assert_eq!([&policy["budget_ids"][0], &policy["quota_policy_id"]], [&serde_json::json!(BUDGET); 2]);
     }
@@ -65,11 +66,10 @@ async fn a_handler_that_lacks_only_reserved_room_runs_again_without_a_failure() 
 #[tokio::test]
 async fn a_put_lifts_the_limits_of_a_total_that_it_leaves_out() {
     let rig = Rig::start().await;
-    for (cap, rate, stored) in [(Some(20), None, Some((20, 0))), (None, Some(9), Some((0, 9))), (None, None, None)] {
-        let mut quota = leasehold_contract::CreateQuotaPolicyWithWarnings::named("api");
-        quota.max_concurrent = 2;
-        quota.total_max_concurrent = cap;
-        quota.total_max_requests_per_window = rate;
+    let api = || Quota::named("api").max_concurrent(2);
+    for (quota, stored) in
+        [(api().total_max_concurrent(20), Some((20, 0))), (api().total_rate(9, MINUTE), Some((0, 9))), (api(), None)]
+    {
         let total = rig.client.put_quota(quota).await.unwrap().total;
         assert_eq!(total.map(|total| (total.max_concurrent, total.max_requests_per_window)), stored);
     }
@@ -78,19 +78,63 @@ async fn a_put_lifts_the_limits_of_a_total_that_it_leaves_out() {
 #[tokio::test]
 async fn a_second_put_replaces_all_limits_of_a_quota() {
     let rig = Rig::start().await;
-    let first = CreateQuotaPolicy { window_seconds: Some(9), max_concurrent: 6, ..CreateQuotaPolicy::new(QUOTA) };
-    let second = CreateQuotaPolicy { max_requests_per_window: 2, ..CreateQuotaPolicy::new(QUOTA) };
-    for (quota, limits) in [(first, [9, 0, 6]), (second, [60, 2, 0])] {
+    let first = Quota::new(QUOTA).rate(2, Duration::from_secs(9));
+    let second = Quota::new(QUOTA).max_concurrent(6);
+    for (quota, limits) in [(first.clone(), [9, 2, 0]), (second, [60, 0, 6]), (first, [9, 2, 0])] {
         let status = rig.client.put_quota(quota).await.unwrap();
         assert_eq!([status.window_seconds, status.max_requests_per_window, status.max_concurrent], limits);
     }
 }
 
 #[tokio::test]
-async fn a_quota_of_zero_is_refused() {
+async fn a_quota_with_a_zero_or_without_a_limit_is_refused() {
     let rig = Rig::start().await;
-    let refusal = rig.client.put_quota(CreateQuotaPolicy::new(QUOTA)).await.unwrap_err();
-    assert!(refusal.to_string().contains("must be at least 1"), "{refusal}");
+    let quota = || Quota::new(QUOTA);
+    for (quota, cause) in [
+        (quota().rate(5, MINUTE).max_concurrent(0), "must be at least 1"),
+        (quota().rate(0, MINUTE).max_concurrent(5), "must be at least 1"),
+        (quota().max_concurrent(5).total_rate(0, MINUTE), "must be at least 1"),
+        (quota().max_concurrent(5).total_max_concurrent(0), "must be at least 1"),
+        (quota().rate(5, Duration::from_millis(1500)), "whole number of seconds"),
+        (quota(), "needs a limit"),
+    ] {
+        let refusal = rig.client.put_quota(quota).await.unwrap_err();
+        assert!(refusal.to_string().contains(cause), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn a_second_put_replaces_the_terms_of_a_budget() {
+    let rig = Rig::start().await;
+    let put = async |budget| rig.client.put_budget(budget).await.unwrap();
+    let monthly = || Budget::named("models").limit("tokens", 100).reset_cron("@monthly");
+
+    let full = monthly().limit("cents", 7).soft_limit("tokens", 50).reset_time_zone("Europe/Berlin");
+    let first = put(full.stop_work(StopWork::Suspend).finish_started()).await;
+    assert_eq!((first.name.as_deref(), first.hard_limits.len(), first.soft_limits.len()), (Some("models"), 2, 1));
+    assert_eq!((first.stop_work, first.finish_started), (StopWork::Suspend, true));
+
+    let second = put(monthly().limit("tokens", 200)).await;
+    assert_eq!((second.hard_limits, second.soft_limits.len()), ([("tokens".to_owned(), 200)].into(), 0));
+    assert_eq!((second.stop_work, second.finish_started), (StopWork::None, false));
+    assert_eq!(second.reset_time_zone.as_deref(), Some("UTC"));
+
+    let third = put(Budget::named("models").limit("tokens", 200)).await;
+    assert_eq!((third.reset_cron, third.next_reset_at), (None, None));
+}
+
+#[tokio::test]
+async fn a_repeated_put_keeps_the_usage_and_the_next_reset_of_a_budget() {
+    let rig = Rig::start().await;
+    let budget = Budget::new(BUDGET).limit("tokens", 100).reset_every(Duration::from_hours(1));
+    let first = rig.client.put_budget(budget.clone()).await.unwrap();
+    let spend = |spend: Spend| async move { spend.record(BUDGET, &[("tokens", 30)]).await.map(drop) };
+    rig.worker().on("spend", spend).start().await.unwrap();
+    assert!(rig.outcome(rig.submit("spend", &retries(0)).await).await.is_success());
+
+    rig.pass(Duration::from_secs(2)).await;
+    let second = rig.client.put_budget(budget).await.unwrap();
+    assert_eq!((second.usage["tokens"], second.next_reset_at), (30, first.next_reset_at));
 }
 
 #[tokio::test]

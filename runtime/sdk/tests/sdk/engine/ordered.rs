@@ -1,7 +1,7 @@
 //! Tasks that are ordered by a key, take fair turns, or spread over partitions.
 
 use crate::engine::log::Log;
-use crate::engine::rig::Rig;
+use crate::engine::rig::{Rig, request};
 use crate::engine::stage::{held, stage};
 use futures::FutureExt;
 use futures::future::try_join_all;
@@ -74,8 +74,11 @@ async fn children_spread_and_they_and_schedules_take_a_fair_key() {
     rig.client.put_schedule(Schedule::every("s", second).submit("child", &()).lane("b").fair_key("k")).await.unwrap();
     rig.pass(second * 3).await;
     for (lane, is_fair) in [("a", true), ("b", true), ("default", false)] {
-        let described =
-            rig.engine.describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit: None }).await.unwrap();
+        let described = rig
+            .engine
+            .describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit: None, wait_ms: None })
+            .await
+            .unwrap();
         assert_eq!(described.fair, is_fair, "{lane}");
     }
 }
@@ -130,7 +133,7 @@ async fn retries_and_a_timeout_override_only_their_members_of_a_policy() {
     let given = r#"{"max_retries": 1, "retryable_categories": ["a"], "timeout_policy": {"attempt_timeout_ms": 9}}"#;
     for (given, categories) in [(given, 1), ("", 0)] {
         let submission = rig.client.submit("kind", "").retries(7).timeout(Duration::from_micros(1)).policy_json(given);
-        let json = submission.into_create().unwrap().policy_json.unwrap();
+        let json = request(submission).await.policy_json.unwrap();
         let policy: ExecutionPolicy = serde_json::from_slice(&json).unwrap();
         let retry = policy.retry_policy.unwrap();
         assert_eq!((retry.max_retries, retry.retryable_categories.len()), (7, categories));

@@ -1,7 +1,7 @@
 //! Work that runs one at a time does so also around a timeout, for as long as its worker's grace.
 
 use crate::engine::races::World;
-use leasehold_contract::CreateQuotaPolicyWithWarnings;
+use leasehold_sdk::Quota;
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_sdk::{Cancel, Data, HandlerError, Payload, Steps, Submission, TaskInfo, WorkerBuilder};
 use std::time::Duration;
@@ -22,9 +22,7 @@ async fn run(
     one_at_a_time: fn(Submission) -> Submission,
 ) -> (String, u64) {
     let (rig, world, worker) = World::start().await;
-    let mut quota = CreateQuotaPolicyWithWarnings::named("one");
-    quota.max_concurrent = 1;
-    rig.client.put_quota(quota).await.unwrap();
+    rig.client.put_quota(Quota::named("one").max_concurrent(1)).await.unwrap();
     prepare(worker).start().await.unwrap();
     let submit = |job: u8| one_at_a_time(rig.client.submit_json("job", &job));
     let first = submit(1).timeout(SECOND).retries(1).await.unwrap().execution_id;
