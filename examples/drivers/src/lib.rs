@@ -1,6 +1,6 @@
 //! Saves a user and submits the welcome mail in one transaction, with four database drivers.
 //!
-//! Each function also works with a `RemoteClient` in place of the `Client`.
+//! Each function works with the `Client` of an embedded node or of a server.
 
 use leasehold::{Client, TaskDef};
 

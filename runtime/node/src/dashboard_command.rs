@@ -26,7 +26,7 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     use leasehold_access::{Access, Caller};
     use std::sync::Arc;
 
-    let mut options = leasehold::dashboard::Options::default();
+    let mut options = leasehold::embed::dashboard::Options::default();
     let words = args.prefix.split('/').filter(|word| !word.is_empty());
     options.prefix = words.flat_map(|word| ["/", word]).collect();
     options.check().map_err(|error| detail(&error))?;

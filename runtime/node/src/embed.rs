@@ -11,8 +11,8 @@ pub use leasehold_actors::{EngineHandle, EngineOptions, ShutdownReport, Waitpoin
 pub use leasehold_memory::MemoryStore;
 #[cfg(feature = "redis")]
 pub use leasehold_redis::Durability;
-pub use leasehold_sdk::live::{Gap, LiveActorBuilder, LiveAsk, LiveMethodFn, LiveValue, Subscriber};
 pub use leasehold_sdk::ActorOptions;
+pub use leasehold_sdk::live::{Gap, LiveActorBuilder, LiveAsk, LiveMethodFn, LiveValue, Subscriber};
 #[cfg(feature = "sqlite")]
 pub use leasehold_sqlite::Synchronous;
 

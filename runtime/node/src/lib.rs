@@ -185,9 +185,9 @@ pub use leasehold_redis::RedisOptions;
 pub use leasehold_sdk::ErrorContext;
 pub use leasehold_sdk::live::{Later, Live, LiveActor, LiveContext, LiveError, LiveHandle, Topic};
 pub use leasehold_sdk::{ActorHandle, Address, AskError, DurableActor, HookError, Me, Method, Remind};
+pub use leasehold_sdk::{Budget, Quota, StopWork};
 pub use leasehold_sdk::{Cancel, Data, Frames, HandlerError, Spend, TaskInfo, Worker, WorkerBuilder};
 pub use leasehold_sdk::{Child, Issued, OnBug, Step, StepDefaults, StepFailed, Steps, TimeoutBehavior, Wait};
-pub use leasehold_sdk::{Budget, Quota, StopWork};
 pub use leasehold_sdk::{Client, EngineError, Failure, Flow, Schedule, Submission, TaskDef, TaskError, TaskHandle};
 #[cfg(feature = "remote")]
 pub use leasehold_sdk::{RemoteClient, RemoteError, RemoteWorker};

@@ -6,7 +6,8 @@ pub use edge::{Edge, edge};
 
 use crate::config::{Cluster, Config, Durability, Http, StoreKind, Synchronous, Waitpoints};
 use leasehold::cluster::Tls;
-use leasehold::{EngineOptions, Node, NodeBuilder, PostgresOptions, RedisOptions, SqliteOptions, WaitpointKey};
+use leasehold::embed::{EngineOptions, WaitpointKey};
+use leasehold::{Node, NodeBuilder, PostgresOptions, RedisOptions, SqliteOptions};
 use leasehold_backend::Obstacle;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::token::SecretHex;
@@ -158,9 +159,9 @@ pub fn redis_options(config: &Config) -> Result<RedisOptions, NoAddress> {
     let mut options = RedisOptions {
         prefix: store.prefix.clone(),
         durability: match store.durability {
-            Durability::Acknowledged => leasehold::Durability::Acknowledged,
-            Durability::Fsynced => leasehold::Durability::Fsynced,
-            Durability::Replicated => leasehold::Durability::Replicated(store.replicas.get()),
+            Durability::Acknowledged => leasehold::embed::Durability::Acknowledged,
+            Durability::Fsynced => leasehold::embed::Durability::Fsynced,
+            Durability::Replicated => leasehold::embed::Durability::Replicated(store.replicas.get()),
         },
         require_aof: store.require_aof,
         readers: size(store.readers),
@@ -185,8 +186,8 @@ pub fn sqlite_options(config: &Config) -> SqliteOptions {
     SqliteOptions {
         checkpoint_pages: defaults.checkpoint_pages.min(half_the_limit),
         synchronous: match store.synchronous {
-            Synchronous::Full => leasehold::Synchronous::Full,
-            Synchronous::Normal => leasehold::Synchronous::Normal,
+            Synchronous::Full => leasehold::embed::Synchronous::Full,
+            Synchronous::Normal => leasehold::embed::Synchronous::Normal,
         },
         readers: store.readers.get(),
         writer_cache_kib: store.writer_cache_kib.get(),

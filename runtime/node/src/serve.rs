@@ -30,7 +30,8 @@ pub(crate) mod process;
 
 use crate::config::{Config, ConfigError, StoreKind};
 use crate::options::{self, NoAddress, ms};
-use leasehold::{Node, NodeBuilder, http_defaults};
+use leasehold::embed::http_defaults;
+use leasehold::{Node, NodeBuilder};
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{ServeArgs, output};
 use leasehold_contract::{EngineError, Maintenance};

@@ -1,4 +1,4 @@
-//! Builds a *hook*, the task that `after_failure` starts once an execution has failed with no retry left.
+//! Builds a hook, the task that `after_failure` starts once an execution has failed with no retry left.
 
 use leasehold_core::policy::ExecutionPolicy;
 use serde_json::{Value, json};

@@ -65,18 +65,20 @@ pub mod waits;
 pub mod worker;
 
 #[cfg(any(feature = "engine", feature = "remote"))]
-pub use client::{Client, Flow, Message, Outcome, Schedule, ScheduleHandle, Signal, Submission, Submitted, SubmittedFlow};
+pub use client::{
+    Client, Flow, Message, Outcome, Schedule, ScheduleHandle, Signal, Submission, Submitted, SubmittedFlow,
+};
 #[cfg(feature = "anyhow")]
 pub use worker::ErrorContext;
-pub use worker::{Next, Worker};
-#[cfg(feature = "engine")]
-pub use worker::{ActorHandler, ActorTask, Context};
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub use worker::WorkerBuilder;
+#[cfg(feature = "engine")]
+pub use worker::{ActorHandler, ActorTask, Context};
 pub use worker::{
     Call, Cancel, Data, FenceOf, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
     Rejection, Reserved, Spend, SpendError, TaskHandler, TaskInfo, TaskOptions, Trace, Upstreams, category,
 };
+pub use worker::{Next, Worker};
 
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub use client::{ActorHandle, AskError, Asked, Budget, CancelAll, Quota, TaskError, TaskHandle};

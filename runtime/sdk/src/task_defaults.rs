@@ -1,7 +1,4 @@
-//! Holds the default options of a typed task, and turns them into a policy.
-//!
-//! *Task* here means a `TaskDef`, the definition that callers and workers share. A *hook* is the task that
-//! `after_failure` starts.
+//! Holds the default options of a `TaskDef`, and turns them into a policy.
 
 use crate::hook::Hook;
 use crate::queueing::ceil_ms;

@@ -83,7 +83,7 @@ impl Crew {
     /// Runs a remote worker on a runtime of its own.
     pub fn remote(worker: RemoteWorker) -> BenchResult<Self> {
         let stop = CancellationToken::new();
-        let (runtime, working) = (leasehold::runtime()?, worker.run(stop.clone()));
+        let (runtime, working) = (leasehold::embed::runtime()?, worker.run(stop.clone()));
         Ok(Self::Remote { stop, ended: tokio::task::spawn_blocking(move || runtime.block_on(working)) })
     }
 

@@ -8,7 +8,7 @@
 
 use super::BenchResult;
 use super::rig::{self, KIND};
-use leasehold::{Client, Node};
+use leasehold::{Client, Node, Submission};
 use leasehold_backend::{Backend, Batch, Clock, Entropy, Expected, Part, PartOutcome};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{
@@ -97,6 +97,12 @@ pub(super) async fn fill(
     Ok(())
 }
 
+/// Returns what the engine would receive for a submission.
+async fn arguments(submission: Submission) -> BenchResult<CreateExecution> {
+    // The entry follows two numbers of five digits and a UUID.
+    Ok(leasehold_core::inbox::decode(&submission.into_insert().await?.parameter()[26..])?)
+}
+
 impl Filler {
     async fn write(&mut self, ended: usize, delayed: usize) -> BenchResult<()> {
         // Both kinds side by side, as they come in life.
@@ -108,9 +114,9 @@ impl Filler {
                 let due = (number + 1) * delayed / total;
                 if due > made_delayed {
                     made_delayed = due;
-                    self.delay()?;
+                    self.delay().await?;
                 } else {
-                    self.end()?;
+                    self.end().await?;
                 }
             }
             let batch = self.batch();
@@ -126,16 +132,16 @@ impl Filler {
         }
     }
 
-    fn delay(&mut self) -> BenchResult<()> {
+    async fn delay(&mut self) -> BenchResult<()> {
         let payload = rig::payload(&*self.entropy);
-        let create = self.client.submit(KIND, payload).delay(DELAY).into_create()?;
+        let create = arguments(self.client.submit(KIND, payload).delay(DELAY)).await?;
         self.decide(create).map(drop)
     }
 
-    fn end(&mut self) -> BenchResult<()> {
+    async fn end(&mut self) -> BenchResult<()> {
         let payload = rig::payload(&*self.entropy);
         let result = rig::check(&payload).map_err(|_| "a payload without its checksum")?;
-        let create: CreateExecution = self.client.submit(KIND, payload).into_create()?;
+        let create = arguments(self.client.submit(KIND, payload)).await?;
         let execution_id = create.execution_id;
         self.decide(create)?;
         let claim = Claim {

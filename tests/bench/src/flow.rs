@@ -15,7 +15,7 @@ use super::shape::{Declarer, SINK};
 use super::stores::{self, Place};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, throughput};
-use leasehold::PayloadBytes;
+use leasehold::worker::PayloadBytes;
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

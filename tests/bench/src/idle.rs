@@ -6,7 +6,7 @@ use super::options::Idle;
 use super::report::Report;
 use super::rig::{self, KIND, Rig};
 use super::{BenchResult, machine, stores};
-use leasehold::PayloadBytes;
+use leasehold::worker::PayloadBytes;
 use serde_json::json;
 use std::num::NonZeroU32;
 use std::time::Duration;

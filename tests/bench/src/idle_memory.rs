@@ -5,7 +5,8 @@
 use super::options::Common;
 use super::rig::{self, KIND};
 use super::{BenchResult, machine};
-use leasehold::{Node, PayloadBytes};
+use leasehold::Node;
+use leasehold::worker::PayloadBytes;
 use leasehold_backend::{Clock, SystemClock};
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -63,7 +63,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[expect(clippy::print_stderr, reason = "a program says why it failed")]
 fn main() -> ExitCode {
     let options = Options::parse();
-    let runtime = match leasehold::runtime() {
+    let runtime = match leasehold::embed::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             eprintln!("bench: no threads can be started: {error}");

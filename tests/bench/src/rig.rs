@@ -3,7 +3,8 @@
 use super::stores::{Place, Store};
 use super::{BenchError, BenchResult, verify};
 use bytes::Bytes;
-use leasehold::{Client, Node, PayloadBytes, WorkerBuilder};
+use leasehold::worker::PayloadBytes;
+use leasehold::{Client, Node, WorkerBuilder};
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_backend::{Backend, Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_contract::EngineResult;

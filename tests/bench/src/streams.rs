@@ -21,7 +21,7 @@ use std::time::Duration;
 async fn followed(rig: &Rig, remote: &HttpEngine) -> BenchResult<(AppendFrame, FollowFeed)> {
     let execution_id = rig.node.client().submit(KIND, "").await?.execution_id;
     let (lease_id, attempt_id) = (rig.entropy.uuid().into(), rig.entropy.uuid().into());
-    let lane_id = LaneId::new(leasehold::DEFAULT_LANE);
+    let lane_id = LaneId::new(leasehold::client::DEFAULT_LANE);
     let claim = IssueGrantAndClaim { execution_id, lane_id, lease_id, attempt_id, lease_duration_ms: 3_600_000 };
     let fence = rig.node.engine().issue_grant_and_claim(claim).await?.execution.fence();
     Ok((AppendFrame::new(execution_id, fence, []), remote.follow_execution(FollowExecution::new(execution_id)).await?))

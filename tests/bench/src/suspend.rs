@@ -60,7 +60,8 @@ pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
     let client = rig.node.client();
     let (told, heard) = mpsc::unbounded_channel();
     let (signalled, mut begun) = mpsc::unbounded_channel();
-    let signals = tokio::spawn(signal_all(client.clone(), client.subscribe()?, heard, signalled));
+    let events = rig.node.engine().subscribe().ok_or("the engine has no node")?;
+    let signals = tokio::spawn(signal_all(client.clone(), events, heard, signalled));
     let clock = rig.clock.clone();
     let handler = move |steps: Steps| {
         let (wait, clock, told) = (clock.monotonic(), clock.clone(), told.clone());

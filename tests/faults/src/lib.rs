@@ -53,5 +53,5 @@ pub fn run(proof: &Proof) -> Fallible {
 }
 
 fn block_on<T>(work: impl Future<Output = Fallible<T>>) -> Fallible<T> {
-    leasehold::runtime()?.block_on(work)
+    leasehold::embed::runtime()?.block_on(work)
 }

@@ -1,4 +1,4 @@
-//! Reads the settings of the server's *edge*, its HTTP port: TLS, authentication, allowed origins and the dashboard.
+//! Reads the settings of the server's HTTP port: TLS, authentication, allowed origins and the dashboard.
 
 use crate::config::{Access, Config, Dashboard, Http};
 use leasehold_access::{AccessOptions, Grant, GrantTerms, Proxy};
@@ -115,14 +115,14 @@ fn pages(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String> {
 
 #[cfg(feature = "dashboard")]
 fn built_in(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String> {
-    let mut options = leasehold::dashboard::Options::default();
+    let mut options = leasehold::embed::dashboard::Options::default();
     options.prefix.clone_from(&dashboard.prefix);
     options.frame_ancestors.clone_from(&dashboard.frame_ancestors);
     // The pages check names as the API does: on loopback, or once a name is listed.
     let checks_names = http.listen.ip().to_canonical().is_loopback() || !http.hosts.is_empty();
     options.hosts = if checks_names { http.hosts.clone() } else { vec!["*".to_owned()] };
     options.check().map_err(|error| format!("dashboard: {}", detail(&error)))?;
-    Ok(Some(leasehold::dashboard::pages(options)))
+    Ok(Some(leasehold::embed::dashboard::pages(options)))
 }
 
 #[cfg(not(feature = "dashboard"))]

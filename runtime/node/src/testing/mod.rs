@@ -30,8 +30,8 @@ mod tasks;
 
 pub use tasks::run_task;
 
-use crate::codec::Codec;
 use crate::client::Outcome;
+use crate::codec::Codec;
 use crate::embed::EngineOptions;
 use crate::worker::{FleetHealth, IntoHandler};
 use crate::{Node, NodeBuilder, Submission, WorkerBuilder};

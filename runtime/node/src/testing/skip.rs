@@ -1,5 +1,4 @@
-//! Moves a test node's clock past the periods in which nothing happens. One such call is a *skip*. See
-//! `docs/design/tooling.md#the-test-clock`.
+//! Moves a test node's clock past the periods in which nothing happens. See `docs/design/tooling.md#the-test-clock`.
 //!
 //! The clock may jump only while the node is *quiescent*: no partition is busy, no timer is due, no handler is running,
 //! and no worker is about to claim a task. (`TestNode::settle` waits for this state. It is unrelated to settled
@@ -9,7 +8,7 @@
 //! * Stop if the goal is reached or cannot be reached.
 //! * Renew a lease that must survive the jump, or else jump towards the goal.
 //!
-//! No jump passes an *alarm*, the time at which a partition actor next wakes up. So timers fire in order and on time.
+//! No jump passes the time at which a partition actor next wakes up. So timers fire in order and on time.
 
 use super::clock::SkippingClock;
 use super::ending::{Declines, Ending, Endings, store_failed};

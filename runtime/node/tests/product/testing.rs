@@ -1,11 +1,12 @@
 //! The test kit: a node whose clock skips time.
 
 use futures::FutureExt;
+use leasehold::client::state::PublicState;
 use leasehold::codec::{BoxError, Codec, Layer, Members};
-use leasehold::state::PublicState;
 use leasehold::testing::{self, TestNode};
-use leasehold::time::TimestampMs;
-use leasehold::{Child, HandlerError, Json, Payload, Schedule, Steps};
+use leasehold::worker::{Json, Payload};
+use leasehold::{Child, HandlerError, Schedule, Steps};
+use leasehold_core::time::TimestampMs;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -1,4 +1,4 @@
-//! Declares a [`Budget`], whether or not it exists. The engine has only separate operations to create and to update one.
+//! Declares a [`Budget`], whether or not it exists. The engine only creates one or updates one.
 
 use super::Client;
 use leasehold_contract::{BudgetStatus, CreateBudget, EngineResult, GetBudgetStatus, StopWork, UpdateBudget};

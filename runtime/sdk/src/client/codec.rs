@@ -1,7 +1,4 @@
-//! Encodes the payloads of submissions, and gives the clients their methods for key rotation and object cleanup.
-//!
-//! An *object* holds one large value in the codec's object storage. A *draft* is a submission that is not sent yet. A
-//! *salt* makes the encoding of equal payloads differ.
+//! Encodes the payloads of submissions, and gives the client its methods for key rotation and object cleanup.
 
 use super::Client;
 use super::draft::{Draft, FlowDraft};

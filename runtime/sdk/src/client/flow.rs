@@ -1,5 +1,5 @@
-//! Builds a flow, a graph of executions that depend on each other, and submits it as a whole. In this file a *node* is
-//! a member of that graph, and its *upstreams* are the nodes that it waits for.
+//! Builds a flow, a graph of executions that depend on each other, and submits it as a whole. The nodes here are the
+//! members of that graph.
 
 use super::DEFAULT_NAMESPACE;
 use super::draft::{FlowDraft, NodeDraft};

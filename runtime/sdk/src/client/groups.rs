@@ -1,4 +1,4 @@
-//! Cancels all work of a *group*, a name that submissions can carry and that their children inherit.
+//! Cancels all work of a group, a name that submissions can carry and that their children inherit.
 
 use super::Client;
 use super::overload::ClockTimer;

@@ -56,9 +56,9 @@ pub use insert::Insert;
 pub use leasehold_core::time::{Rfc3339, TimestampMs};
 pub use leasehold_core::{flow::OnSatisfied, policy, state};
 pub use outcome::{Outcome, Submitted, SubmittedFlow};
+pub use quotas::Quota;
 #[cfg(feature = "remote")]
 pub use remote::RemoteClient;
-pub use quotas::Quota;
 pub use replay::Replay;
 pub use schedule::Schedule;
 pub use schedules::ScheduleHandle;
@@ -224,7 +224,9 @@ impl Client {
             execution_id: id,
             reason: reason.into(),
             source: CommandSource::OperatorOverride,
-            fence: FenceTriple::NONE, if_replays: None };
+            fence: FenceTriple::NONE,
+            if_replays: None,
+        };
         retrying(&*self.target, || self.engine().cancel_execution(args.clone())).await
     }
 }

@@ -2,9 +2,7 @@
 
 use super::Client;
 use super::overload::retrying;
-use leasehold_contract::{
-    EngineResult, ExecutionStatus, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled,
-};
+use leasehold_contract::{EngineResult, ExecutionStatus, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled};
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::time::TimestampMs;
 
@@ -47,6 +45,8 @@ impl Client {
     ) -> EngineResult<Vec<ReplayedMember>> {
         let requested_by = Some(super::CREATOR.to_owned());
         let reason = Some(reason.into());
-        self.engine().replay_flow(ReplayFlow { from: from.map(str::to_owned), requested_by, reason, ..ReplayFlow::new(flow_id) }).await
+        self.engine()
+            .replay_flow(ReplayFlow { from: from.map(str::to_owned), requested_by, reason, ..ReplayFlow::new(flow_id) })
+            .await
     }
 }

@@ -140,7 +140,8 @@ impl Rate {
     fn window_seconds(self) -> EngineResult<u64> {
         let window = self.window;
         if window.is_zero() || window.subsec_nanos() > 0 {
-            let detail = format!("the window of a rate must be a whole number of seconds, at least 1, but is {window:?}");
+            let detail =
+                format!("the window of a rate must be a whole number of seconds, at least 1, but is {window:?}");
             return Err(EngineError::invalid_input(detail));
         }
         Ok(window.as_secs())
@@ -177,7 +178,8 @@ impl Client {
         let remove = |given: Option<u64>, stored: u64| (given.is_none() && stored > 0).then_some(0);
         let mut removal = UpdateQuotaPolicy::new(update.quota_policy_id);
         removal.total_max_concurrent = remove(update.total_max_concurrent, total.max_concurrent);
-        removal.total_max_requests_per_window = remove(update.total_max_requests_per_window, total.max_requests_per_window);
+        removal.total_max_requests_per_window =
+            remove(update.total_max_requests_per_window, total.max_requests_per_window);
         if removal.total_max_concurrent.or(removal.total_max_requests_per_window).is_some() {
             status.total = self.engine().update_quota_policy(removal).await?.total;
         }

@@ -5,20 +5,21 @@
 //! A singleton, replacing or debounced submission carries a random token, by which the server recognises a
 //! retry of the same call.
 
-use super::{ActorHandle, Client};
 use super::codec::encode_all;
 use super::draft::{Draft, FlowDraft};
 use super::key_order::KeyOrder;
 use super::outbox::held_back;
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::target::{Outboxes, Target, in_order, sendable};
+use super::{ActorHandle, Client};
 use crate::DurableActor;
 use crate::codec::Codec;
 use crate::remote::{Addresses, RemoteError};
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::HttpEngine;
 use leasehold_client::wire::{
-    ActorTokenAnswer, CreateExecutionAnswer, CreateExecutionRequest, CreateFlowAnswer, CreateFlowRequest, ReadTokenAnswer, unreadable,
+    ActorTokenAnswer, CreateExecutionAnswer, CreateExecutionRequest, CreateFlowAnswer, CreateFlowRequest,
+    ReadTokenAnswer, unreadable,
 };
 use leasehold_contract::{
     CreateExecution, DeliverSignal, Engine, EngineError, EngineResult, Maintenance, Reads, SignalOutcome, Suspension,
@@ -42,7 +43,7 @@ const ANSWER_GRACE: Duration = Duration::from_secs(2);
 pub type RemoteClient = Client;
 
 /// The [`Target`] of a remote client.
-pub(super) struct Remote {
+struct Remote {
     addresses: Addresses,
     codec: Codec,
     engine: HttpEngine,
@@ -118,15 +119,18 @@ impl Client {
     }
 
     fn token_issuer(&self) -> EngineResult<&HttpEngine> {
-        let engine = self.target.remote().map(|remote| &remote.engine);
+        let engine = self.target.server().map(|(_, engine)| engine);
         engine.ok_or_else(|| {
             EngineError::invalid_input("only a server issues tokens; create the client with Client::new(url, token)")
         })
     }
 
-    fn with_addresses(self, change: impl FnOnce(Addresses) -> Result<Addresses, RemoteError>) -> Result<Self, RemoteError> {
-        let remote = self.target.remote().ok_or(RemoteError::EMBEDDED)?;
-        Ok(Self { target: Arc::new(Remote::new(change(remote.addresses.clone())?, remote.codec.clone())) })
+    fn with_addresses(
+        self,
+        change: impl FnOnce(Addresses) -> Result<Addresses, RemoteError>,
+    ) -> Result<Self, RemoteError> {
+        let (addresses, _) = self.target.server().ok_or(RemoteError::EMBEDDED)?;
+        Ok(Self { target: Arc::new(Remote::new(change(addresses.clone())?, self.target.codec().clone())) })
     }
 }
 
@@ -243,8 +247,8 @@ impl Target for Remote {
         Arc::new(Self::new(self.addresses.clone(), codec))
     }
 
-    fn remote(&self) -> Option<&Self> {
-        Some(self)
+    fn server(&self) -> Option<(&Addresses, &HttpEngine)> {
+        Some((&self.addresses, &self.engine))
     }
 
     fn clock(&self) -> &dyn Clock {
@@ -328,7 +332,7 @@ impl Target for Remote {
         // First ask for the state and the result in one request.
         let end = self.clock.monotonic() + max;
         let (left, grace) = match self.with_timeout(max + ANSWER_GRACE / 2, self.engine.wait_result(id, max)).await {
-            // This API key cannot wait for a result in one request.
+            // The API key lacks the scope `payloads`, or a proxy has removed the header with the state.
             Some(Err(EngineError::Unavailable { .. })) => (end.saturating_sub(self.clock.monotonic()), ANSWER_GRACE),
             Some(ending) => return Ok(ending?.map(|(public_state, result)| Outcome { public_state, result })),
             // The response may be slow because the result is large. Reading a result does not count toward `max`.

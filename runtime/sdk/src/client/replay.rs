@@ -1,7 +1,7 @@
 //! Runs a finished execution again.
 
-use super::Client;
 use super::CREATOR;
+use super::Client;
 use super::target::Target;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{EngineResult, ReplayExecution, ReplaySteps, Replayed, find_step};

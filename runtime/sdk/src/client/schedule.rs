@@ -1,6 +1,4 @@
 //! Builds the definition of a schedule: when it is due, and which execution or flow it then submits.
-//!
-//! In this file a *run* is one execution or flow that the schedule creates.
 
 use crate::hook::Hook;
 use crate::queueing::Queueing;

@@ -1,16 +1,12 @@
 //! Stores, lists and controls schedules.
-//!
-//! A *run* is one execution or flow that a schedule creates. A *declared* schedule is defined in a program's code, and
-//! belongs to an *owner*. It is *retired* when its owner no longer declares it.
 
 use super::Client;
 use super::schedule::Schedule;
 use super::target::Target;
 use super::warnings::log_warnings;
 use leasehold_contract::{
-    BackfillSchedule, DeleteSchedule, EngineResult, GetSchedule, ListSchedules, PauseSchedule,
-    ResumeSchedule, ScheduleAnswer, ScheduleBackfilled, SchedulePage, ScheduleTriggered, SchedulesDeclared,
-    TriggerSchedule,
+    BackfillSchedule, DeleteSchedule, EngineResult, GetSchedule, ListSchedules, PauseSchedule, ResumeSchedule,
+    ScheduleAnswer, ScheduleBackfilled, SchedulePage, ScheduleTriggered, SchedulesDeclared, TriggerSchedule,
 };
 use leasehold_core::ids::Namespace;
 use leasehold_core::time::TimestampMs;

@@ -3,8 +3,8 @@
 use super::Client;
 use super::overload::retrying;
 use leasehold_contract::{
-    ApprovalPage, BULK_WAIT_MS_MAX, BulkReport, DescribeBulk, EngineError, EngineResult, ExplainExecution,
-    Explanation, FindExecution, FoundExecution, ListApprovals, SearchExecutions, SearchPage, StartBulk,
+    ApprovalPage, BULK_WAIT_MS_MAX, BulkReport, DescribeBulk, EngineError, EngineResult, ExplainExecution, Explanation,
+    FindExecution, FoundExecution, ListApprovals, SearchExecutions, SearchPage, StartBulk,
 };
 use leasehold_core::ids::ExecutionId;
 

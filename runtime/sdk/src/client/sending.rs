@@ -1,7 +1,7 @@
 //! Builds a client's message to a durable actor, and sends it until the outcome is known.
 //!
 //! Every message gets an idempotency key, so a request can be repeated without running the method twice. Messages pass
-//! through the client's *outbox*, a queue for each actor that keeps them in order and sends them in batches.
+//! through the client's outbox, a queue for each actor that keeps them in order and sends them in batches.
 
 use super::asked::{AskError, Asked, Sent};
 use super::codec::recheck_payload;

@@ -1,8 +1,7 @@
-//! Sends signals to waiting executions. A *vote* is a signal named `approved` or `rejected`, which needs no waitpoint
-//! token.
+//! Sends signals to waiting executions, and votes, which need no waitpoint token.
 
-use super::Client;
 use super::CREATOR;
+use super::Client;
 use super::target::Target;
 use crate::codec::Role;
 use crate::waits::Issued;

@@ -55,9 +55,9 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
         None
     }
 
-    /// Returns this target if it is a server.
+    /// Returns the addresses and the engine of a server.
     #[cfg(feature = "remote")]
-    fn remote(&self) -> Option<&super::remote::Remote> {
+    fn server(&self) -> Option<(&crate::remote::Addresses, &leasehold_client::HttpEngine)> {
         None
     }
 

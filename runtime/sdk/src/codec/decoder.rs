@@ -3,9 +3,8 @@
 //! Each `open_*` method decodes the values in one kind of response. A value is *stale* if this codec would now write it
 //! with another layer or key.
 //!
-//! An *envelope* is the JSON object in which the codec wraps an encoded value, and a value is *marked* if it begins
-//! like one. A *layer* is one transformation, such as encryption. A large value is kept in object storage, so decoding
-//! it needs a download. A *composed* payload is one that the engine has built from several values.
+//! A large value is kept in object storage, so decoding it needs a download. The engine composes some payloads from
+//! several values, each in its own envelope.
 
 use super::encoder::{Object, PayloadFields, payload_of, set_payload, targets};
 use super::envelope::{Codec, STORED, TRANSFERS_MAX, is_marked, unreadable};

@@ -3,8 +3,7 @@
 //! An [`Encoder`] serves one call to the engine, and has a method for each kind of argument that holds values. It
 //! derives each value's salt from the call's seed and a counter, so a retry of the call produces the same bytes.
 //!
-//! A *salt* makes the encoding of equal values differ. An *envelope* is the JSON object that wraps an encoded value. In
-//! this file, *the store* is the codec's object storage for large values, and not the engine's store.
+//! "The store" here is the codec's object storage for large values, and not the engine's store.
 
 use super::envelope::{Codec, Large, TRANSFERS_MAX, UNDECODED, is_marked, refused};
 use super::notes;

@@ -1,5 +1,5 @@
-//! Repeats a *transfer*, an upload to or a download from the codec's object storage, if it gets no response. One lost
-//! request could otherwise hold a task for ever.
+//! Repeats an upload to or a download from the codec's object storage if it gets no response. One lost request could
+//! otherwise hold a task for ever.
 //!
 //! A hung transfer looks the same as a slow one. So the earlier requests keep running, and the first success wins.
 

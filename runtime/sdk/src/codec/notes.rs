@@ -1,10 +1,10 @@
 //! Records which engines own an object, so that several can share one object storage.
 //!
 //! A *note* is the small object `NAME.STORE_ID` next to the object `NAME`. It contains `used`, or `unused` once a
-//! [sweep](super::unused) has *marked* the object. The note's modification time is then the time of the mark.
+//! [sweep](super::unused) has marked the object. The note's modification time is then the time of the mark.
 //!
-//! An *object* holds one large value. A *sweep* deletes the objects that an engine no longer refers to, and must not
-//! delete those of another engine. `STORE_ID` identifies the engine's own store, and differs for a copy of it.
+//! A sweep deletes the objects that an engine has stopped referring to, and must not delete those of another engine.
+//! `STORE_ID` identifies the engine's own store, and differs for a copy of it.
 
 use super::envelope::{BoxError, Store, is_name, outage};
 use bytes::Bytes;

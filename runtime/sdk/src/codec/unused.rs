@@ -1,11 +1,8 @@
 //! Deletes the objects to which no value in the engine refers.
 //!
-//! A *sweep* reads all the engine's values to find the names in use. It then *marks* each old unused object, by
+//! A *sweep* reads all the engine's values to find the names in use. It then marks each old unused object, by
 //! changing its [note](super::notes). Only a later sweep deletes the object, so a backup that is younger than the mark
 //! still has all its values.
-//!
-//! An *object* holds one large value in the codec's object storage. Its *note* is a small companion object, which says
-//! that this engine owns it.
 
 use super::envelope::{Codec, NAME_BYTES, Store, is_name, outage};
 use super::notes::{Listed, Notes};

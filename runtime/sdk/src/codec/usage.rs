@@ -1,7 +1,4 @@
 //! Counts how many stored values each encryption key protects, so that an operator knows when a key can be retired.
-//!
-//! An *envelope* is the JSON object that wraps an encoded value, and a *place* says where a value is stored. An
-//! *object* holds a large value in the codec's object storage.
 
 use super::decoder::{mentions_envelope, unindented};
 use super::encoder::Object;

@@ -1,10 +1,8 @@
-//! Reads and writes the state of an actor, and keeps the members that only newer code knows.
+//! Reads and writes the state of an actor, and keeps the fields that only newer code knows.
 //!
 //! [`Baseline::open`] reads the state before a method, and [`Baseline::close`] decides afterwards whether to store it.
 //! During a deploy, the stored JSON may have fields that this worker's type lacks. Top-level ones are kept and written
 //! back. A nested one would be lost, so the worker refuses to run the method.
-//!
-//! A *member* is a field of a JSON object. A default is *drawn* if it differs each time, such as a random id.
 
 use super::defaults::Drawn;
 use super::definition::DurableActor;

@@ -1,9 +1,7 @@
 //! Keeps a state's unpredictable defaults, such as a new id, the same in all runs of a message.
 //!
-//! A default is *drawn* if it differs each time that the state is read. A step may pass such a value on long before the
-//! state is stored, so the journal records it before the first step.
-//!
-//! A *member* is a top-level field of the state's JSON.
+//! Such a default differs each time that the state is read. A step may pass the value on long before the state is
+//! stored, so the journal records it before the first step.
 
 use super::members::{Members, encode, members};
 use leasehold_core::mailbox::ActorSnapshot;

@@ -1,7 +1,7 @@
 //! Defines the argument through which a method changes its actor.
 //!
-//! Nothing that a method does through it takes effect at once. The new state, the sent messages (*tells*) and the
-//! reminders are collected, and stored in one commit when the method succeeds.
+//! Nothing that a method does through it takes effect at once. The new state, the sent messages and the reminders are
+//! collected, and stored in one commit when the method succeeds.
 
 use super::codec::{Baseline, fit};
 use super::definition::{Address, DurableActor, Method};

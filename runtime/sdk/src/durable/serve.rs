@@ -5,9 +5,6 @@
 //!
 //! A finish names the version of the state that it started from. If the stored state has changed since, the engine
 //! returns the newer state, and the front runs again.
-//!
-//! A method is *pure* if it touches nothing but its own actor. A *rejection* is a permanent error with which a method
-//! refuses one message, and after which the next message runs.
 
 use super::batch::{Batch, size};
 use super::defaults::Drawn;

@@ -59,11 +59,12 @@ impl Connection {
     /// Starts the thread, and sends nothing. With its own thread, the worker renews its leases even while a handler
     /// blocks the application's runtime.
     async fn open(addresses: Addresses, lease_ttl: Duration) -> EngineResult<Self> {
-        let runtime = BackgroundRuntime::start("leasehold-worker", 1).await.map_err(|error| EngineError::Transport {
-            backend: "http",
-            kind: BackendErrorKind::Other,
-            message: format!("the worker's thread cannot be started: {error}"),
-        })?;
+        let runtime =
+            BackgroundRuntime::start("leasehold-worker", 1).await.map_err(|error| EngineError::Transport {
+                backend: "http",
+                kind: BackendErrorKind::Other,
+                message: format!("the worker's thread cannot be started: {error}"),
+            })?;
 
         let server = Server::new(addresses.on_runtime(runtime.handle()).engine(), lease_ttl, runtime.background());
         let dropped = server.shared.dropped.clone();

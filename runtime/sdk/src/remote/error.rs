@@ -32,8 +32,9 @@ pub enum RemoteError {
 
 impl RemoteError {
     /// The error for an address or a certificate authority that is given to an embedded client or worker.
-    pub(crate) const EMBEDDED: Self =
-        Self::Address("a client or worker of an embedded node has no server address; create one with `new(url, token)`");
+    pub(crate) const EMBEDDED: Self = Self::Address(
+        "a client or worker of an embedded node has no server address; create one with `new(url, token)`",
+    );
 
     /// Returns true if the same call may succeed later.
     pub fn is_retryable(&self) -> bool {

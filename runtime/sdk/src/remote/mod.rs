@@ -18,10 +18,6 @@ use crate::worker::{Source, WorkerBuilder};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// The default `grace`. Together with [`CANCEL_GRACE`], it stays below the 30 seconds after which Kubernetes kills a
-/// pod.
-pub(crate) const GRACE: Duration = Duration::from_secs(20);
-
 /// The default `cancel_grace` of a worker of a server.
 const CANCEL_GRACE: Duration = Duration::from_secs(5);
 
@@ -96,7 +92,7 @@ impl WorkerBuilder {
     }
 
     /// Returns the server's addresses, or `None` on an embedded node.
-    #[cfg_attr(not(feature = "engine"), expect(clippy::unnecessary_wraps, reason = "only `engine` adds nodes"))]
+    #[cfg_attr(not(feature = "engine"), allow(clippy::unnecessary_wraps, reason = "only `engine` adds nodes"))]
     fn addresses(&self) -> Option<Addresses> {
         match &self.source {
             #[cfg(feature = "engine")]

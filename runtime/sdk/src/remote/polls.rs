@@ -1,10 +1,8 @@
 //! Holds the credits of a remote fleet, and shares them among its polls.
 //!
-//! A *credit* asks for one task. Most credits stand for a free slot. A fleet with short handlers also *earns* prefetch
-//! credits ([`Ahead`]), which a poll uses only during a backlog.
-//!
-//! A *poll* is one HTTP request for tasks. A *prefetched* task waits in the worker until a slot is free. A *backlog*
-//! means that the server has more tasks ready than the last poll asked for.
+//! Each credit asks for one task, and most stand for a free slot. A fleet with short handlers also earns prefetch
+//! credits ([`Ahead`]). A poll uses those only during a backlog, when the server has more tasks ready than the last
+//! poll asked for.
 
 use leasehold_contract::CREDITS_MAX;
 use leasehold_fleet::{Ahead, Intake};

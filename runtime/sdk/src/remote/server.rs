@@ -1,7 +1,7 @@
 //! Hosts a fleet on a remote server, and turns its credits into polls.
 //!
-//! A *credit* is the fleet's request for one task, and a *poll* is an HTTP request that carries credits. The *intake*
-//! is the background task that sends the polls, and passes their tasks to the fleet.
+//! A background task sends the polls, each an HTTP request for as many tasks as it has credits, and passes their tasks
+//! to the fleet.
 //!
 //! A poll that used all its credits indicates a backlog. The next poll then does not wait for work, so the client can
 //! send it in one request with the outcomes that freed its slots.

@@ -1,8 +1,8 @@
 //! Tracks the steps that the handler has stopped waiting for, such as the loser of a `select!`.
 //!
 //! The journal records each such step with a `gave_up` entry. The step then stays pending in later runs, even if its
-//! outcome arrives, so those runs take the same path as this one. A `forget` entry can *lift* (cancel) a `gave_up`,
-//! after which the step returns as usual. A `seq` is the position of an entry in the journal.
+//! outcome arrives, so those runs take the same path as this one. A `forget` entry can cancel a `gave_up`, after which
+//! the step returns as usual.
 
 use super::Name;
 use super::journal::Journal;

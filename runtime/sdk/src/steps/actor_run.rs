@@ -1,8 +1,7 @@
 //! Holds what a run must know if it is the method of a durable actor, or sends messages to actors.
 //!
-//! To *tell* an actor is to send it a message without waiting for the result. The state here lets a method see the same
-//! generated defaults in every run, and lets the SDK detect two mistakes: an ask that overtakes an earlier tell, and a
-//! wait that blocks the actor's mailbox.
+//! The state here lets a method see the same generated defaults in every run, and lets the SDK detect two mistakes: an
+//! ask that overtakes an earlier tell, and a wait that blocks the actor's mailbox.
 
 use super::entries::DEFAULTS;
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Sends messages to durable actors from a handler with steps.
 //!
 //! Each message is a child execution. The journal records its creation, so it is sent only once, however often the
-//! handler runs. An *ask* waits for the method's result, and a *tell* does not.
+//! handler runs. An ask waits for the method's result, and a tell does not.
 
 use super::StepFuture;
 use super::api::Steps;

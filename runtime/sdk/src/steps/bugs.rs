@@ -1,7 +1,7 @@
 //! Decides which failures of steps park their execution under `OnBug::Park`, and what that park forgets.
 //!
 //! A *bug* is a panic in a body, or a message that does not decode. It is first stored like any other failure. The
-//! journal marks it as a bug, which lets any worker park for it after a crash. The write that parks also *forgets* the
+//! journal marks it as a bug, which lets any worker park for it after a crash. The write that parks also forgets the
 //! failure, which means that the next run tries the step again.
 //!
 //! A handler may catch a message that does not decode, to skip it. It never receives the bug of a body, because it

@@ -3,9 +3,6 @@
 //! A *choice* is a step that waits for the first of several branches, as `first` and `receive` do. It stores the label
 //! of the winner as its result, so that every later run takes the same branch. If the winner is a message, the entry's
 //! `of` field holds the message's `seq` (its position in the journal), which marks the message as taken.
-//!
-//! Steps return one at a time, in the order of their outcomes in the journal. A step's *place* is its position in that
-//! order, and its *turn* is the permission to go on.
 
 use super::api::Steps;
 use super::children::{Spawned, outcome};

@@ -3,11 +3,8 @@
 //! A step never calls the engine to store its outcome. It queues a journal entry and blocks. The driver polls the
 //! handler, sends the queued entries, and wakes the steps when the journal has them.
 //!
-//! A *branch* is one of the futures that the handler awaits at the same time. A run is *idle* if it can only wait, and
-//! *quiet* if further polls move no branch either. *News* are the entries that others add, such as messages and the
-//! ends of children. To *leave* is to end the run without reporting an outcome. A lease *lingers* after a cancellation
-//! or a timeout, so that running bodies can still store their results. A *misuse* is a mistake in the handler's use of
-//! steps, and parks the execution until a fix is deployed.
+//! The run parks once it can only wait, and further polls of the handler move nothing. After a mistake in the handler's
+//! use of steps (a misuse), it parks until a fix is deployed.
 
 use super::cache::{Cache, Handover, Key};
 use super::current::RUN;

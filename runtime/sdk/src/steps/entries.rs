@@ -1,7 +1,7 @@
 //! Builds the journal entries that several modules write, and names those that the SDK stores for itself.
 //!
 //! A `forget` entry cancels the stored outcomes of the steps that it names, so that they run again. A `gave_up` entry
-//! records that the handler dropped a step. A *fallback* is the first step after a failed or dropped step.
+//! records that the handler dropped a step.
 
 use crate::worker::category;
 use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};

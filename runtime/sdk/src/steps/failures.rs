@@ -1,7 +1,7 @@
-//! Tracks the *final errors* of steps, which no further try follows.
+//! Tracks the final errors of steps, which no further try follows.
 //!
 //! Such an error is first held back, then stored in the journal, and then returned to the handler. If the handler fails
-//! because of it, the error is *forgotten*: a journal entry cancels it, so that a retry or a replay runs the step
+//! because of it, the error is forgotten: a journal entry cancels it, so that a retry or a replay runs the step
 //! again.
 
 use leasehold_core::steps::NewEntry;

@@ -5,9 +5,6 @@
 //! stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
 //!
 //! A `seq` is a position in the journal, and a `gave_up` is the entry that records a dropped step.
-//!
-//! A handler *drops* a step when it stops waiting for it, as the loser of a race or after a timeout. To *forget* a
-//! failure is to discard it from the journal, so that the step runs again.
 
 use super::Name;
 use super::entries::{DEFAULTS, FALLBACK, SAVED_WAIT, is_fallback_marker};

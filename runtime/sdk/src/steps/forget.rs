@@ -1,10 +1,8 @@
 //! Decides which steps run again after the handler has failed.
 //!
-//! A stored failure would fail every retry and replay in the same way. So the run's last write *forgets* the failures
-//! that ended the handler. A failure stays if the workflow has already acted on it, with a fallback or a reversal.
-//!
-//! A *fallback* is a step that the handler started after it caught the failure, and a *reversal* is a step that was
-//! declared with `undoes`.
+//! A stored failure would fail every retry and replay in the same way. So the run's last write forgets the failures
+//! that ended the handler. A failure stays if the workflow has already acted on it, with a fallback or with a step that
+//! `undoes` another.
 
 use super::abandoned::AbandonedStep;
 use super::entries::{forget_entries, lift_entry};

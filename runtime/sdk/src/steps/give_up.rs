@@ -1,8 +1,8 @@
 //! Stores that the handler has dropped a step, so that later runs and replays take the same path.
 //!
-//! A handler drops a step when the step loses a `select!` or a timeout. The run then *gives the step up* with a
-//! `gave_up` entry, and the step stays pending in later runs. A `forget` entry can *lift* the `gave_up`, after which
-//! the step goes on. A *fallback* is the step that the handler starts in place of a dropped one.
+//! A handler drops a step when the step loses a `select!` or a timeout. The run then gives the step up with a `gave_up`
+//! entry, and the step stays pending in later runs. A `forget` entry can *lift* the `gave_up`, after which the step
+//! goes on.
 
 use super::abandoned::AbandonedStep;
 use super::entries::{forget_entry, lift_entry};

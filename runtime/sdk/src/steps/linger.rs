@@ -1,6 +1,6 @@
 //! Finishes the bodies of a cancelled or timed-out attempt, and stores their results before its undos or its retry.
 //!
-//! A body that has taken effect needs a stored result, or its undo would never run. So the worker *lingers*: it keeps
+//! A body that has taken effect needs a stored result, or its undo would never run. So the worker lingers: it keeps
 //! the lease for a grace period (`cancel_grace`), in which it starts no step and stores only results.
 
 use super::poller::Poller;

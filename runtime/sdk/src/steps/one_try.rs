@@ -3,10 +3,6 @@
 //! A try can end in three ways. Usually its outcome is stored, and an `error` carries a backoff while the step has
 //! retries left. A spent budget or `on_error` delays the whole execution instead. If the run is being cancelled, the
 //! try is discarded. Only a stored error uses one of the step's retries.
-//!
-//! A `Site` is one call of a step in the handler. `Stop::Leave` ends the run without reporting an outcome. A *shielded*
-//! body is one whose result must be stored, because the step has an undo or a transaction, or reverses another step. A
-//! *misuse* is a mistake in the handler's use of steps, which ends the run.
 
 use super::bodies::BodyKind;
 use super::entries::{error_entry, is_final_error};

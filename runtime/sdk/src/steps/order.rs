@@ -1,7 +1,7 @@
 //! Delivers outcomes in the journal's order, so that a race has the same winner on every run.
 //!
 //! A step does not return as soon as it finds its outcome. It queues for a *turn*, the permission to return or to start
-//! a body. The driver grants one turn whenever the handler is *quiet*, meaning that none of its branches can move.
+//! a body. The driver grants one turn whenever the handler is quiet, meaning that none of its branches can move.
 //! A step that is not polled in its turn loses the turn, and queues again when it is next awaited.
 //!
 //! Only a quiet handler shows whether a step has siblings, and that costs a second poll. So a cached journal notes the

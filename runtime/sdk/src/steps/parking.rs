@@ -1,6 +1,6 @@
 //! Keeps a run from parking while one of its branches can still go on.
 //!
-//! A park drops the handler's future with all its branches. A *hold* delays the park: while the handler is inside
+//! A park drops the handler's future with all its branches. A hold delays the park: while the handler is inside
 //! `Steps::busy`, during a short backoff, or while a timer of the handler may still drop a step that an earlier run has
 //! dropped. Timed holds end at `half_time`, when half of the attempt's timeout is used, so that they cannot make the
 //! attempt time out.

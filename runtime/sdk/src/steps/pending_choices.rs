@@ -1,6 +1,4 @@
-//! Tracks the choices of `receive` and `first` that are on their way to the handler.
-//!
-//! A *choice* is the journal entry that records which branch of such a step has won.
+//! Tracks the results of `receive` and `first` that are on their way to the handler.
 
 use super::Name;
 use std::collections::HashSet;

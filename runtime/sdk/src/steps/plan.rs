@@ -1,8 +1,8 @@
 //! Decides the next move of a run: a write, a park, a suspension or its end.
 //!
-//! The driver asks after each poll of the handler, and carries the move out. Nothing here does I/O. A *branch* is one
-//! of the futures that the handler awaits at the same time, and its `Need` says why it is blocked. A *misuse* is a
-//! mistake in the handler's use of steps. It parks the execution for a growing time, so that a deployment can fix it.
+//! The driver asks after each poll of the handler, and carries the move out. Nothing here does I/O. The `Need` of each
+//! blocked branch says what it waits for. A mistake in the handler's use of steps parks the execution for a growing
+//! time, so that a deployment can fix it.
 
 use super::entries::{error_entry, is_final_error, refusal_entry};
 use super::state::{RunState, Stop};

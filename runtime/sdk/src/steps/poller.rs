@@ -1,8 +1,8 @@
 //! Polls a handler beside the work of its driver, and notices when all its branches are blocked.
 //!
-//! A run may park only when its handler is *quiet*, which means that none of the futures that it awaits (its
-//! *branches*) can move. Rust has no way to ask a future that, so the handler gets a waker of its own, which records
-//! whether anything has woken it.
+//! A run may park only when its handler is *quiet*, which means that none of the futures that it awaits can move. Rust
+//! has no way to ask a future that, so the handler gets a waker of its own, which records whether anything has woken
+//! it.
 
 use super::site::Shared;
 use futures::future::BoxFuture;

@@ -1,7 +1,4 @@
 //! Reads journals and times from the engine. Of a journal it reads only the entries that the worker lacks.
-//!
-//! *News* are the entries that others add while a run is going on: messages, and the ends of children. A `seq` is the
-//! position of an entry, and the *floor* is the first position that a restart has not deleted.
 
 use super::cache::{Cache, Key};
 use super::journal::Journal;

@@ -1,16 +1,13 @@
 //! Lets the readers of an output stream discard the output of a failed try.
 //!
-//! A body can append *frames* (pieces of output) to its execution's stream, and a retry appends them again. So each
-//! frame is labelled with its step. Before a retry, a *mark* (a frame of the type `step_retry`) *withdraws* the earlier
-//! frames with that label.
+//! A body can append frames to its execution's stream, and a retry appends them again. So each frame is labelled with
+//! its step. Before a retry, a frame of the type `step_retry` withdraws the earlier frames with that label.
 //!
 //! In a durable actor or an ordered task, the payload of a mark is always `{"step":"NAME"}`. Elsewhere, readers may not
 //! know about marks. So a mark is empty after text, which readers concatenate, and repeats the last value after JSON,
 //! which they parse.
 //!
-//! An *ordered task* is one that runs in order with others of its key. Like an actor's method, it is a message in a
-//! mailbox, and `context.actor()` is set for both. A `Site` is one call of a step, and `Coded` is the handler's context
-//! with the codec applied to its calls.
+//! An ordered task, like an actor's method, is a message in a mailbox, so `context.actor()` is set for both.
 
 use super::bodies::BodyKind;
 use super::current::RUN;

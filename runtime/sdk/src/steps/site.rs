@@ -1,8 +1,8 @@
 //! Connects one call of a step to the state of its run.
 //!
 //! All kinds of steps work alike. A step reserves its name, checks the journal, and blocks with a `Need` until the
-//! driver has changed the journal. It then waits for its *turn*, because steps return one at a time in the order of
-//! their outcomes (their *places*). A *misuse* is a mistake in the handler's use of steps, and parks the execution.
+//! driver has changed the journal. It then waits for its [turn](super::order), because steps return one at a time in
+//! the order of their outcomes.
 
 use super::Name;
 use super::failed::StepFailed;

@@ -1,7 +1,7 @@
 //! Tracks the frames of forgotten steps, which a later attempt must [withdraw](super::retry_mark).
 //!
-//! *Frames* are the pieces of an output stream, each labelled with the step that wrote it. When a retry or a replay
-//! forgets a step's outcome, a marker frame (a *mark*) tells readers to discard that step's frames.
+//! Each frame of an output stream is labelled with the step that wrote it. When a retry or a replay forgets a step's
+//! outcome, a marker frame tells readers to discard that step's frames.
 //!
 //! The other SDKs keep this in the worker's frame writer.
 

@@ -1,7 +1,4 @@
 //! Holds the state of one run. Each part guards its own fields, and the rules here connect several parts.
-//!
-//! A *branch* is one of the futures that the handler awaits at the same time. Steps go on one at a time, each in its
-//! *turn*, which is granted when the handler is *quiet*, meaning that no branch can move.
 
 use super::Name;
 use super::abandoned::Abandoned;

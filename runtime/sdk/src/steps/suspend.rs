@@ -1,8 +1,7 @@
 //! Stores the outcome of a [`Wait`] as a step.
 //!
-//! The engine keeps only the last suspension of an execution, so a later run needs the outcome from the journal. A
-//! suspension has a *pointer*, a text that the worker chooses, which here identifies the step. *Votes* are the signals
-//! that an approval has received.
+//! The engine keeps only the last suspension of an execution, so a later run needs the outcome from the journal. The
+//! suspension's continuation pointer identifies its step.
 
 use super::api::Steps;
 use super::bodies::BodyKind;

@@ -2,9 +2,6 @@
 //!
 //! Each round asks the journal what to do ([`Site::next_try`]), and then runs [one try](super::one_try). A try only
 //! queues its entry. The handler gets the outcome from the journal, so the first run sees the same as all later runs.
-//!
-//! Steps go on one at a time, each in its *turn*. A *shielded* body is one whose result must be stored even after a
-//! cancellation. A *sequential result* is one that the handler took before it first awaited two things at once.
 
 use super::api::{Steps, encode};
 use super::bodies::BodyKind;

@@ -1,7 +1,7 @@
 //! Postpones a task that this worker cannot run, or whose journal or values it cannot read.
 //!
-//! Another worker, or this one after a deployment, may be able to run the task, so it must not fail. The *codec*
-//! encrypts values or stores them elsewhere, and cannot decode one if, for example, it lacks the key.
+//! Another worker, or this one after a deployment, may be able to run the task, so it must not fail. A codec cannot
+//! decode a value if, for example, it lacks the key.
 
 use super::plan::Write;
 use super::reads::engine_time;

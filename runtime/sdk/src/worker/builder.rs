@@ -1,10 +1,10 @@
-//! Collects the options and the handlers of a worker, and starts it on an embedded node or for a server.
+//! Collects the options and the handlers of a worker, for an embedded node or for a server.
 
 use super::declarations::Declarations;
 use super::extract::Call;
-use super::plan::Plan;
 use super::handler::{Handlers, IntoHandler};
-use super::{HandlerError, Next, TaskHandler, TaskOptions, Worker};
+use super::plan::Plan;
+use super::{HandlerError, Next, TaskHandler, TaskOptions};
 use crate::codec::Codec;
 use crate::durable::{MethodFn, Registered, StepsMethodFn};
 use crate::steps::Cache;
@@ -20,6 +20,11 @@ use std::time::Duration;
 
 /// The default name of a worker.
 const DEFAULT_NAME: &str = "worker";
+
+/// The default `grace`. Together with the `cancel_grace` of a server's worker, it stays below the 30 seconds after
+/// which Kubernetes kills a pod.
+#[cfg(feature = "remote")]
+const GRACE: Duration = Duration::from_secs(20);
 
 /// The engine from which a worker claims its tasks.
 #[derive(Clone, Debug)]
@@ -81,7 +86,7 @@ impl WorkerBuilder {
         Self {
             source,
             #[cfg(feature = "remote")]
-            grace: crate::remote::GRACE,
+            grace: GRACE,
             options: FleetOptions::new(WorkerId::new(DEFAULT_NAME), WorkerInstanceId::new(DEFAULT_NAME), lanes),
             has_instance_id: false,
             handlers: Handlers::default(),
@@ -141,7 +146,9 @@ impl WorkerBuilder {
     #[must_use]
     pub fn capabilities<C: AsRef<str>>(self, tokens: impl IntoIterator<Item = C>) -> Self {
         let tokens: Vec<_> = tokens.into_iter().collect();
-        self.set(CapabilitySet::parse_offered(tokens.iter().map(C::as_ref)), |options, offered| options.capabilities = offered)
+        self.set(CapabilitySet::parse_offered(tokens.iter().map(C::as_ref)), |options, offered| {
+            options.capabilities = offered
+        })
     }
 
     /// Sets the number of executions that run at once; 1 to [`SLOTS_MAX`](crate::SLOTS_MAX).
@@ -242,11 +249,7 @@ impl WorkerBuilder {
     /// The worker polls the task's lane, unless you set [`Self::lanes`]. It does not start if the handler takes a
     /// `Data<T>` that [`Self::data`] has not supplied.
     #[must_use]
-    pub fn task<I, O, Args>(
-        mut self,
-        task: TaskDef<I, O>,
-        handler: impl TaskHandler<I, O, Args>,
-    ) -> Self {
+    pub fn task<I, O, Args>(mut self, task: TaskDef<I, O>, handler: impl TaskHandler<I, O, Args>) -> Self {
         let mut options = (task.task_options)();
         options.definition = Some(task.definition);
         self.handlers.add(task.kind().into(), handler.into_task_handler(), options);
@@ -257,11 +260,7 @@ impl WorkerBuilder {
     ///
     /// Prefer [`Self::task`], unless you know the kind only at run time or the payload is not JSON.
     #[must_use]
-    pub fn on<Marker>(
-        mut self,
-        kind: impl Into<Arc<str>>,
-        handler: impl IntoHandler<Marker>,
-    ) -> Self {
+    pub fn on<Marker>(mut self, kind: impl Into<Arc<str>>, handler: impl IntoHandler<Marker>) -> Self {
         self.handlers.add(kind.into(), handler.into_handler(), TaskOptions::new());
         self
     }
@@ -270,10 +269,7 @@ impl WorkerBuilder {
     ///
     /// The middleware that you add first is the outermost. It sees every message, so pure methods are not batched.
     #[must_use]
-    pub fn middleware<Fut>(
-        mut self,
-        middleware: impl Fn(Call, Next) -> Fut + Send + Sync + 'static,
-    ) -> Self
+    pub fn middleware<Fut>(mut self, middleware: impl Fn(Call, Next) -> Fut + Send + Sync + 'static) -> Self
     where
         Fut: Future<Output = HandlerOutcome> + Send + 'static,
     {
@@ -316,11 +312,7 @@ impl WorkerBuilder {
     /// A schedule that the owner declared earlier and that is missing here is retired.
     /// A second call adds to the set.
     #[must_use]
-    pub fn schedules(
-        mut self,
-        owner: impl Into<String>,
-        schedules: impl IntoIterator<Item = Schedule>,
-    ) -> Self {
+    pub fn schedules(mut self, owner: impl Into<String>, schedules: impl IntoIterator<Item = Schedule>) -> Self {
         self.schedules.add(owner.into(), schedules);
         self
     }
@@ -329,11 +321,7 @@ impl WorkerBuilder {
     ///
     /// The worker serves the lanes of its methods with a second set of slots, so tasks that ask cannot starve them.
     #[must_use]
-    pub fn method<A, I, O>(
-        mut self,
-        method: Method<A, I, O>,
-        function: impl for<'a> MethodFn<'a, A, I, O>,
-    ) -> Self
+    pub fn method<A, I, O>(mut self, method: Method<A, I, O>, function: impl for<'a> MethodFn<'a, A, I, O>) -> Self
     where
         A: DurableActor,
         I: DeserializeOwned + Send + 'static,
@@ -377,37 +365,11 @@ impl WorkerBuilder {
         I: DeserializeOwned + Send + 'static,
         O: Serialize + Send + 'static,
     {
-        let mut method = Registered::new(&method, move |me, argument| {
-            Box::pin(std::future::ready(function(me, argument)))
-        });
+        let mut method =
+            Registered::new(&method, move |me, argument| Box::pin(std::future::ready(function(me, argument))));
         method.is_pure = true;
         self.handlers.add_method(method);
         self
-    }
-
-    /// Starts the worker, which claims at once. The worker of a server first waits until that server is reachable.
-    ///
-    /// If the server later refuses the worker for good, as for a wrong token, the worker logs that and stops. `run`
-    /// returns that error instead.
-    ///
-    /// # Errors
-    ///
-    /// `invalid_input` or `invalid_capabilities` for an invalid option, `unavailable` if the node is not running, and
-    /// `server_too_old` if the server is of an earlier release than this SDK.
-    pub async fn start(self) -> EngineResult<Worker> {
-        match self.source.clone() {
-            #[cfg(feature = "engine")]
-            Source::Node(engine) => {
-                let handler = |handlers: Arc<Handlers>| {
-                    Arc::new(move |task, context| handlers.run(task, super::extract::Origin::Local(context))) as _
-                };
-                let (worker, declaring) = self.plan(&engine)?.start(&engine, handler).await?;
-                declaring.spawn(engine, worker.fleet().clone());
-                Ok(worker)
-            }
-            #[cfg(feature = "remote")]
-            Source::Server(addresses) => crate::remote::start(self, addresses).await,
-        }
     }
 
     /// Checks the options without calling the engine, and plans the fleets.

@@ -1,10 +1,7 @@
 //! Wraps a handler's context, so that every value passes through the worker's codec.
 //!
 //! The SDK reaches the fleet only through [`Coded`]. Values are encoded on their way to the engine, and decoded on
-//! their way back. In this file, *the store* is the codec's object storage for large values, and a *transfer* is an
-//! upload to it or a download from it.
-//!
-//! A *codec* encrypts values, or moves large ones out of the engine.
+//! their way back. Large values are transferred to and from the codec's object storage, which is "the store" here.
 
 use crate::codec::{Codec, Role, unreadable};
 use leasehold_contract::{

@@ -1,7 +1,7 @@
 //! Declares the schedules of a worker when it starts, and again each minute.
 //!
-//! A *set* is all the schedules of one owner. The repeated declarations show the engine which sets the running workers
-//! have. That is how it tells a rollback from an old worker that has not stopped yet.
+//! Each declaration has the whole set of one owner's schedules. The repeated declarations show the engine which sets
+//! the running workers have. That is how it tells a rollback from an old worker that has not stopped yet.
 
 use super::handler::Handlers;
 use crate::client::{Schedule, log_warnings};

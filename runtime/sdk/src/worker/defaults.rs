@@ -2,7 +2,7 @@
 //! runs.
 //!
 //! Each run decodes the payload again. If the payload lacks such a field, each run would get another value, and a step
-//! named after it would run again. So the first run stores what it has generated, as a *patch* of the payload.
+//! named after it would run again. So the first run stores what it has generated, as a patch of the payload.
 
 use super::extract::{Rejection, decode_payload};
 use crate::steps::Shared;

@@ -4,7 +4,7 @@
 //! So they enter `anyhow` or a box with an [`Original`] as their source, which the conversion back looks for.
 //! It has to be a source, because only the sources of an arbitrary error can be downcast.
 //!
-//! An error's *class* says whether it is retried, and must survive the round trip.
+//! An error's class says whether it is retried, and must survive the round trip.
 //! They also dereference to `dyn Error`, as `anyhow::Error` does, which is all that thiserror's `#[from]` needs.
 
 use super::{HandlerError, SpendError};

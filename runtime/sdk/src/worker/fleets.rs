@@ -1,7 +1,6 @@
 //! Plans the fleets of a worker: one for its tasks, and one for the methods of its actors.
 //!
-//! A plan is the fleet's options, such as its lanes, and its *profile*: the task kinds and actors that it declares to
-//! the engine.
+//! A plan has the fleet's options, such as its lanes, and the task kinds and actors that it declares to the engine.
 
 use super::handler::Handlers;
 use super::options::TaskOptions;

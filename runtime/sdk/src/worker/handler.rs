@@ -3,7 +3,7 @@
 //! [`Handlers::run`] decodes a task, runs it and encodes its outcome. A message to a durable actor goes to [`Serving`],
 //! a workflow to [`steps::drive`], and any other task straight to its handler.
 //!
-//! A task that this worker cannot run may suit another one, as during a rolling deploy. The worker then *declines* it,
+//! A task that this worker cannot run may suit another one, as during a rolling deploy. The worker then declines it,
 //! which makes the engine offer it again later without using a retry.
 //!
 //! The end of the file implements [`KindHandler`] for async functions.

@@ -29,6 +29,8 @@ mod outcome;
 mod plan;
 mod running;
 mod spend;
+#[cfg(any(feature = "engine", feature = "remote"))]
+mod start;
 mod task_handler;
 mod trace;
 mod upstreams;
@@ -40,6 +42,8 @@ pub use builder::WorkerBuilder;
 pub(crate) use coded::Coded;
 #[cfg(feature = "codecs")]
 pub(crate) use coded::TRANSFERRING;
+#[cfg(feature = "engine")]
+pub use context::Context;
 #[cfg(feature = "anyhow")]
 pub use error_chain::ErrorContext;
 #[cfg(feature = "engine")]
@@ -57,8 +61,6 @@ pub use middleware::Next;
 pub use options::TaskOptions;
 pub(crate) use outcome::with_raised;
 pub use outcome::{HandlerError, IntoOutcome, Json};
-#[cfg(feature = "engine")]
-pub use context::Context;
 pub use running::Worker;
 pub use spend::{Reserved, Spend, SpendError};
 pub use task_handler::TaskHandler;

@@ -1,7 +1,6 @@
-//! Extracts the results of a flow member's upstreams.
+//! Extracts the results of the members on which a flow member depends.
 //!
-//! An *upstream* is a member on which this one depends. The engine combines the member's own payload and those results
-//! into one JSON object, which this file takes apart.
+//! The engine combines the member's own payload and those results into one JSON object, which this file takes apart.
 
 use super::{Call, FromCall, HandlerError, Payload, Rejection, category};
 use base64::Engine as _;

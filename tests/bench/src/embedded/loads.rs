@@ -2,7 +2,8 @@
 //!
 //! This file uses only the public API of 0.6.0 and nothing else of the bench, so it also compiles against that release.
 
-use leasehold::{HandlerError, Live, LiveActor, LiveContext, Method, Node, PayloadBytes};
+use leasehold::worker::PayloadBytes;
+use leasehold::{HandlerError, Live, LiveActor, LiveContext, Method, Node};
 use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

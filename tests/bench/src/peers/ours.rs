@@ -11,7 +11,7 @@ use crate::steps::{Caller, Shared, ten};
 use crate::stores::Place;
 use crate::{BenchResult, verify};
 use futures::future::try_join_all;
-use leasehold::IntoHandler;
+use leasehold::worker::IntoHandler;
 
 /// The slots of a worker by default.
 const SLOTS: u32 = 64;

@@ -5,7 +5,8 @@
 use crate::Fallible;
 use crate::report::line;
 use crate::rig::time;
-use leasehold::{Cancel, Child, Data, HandlerError, Json, Payload, RemoteWorker, Steps};
+use leasehold::worker::{Json, Payload};
+use leasehold::{Cancel, Child, Data, HandlerError, RemoteWorker, Steps};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;

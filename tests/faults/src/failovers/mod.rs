@@ -20,7 +20,7 @@ use bank::Bank;
 use futures::future::try_join_all;
 use leasehold::{DurableActor, Method, RemoteClient};
 use leasehold_backend::{Entropy, SystemEntropy};
-use leasehold_contract::{ListFindings, ReadStats, Stats};
+use leasehold_contract::{ListFindings, ReadStats};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_services::Program;

@@ -49,7 +49,7 @@ impl Play {
             nodes: Vec::new(),
             ledger: Arc::default(),
             load: None,
-            runtime: leasehold::runtime()?,
+            runtime: leasehold::embed::runtime()?,
             folder: tempfile::tempdir()?,
             loose: Vec::new(),
             expected: None,

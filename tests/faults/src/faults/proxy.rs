@@ -2,10 +2,10 @@
 
 use crate::Fallible;
 use leasehold_services::{Connection, Tap, TcpProxy};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Condvar};
 use std::time::Duration;
 
 /// The longest anything is held back, in case nobody lets it go.
@@ -68,10 +68,10 @@ impl Shared {
 
     fn wait_while_held(&self) {
         self.held.fetch_add(1, Relaxed);
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         let held = |state: &mut State| state.mode == Mode::Hold;
         // Whoever waited too long goes on as if it had been let go.
-        drop(self.changed.wait_timeout_while(state, HOLD_MAX, held));
+        self.changed.wait_while_for(&mut state, held, HOLD_MAX);
     }
 }
 
@@ -92,7 +92,7 @@ impl Proxy {
         let shared = Arc::<Shared>::default();
         let accepting = Arc::clone(&shared);
         let tcp = TcpProxy::tapped(target, move || {
-            let mut state = accepting.lock();
+            let mut state = accepting.state.lock();
             state.made += 1;
             Some(Faults { shared: Arc::clone(&accepting), number: state.made, was_held: AtomicBool::new(false) })
         })?;
@@ -106,7 +106,7 @@ impl Proxy {
 
     /// Changes what becomes of what goes through.
     pub fn set(&self, mode: Mode) {
-        let mut state = self.shared.lock();
+        let mut state = self.shared.state.lock();
         state.mode = mode;
         state.held_up_to = state.made;
         drop(state);

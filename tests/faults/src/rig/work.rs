@@ -3,7 +3,9 @@
 use super::time;
 use crate::Fallible;
 use bytes::Bytes;
-use leasehold::{Data, HandlerError, How, Issued, Payload, RemoteWorker, Steps, TaskInfo, TimeoutBehavior, Wait};
+use leasehold::steps::waits::How;
+use leasehold::worker::Payload;
+use leasehold::{Data, HandlerError, Issued, RemoteWorker, Steps, TaskInfo, TimeoutBehavior, Wait};
 use leasehold_contract::{CreateExecution, DeliverSignal, FlowEdgeSpec, FlowNodeSpec, FlowSpec, PollTasks};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{

@@ -4,7 +4,7 @@ use super::handler::KIND;
 use super::{Answer, actor, member, worker};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use leasehold_sdk::contract::{DeliverApproval, Suspension, WaitpointName};
+use leasehold_sdk::contract::{DeliverApproval, WaitpointName};
 use leasehold_sdk::ids::{ExecutionId, LaneId};
 use leasehold_sdk::policy::{ExecutionPolicy, RetryPolicy};
 use leasehold_sdk::time::TimestampMs;

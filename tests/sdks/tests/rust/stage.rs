@@ -28,7 +28,7 @@ impl Stage {
         let options = EngineOptions { partitions, ..EngineOptions::default() };
         let env = Env::new(Arc::new(backend), clock.clone(), Arc::new(SeededEntropy::new(7)), options);
         let engine = EngineHandle::start(env).await.unwrap();
-        Self { client: Client::new(engine.clone()), engine, clock }
+        Self { client: Client::embedded(engine.clone()), engine, clock }
     }
 
     /// Lets everything happen that needs no time. Paused time moves only when the runtime is idle.

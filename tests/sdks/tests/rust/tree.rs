@@ -5,7 +5,7 @@
 use crate::stage::Stage;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_scenarios::driver::{Deployment, KIND, World, handler};
-use leasehold_sdk::WorkerRuntime;
+use leasehold_sdk::WorkerBuilder;
 use leasehold_sdk::contract::{CreateQuotaPolicy, Quotas, Retention, SetRetention};
 use leasehold_sdk::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_sdk::time::TimestampMs;
@@ -82,7 +82,7 @@ async fn half_a_tree() -> (Stage, Arc<Outside>, ExecutionId) {
     stage.engine.create_quota_policy(quota).await.unwrap();
     stage.engine.set_retention(SetRetention { max_age_ms: Some(1_000), ..SetRetention::default() }).await.unwrap();
     let deployment = Deployment { world: outside.clone(), worker: String::new(), version: 1 };
-    WorkerRuntime::builder(stage.engine.clone()).slots(1).data(deployment).on(KIND, handler).start().await.unwrap();
+    WorkerBuilder::embedded(stage.engine.clone()).slots(1).data(deployment).on(KIND, handler).start().await.unwrap();
     let root = stage.client.submit_json(KIND, &subtree("/")).quota(QUOTA).await.unwrap().execution_id;
     stage.until(|| outside.reached.is_cancelled()).await;
     (stage, outside, root)

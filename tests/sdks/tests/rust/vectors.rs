@@ -9,7 +9,7 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_sdk::contract::{Suspension, Work};
 use leasehold_sdk::ids::{BudgetId, ExecutionId, LaneId, QuotaPolicyId, WorkerId, WorkerInstanceId};
 use leasehold_sdk::time::TimestampMs;
-use leasehold_sdk::{Child, FleetOptions, HandlerError, Json, Payload, Steps, Transcript, Wait, WorkerRuntime};
+use leasehold_sdk::{Child, FleetOptions, HandlerError, Json, Payload, Steps, Transcript, Wait, WorkerBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -122,7 +122,7 @@ async fn key(Payload(row): Payload<Value>, steps: Steps) -> Result<(), HandlerEr
 async fn waits_have_these_keys_as_pointers() {
     for row in rows("step_keys") {
         let (stage, id) = (Stage::at(cell(&row, "created_at")).await, cell(&row, "execution_id"));
-        WorkerRuntime::builder(stage.engine.clone()).on("key", key).start().await.unwrap();
+        WorkerBuilder::embedded(stage.engine.clone()).on("key", key).start().await.unwrap();
         stage.client.submit_json("key", &row).execution_id(id).await.unwrap();
         stage.settle().await;
         let suspension = stage.engine.read_suspension(id).await.unwrap().unwrap();
@@ -150,7 +150,7 @@ async fn the_steps_of_a_child_have_these_idempotency_keys() {
     for row in rows("idempotency_keys") {
         let stage = Stage::at(cell(&row, "created_at")).await;
         let case = row.clone();
-        let worker = WorkerRuntime::builder(stage.engine.clone()).on("order", spawn_pay);
+        let worker = WorkerBuilder::embedded(stage.engine.clone()).on("order", spawn_pay);
         worker.on("pay", move |steps: Steps| pay(case.clone(), steps)).start().await.unwrap();
 
         let parent = cell(&row, "parent_id");

@@ -1,8 +1,10 @@
 //! Embedded nodes in real time, with handlers that block their threads or hang.
 
+use leasehold::client::state::PublicState;
+use leasehold::embed::EngineOptions;
 use leasehold::ids::ExecutionId;
-use leasehold::state::PublicState;
-use leasehold::{Cancel, Data, EngineOptions, Node, Payload, PostgresOptions, cluster};
+use leasehold::worker::Payload;
+use leasehold::{Cancel, Data, Node, PostgresOptions, cluster};
 use leasehold::{HookError, Live, LiveActor, LiveContext, Method};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_services::{Postgres, PostgresConfig};
@@ -41,7 +43,7 @@ fn options() -> EngineOptions {
 /// Opens a node whose commits wait for no disk, so that a busy machine cannot exceed the short limits.
 async fn open(folder: &tempfile::TempDir) -> Node {
     let mut file = leasehold::SqliteOptions::new(folder.path().join("work.db"));
-    file.synchronous = leasehold::Synchronous::Normal;
+    file.synchronous = leasehold::embed::Synchronous::Normal;
     Node::builder().sqlite_with(file).options(options()).open().await.unwrap()
 }
 

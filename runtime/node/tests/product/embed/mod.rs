@@ -7,7 +7,8 @@ mod shared_file;
 mod stop_hook;
 mod twin;
 
-use leasehold::{Client, Node, Payload, TaskInfo};
+use leasehold::worker::Payload;
+use leasehold::{Client, Node, TaskInfo};
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(30);

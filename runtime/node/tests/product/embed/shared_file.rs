@@ -1,7 +1,8 @@
 //! An application that has its own connections to the store's file. The test
 //! runs itself as that application, and plays the other process.
 
-use leasehold::{EngineOptions, Node, SqliteOptions};
+use leasehold::embed::EngineOptions;
+use leasehold::{Node, SqliteOptions};
 use leasehold_core::partition::PartitionConfig;
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{ConnectOptions, Connection, Executor};

@@ -1,8 +1,10 @@
 //! A live actor with a stop hook, in a test node and in a node with its own threads.
 
 use super::PATIENCE;
+use leasehold::embed::ShutdownReport;
 use leasehold::testing::TestNode;
-use leasehold::{HookError, Live, LiveActor, LiveContext, LiveHandle, Method, Node, Payload, ShutdownReport};
+use leasehold::worker::Payload;
+use leasehold::{HookError, Live, LiveActor, LiveContext, LiveHandle, Method, Node};
 use serde::{Deserialize, Serialize};
 use std::future::ready;
 use std::time::Duration;

@@ -2,8 +2,9 @@
 
 use leasehold::client::Insert;
 use leasehold::codec::{Codec, Encryption};
+use leasehold::embed::EngineOptions;
 use leasehold::testing::TestNode;
-use leasehold::{EngineOptions, HttpApi, Node, PostgresOptions, RemoteClient, Steps, TaskDef};
+use leasehold::{HttpApi, Node, PostgresOptions, RemoteClient, Steps, TaskDef};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_services::{Postgres, PostgresConfig};
 use sqlx::{AssertSqlSafe, Connection, PgConnection, SqlitePool};

@@ -1,6 +1,7 @@
 //! Live actors through a restart of their store.
 
-use leasehold::{EngineOptions, HookError, Live, LiveActor, LiveContext, Method, Node, NodeBuilder};
+use leasehold::embed::EngineOptions;
+use leasehold::{HookError, Live, LiveActor, LiveContext, Method, Node, NodeBuilder};
 use leasehold::{PostgresOptions, RedisOptions, cluster};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_services::{Flavour, Postgres, PostgresConfig, Redis, RedisConfig};

@@ -2,7 +2,8 @@
 
 use crate::stores::fixtures::terminate;
 use crate::stores::{Configured, TAKING};
-use leasehold::{EngineOptions, Node, RedisOptions, cluster};
+use leasehold::embed::EngineOptions;
+use leasehold::{Node, RedisOptions, cluster};
 use leasehold_services::{Redis, RedisConfig, Reply};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

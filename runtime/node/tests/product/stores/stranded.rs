@@ -2,7 +2,7 @@
 
 use crate::stores::fixtures::{Site, terminate};
 use leasehold::RemoteClient;
-use leasehold_contract::{Leases, PollTasks, Work};
+use leasehold_contract::PollTasks;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Tracks the steps that have failed with a programming error, or with a message that they cannot decode.
 //!
-//! Under `OnBug::Park`, such a *bug* parks the execution. The write that parks has a `forget` entry, which makes the
+//! Under `OnBug::Park`, such a bug parks the execution. The write that parks has a `forget` entry, which makes the
 //! step run again, and then an `error` without a name. The step's count of failed tries must survive that `forget`, so
 //! it moves from `stored` through `forgotten` to `parked`.
 

@@ -5,8 +5,8 @@
 //!
 //! `result`, `error`, `sleep`, `spawn` and `close` store a step. `message` and `ended` report a message and the end of
 //! a child. `gave_up` records that the handler dropped a step. `forget` cancels earlier entries, so that their steps
-//! run again, and with a `floor` it is a restart. An `error` without a name records a park for a *misuse*, a mistake in
-//! the handler's code. A step's *key* is its idempotency key, and *frames* are the pieces of its output stream.
+//! run again, and with a `floor` it is a restart. An `error` without a name records a park for a mistake in the
+//! handler's code.
 
 mod bugs;
 #[cfg(test)]

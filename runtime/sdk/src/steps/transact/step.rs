@@ -1,8 +1,8 @@
 //! Runs one try of a step in a transaction of the application's database.
 //!
 //! The transaction also inserts a row with the step's value. A later try that finds the row returns that value without
-//! running the body. The *fence* here is the execution's row in `leasehold_fences`, which holds the highest *lease
-//! epoch* (the number of the claim) that has reached the database. It stops a worker whose lease was taken over.
+//! running the body. The execution's row in `leasehold_fences` holds the highest lease epoch that has reached the
+//! database. It stops a worker whose lease was taken over.
 
 use super::database::{Database, lacks_table};
 use super::proof::Proof;

@@ -5,7 +5,9 @@ use crate::engine::races::{World, nap, undo};
 use crate::engine::rig::{limited, plain, retries};
 use crate::engine::steps::{Ended, begin, misuse, ok};
 use leasehold_core::state::PublicState;
-use leasehold_sdk::{Context, Data, HandlerError, Json, OnBug, StepDefaults, Steps, TaskInfo, TaskOptions, Wait};
+use leasehold_sdk::{
+    Context, Data, HandlerError, Json, OnBug, StepDefaults, Steps, TaskDef, TaskInfo, TaskOptions, Wait,
+};
 use std::time::Duration;
 
 #[tokio::test]
@@ -84,7 +86,9 @@ async fn only_a_bug_parks_and_only_once_no_retry_follows() {
         }
     };
     let worker = worker.on_bug(OnBug::Park).on("panic", handler).on("converted", handler).on("chosen", handler);
-    worker.on_with("exempt", TaskOptions::new().on_bug(OnBug::Fail), handler).start().await.unwrap();
+    let exempt = TaskDef::<(), u8>::new("exempt").task_options(|| TaskOptions::new().on_bug(OnBug::Fail));
+    let typed = move |(): (), task: TaskInfo, steps: Steps| async move { handler(task, steps).await.map(|fee| fee.0) };
+    worker.task(exempt, typed).start().await.unwrap();
     let mut narrow = retries(1);
     narrow.retry_policy.as_mut().unwrap().retryable_categories.push("network".to_owned());
     for (kind, policy, attempts) in [("panic", plain(), 1), ("converted", retries(1), 2), ("converted", narrow, 1)] {
@@ -110,8 +114,9 @@ async fn each_option_comes_from_the_step_or_else_its_task_or_else_its_worker() {
         steps.run("task", hang).await
     };
     let worker = worker.step_defaults(StepDefaults::new().retries(5).timeout(Duration::from_millis(100)));
-    let options = TaskOptions::new().step_defaults(StepDefaults::new().retries(1));
-    worker.on_with("job", options, handler).start().await.unwrap();
+    let options = || TaskOptions::new().step_defaults(StepDefaults::new().retries(1));
+    let typed = move |(): (), steps: Steps, world: Data<World>| handler(world, steps);
+    worker.task(TaskDef::<()>::new("job").task_options(options), typed).start().await.unwrap();
     rig.outcome(begin(&rig, "job").await).await;
     assert_eq!(world.effects(), ["own", "task", "task"]);
 }

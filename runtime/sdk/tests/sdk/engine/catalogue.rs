@@ -8,14 +8,16 @@ use crate::engine::steps::{begin, entries, ok};
 use leasehold_contract::{EntryKind, ListTasks, Reads, Work, Workers};
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
 use leasehold_core::state::PublicState;
-use leasehold_sdk::{Data, FleetOptions, HandlerError, Steps, TaskInfo, TaskOptions};
+use leasehold_sdk::{Data, FleetOptions, HandlerError, Steps, TaskDef, TaskInfo, TaskOptions};
 use std::time::Duration;
 
 #[tokio::test]
 async fn a_worker_declares_each_kind_for_each_of_its_lanes() {
     let rig = Rig::start().await;
-    let options = TaskOptions::new().description("Sends a mail.").payload_schema(serde_json::json!({"type": "string"}));
-    rig.worker().lanes(["a", "b"]).on_with("mail", options, || async {}).start().await.unwrap();
+    let options =
+        || TaskOptions::new().description("Sends a mail.").payload_schema(serde_json::json!({"type": "string"}));
+    let mail = TaskDef::<String>::new("mail").task_options(options);
+    rig.worker().lanes(["a", "b"]).task(mail, async |_| {}).start().await.unwrap();
     rig.settle().await;
     let tasks = rig.engine.list_tasks(ListTasks::default()).await.unwrap().items;
     assert_eq!(tasks.iter().map(|task| task.lane_id.as_str()).collect::<Vec<_>>(), ["a", "b"]);

@@ -1,13 +1,10 @@
 //! The client: submitting, waiting, messages and events.
 
-use crate::engine::rig::{Rig, plain};
-use leasehold_core::event::Fact;
+use crate::engine::rig::Rig;
+use leasehold_actors::events::Received;
 use leasehold_core::state::PublicState;
-use leasehold_sdk::{Received, forward_events};
-use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::sync::mpsc;
 
 #[tokio::test]
 async fn many_submissions_are_answered_in_order_with_their_own_refusals() {
@@ -78,57 +75,10 @@ async fn delays_deadlines_and_cancellations_are_seen_by_who_waits() {
     assert_eq!(rig.client.inspect(waits).await.unwrap().unwrap().public_state, PublicState::Waiting);
 }
 
-/// An actor that passes on what it hears.
-struct Listener;
-
-impl Actor for Listener {
-    type Msg = Received;
-    type State = mpsc::UnboundedSender<Received>;
-    type Arguments = mpsc::UnboundedSender<Received>;
-
-    async fn pre_start(
-        &self,
-        _: ActorRef<Received>,
-        heard: Self::Arguments,
-    ) -> Result<Self::State, ActorProcessingErr> {
-        Ok(heard)
-    }
-
-    async fn handle(
-        &self,
-        _: ActorRef<Received>,
-        received: Received,
-        heard: &mut Self::State,
-    ) -> Result<(), ActorProcessingErr> {
-        heard.send(received)?;
-        Ok(())
-    }
-}
-
-#[tokio::test]
-async fn an_actor_hears_events_once_they_are_durable() {
-    let rig = Rig::start().await;
-    let (heard, mut hears) = mpsc::unbounded_channel();
-    let (actor, _) = Actor::spawn(None, Listener, heard).await.unwrap();
-    forward_events(rig.client.subscribe().unwrap(), actor, |received| received);
-    rig.worker().on("fine", || async { "fine" }).start().await.unwrap();
-    let id = rig.submit("fine", &plain()).await;
-    rig.outcome(id).await;
-    let ended = rig.at_once(async {
-        loop {
-            let Some(Received::Event(event)) = hears.recv().await else { return None };
-            if event.facts.iter().any(|fact| matches!(fact, Fact::Completed { .. })) {
-                return Some(event.execution_id);
-            }
-        }
-    });
-    assert_eq!(ended.await, Some(id));
-}
-
 #[tokio::test]
 async fn a_subscriber_that_is_too_slow_is_told_how_many_it_lost() {
     let rig = Rig::start().await;
-    let mut events = rig.client.subscribe().unwrap();
+    let mut events = rig.engine.subscribe().unwrap();
     rig.worker().on("fine", || async { "fine" }).start().await.unwrap();
     let many = (0..3000).map(|_| rig.client.submit("fine", ""));
     let answers = rig.until(rig.client.submit_many(many)).await;

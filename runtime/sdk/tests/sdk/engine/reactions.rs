@@ -6,7 +6,7 @@ use crate::engine::rig::Rig;
 use crate::engine::steps::{begin, entries, misuse, ok};
 use leasehold_contract::{EntryKind, ExplainExecution, Looking};
 use leasehold_sdk::{
-    Child, Data, HandlerError, HandlerOutcome, OnError, Payload, StepDefaults, Steps, TaskInfo, TaskOptions,
+    Child, Data, HandlerError, HandlerOutcome, OnError, Payload, StepDefaults, Steps, TaskDef, TaskInfo, TaskOptions,
 };
 use std::future::ready;
 use std::time::Duration;
@@ -55,7 +55,7 @@ async fn one_function_delays_or_ends_the_failed_tries_of_all_steps() {
             _ => OnError::Keep,
         }
     }
-    async fn call(Payload(status): Payload<String>, steps: Steps, world: Data<World>) -> Done {
+    async fn call(status: String, steps: Steps, world: Data<World>) -> Done {
         let calling = steps.run("call", |_| {
             world.note("call");
             let error = HandlerError::transient("refused").with_category(status.clone());
@@ -65,8 +65,9 @@ async fn one_function_delays_or_ends_the_failed_tries_of_all_steps() {
     }
     for (status, calls, errors, minutes) in [("429", 3, 0, 2), ("404", 1, 1, 0), ("500", 3, 2, 0), ("own", 1, 1, 0)] {
         let (rig, world, worker) = World::start().await;
-        let options = TaskOptions::new().step_defaults(StepDefaults::new().retries(2));
-        worker.step_defaults(StepDefaults::new().on_error(react)).on_with("call", options, call).start().await.unwrap();
+        let options = || TaskOptions::new().step_defaults(StepDefaults::new().retries(2));
+        let task = TaskDef::<String>::new("call").task_options(options);
+        worker.step_defaults(StepDefaults::new().on_error(react)).task(task, call).start().await.unwrap();
         let id = rig.client.submit_json("call", &status).await.unwrap().execution_id;
         assert_eq!(rig.outcome(id).await.is_success(), calls == 3, "{status}");
         let stored = entries(&rig, id, EntryKind::Error).await.len();

@@ -65,11 +65,11 @@ impl Rig {
         };
         let env = Env::new(backend.clone(), clock.clone(), Arc::new(SeededEntropy::new(seed)), options);
         let engine = EngineHandle::start(env).await.unwrap();
-        Self { client: Client::new(engine.clone()), engine, clock, faults, backend }
+        Self { client: Client::embedded(engine.clone()), engine, clock, faults, backend }
     }
 
     pub fn worker(&self) -> WorkerBuilder {
-        WorkerRuntime::builder(self.engine.clone())
+        WorkerBuilder::embedded(self.engine.clone())
     }
 
     /// Creates a quota with room for every test.

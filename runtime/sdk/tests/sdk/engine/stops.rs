@@ -3,10 +3,10 @@
 use crate::engine::log::Log;
 use crate::engine::races::World;
 use crate::engine::rig::{Rig, limited, plain};
-use leasehold_sdk::Quota;
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
+use leasehold_sdk::Quota;
 use leasehold_sdk::{Cancel, Context, Data, HandlerError, HandlerOutcome, Steps};
 use std::future::pending;
 use std::time::Duration;

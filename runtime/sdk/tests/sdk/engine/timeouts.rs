@@ -1,8 +1,8 @@
 //! Work that runs one at a time does so also around a timeout, for as long as its worker's grace.
 
 use crate::engine::races::World;
-use leasehold_sdk::Quota;
 use leasehold_core::ids::QuotaPolicyId;
+use leasehold_sdk::Quota;
 use leasehold_sdk::{Cancel, Data, HandlerError, Payload, Steps, Submission, TaskInfo, WorkerBuilder};
 use std::time::Duration;
 

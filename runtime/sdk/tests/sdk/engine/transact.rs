@@ -64,7 +64,7 @@ async fn travel<DB: Database>(
 
 /// Waits for the end. A run awaits real I/O, so time passes only between runs.
 async fn ended(rig: &Rig, id: ExecutionId) -> PublicState {
-    let mut events = rig.client.subscribe().unwrap();
+    let mut events = rig.engine.subscribe().unwrap();
     loop {
         match rig.engine.read_execution_state(id).await.unwrap().unwrap() {
             end @ (PublicState::Completed | PublicState::Failed) => return end,
@@ -85,7 +85,7 @@ async fn submit(rig: &Rig, trip: &str) -> ExecutionId {
 
 /// Waits until the first run has given its lease up, and returns the journal.
 async fn after_first_run(rig: &Rig, id: ExecutionId) -> Vec<StepEntry> {
-    let mut events = rig.client.subscribe().unwrap();
+    let mut events = rig.engine.subscribe().unwrap();
     while rig.engine.read_execution_state(id).await.unwrap() != Some(PublicState::Delayed) {
         events.next().await;
     }
@@ -193,8 +193,16 @@ async fn a_commit_that_the_database_refuses_is_a_failed_try() {
 
 #[tokio::test]
 async fn an_unfinished_row_fails_its_step_as_ended_by_the_body() {
-    async fn tell_key(pool: Data<SqlitePool>, steps: Steps) -> Result<(), HandlerError> {
-        let step = steps.transact("book", &pool, |tx| async move { Err(HandlerError::transient(tx.step().key())) });
+    /// Returns the key under which the row of the step `book` is stored.
+    fn row_key(task: &leasehold_sdk::Task) -> String {
+        use sha1::{Digest, Sha1};
+        let text = format!("{}\n{}\n0\nbook", task.claimed.execution_id, task.created_at.0);
+        let hash = Sha1::new().chain_update([0; 16]).chain_update(text).finalize();
+        uuid::Builder::from_sha1_bytes(std::array::from_fn(|at| hash[at])).into_uuid().to_string()
+    }
+    async fn tell_key(task: leasehold_sdk::TaskInfo, pool: Data<SqlitePool>, steps: Steps) -> Result<(), HandlerError> {
+        let key = &row_key(&task);
+        let step = steps.transact("book", &pool, move |_| async move { Err(HandlerError::transient(key.clone())) });
         Ok(step.backoff(Backoff::Fixed { delay_ms: 60_000 }).await?)
     }
     let ((_folder, url), rig) = (sqlite_file(), Rig::start().await);
@@ -203,7 +211,7 @@ async fn an_unfinished_row_fails_its_step_as_ended_by_the_body() {
     let id = submit(&rig, "unfinished").await;
     let key = after_first_run(&rig, id).await.remove(0).reason.unwrap();
     ask(&pool, "INSERT INTO leasehold_steps VALUES ($1, $2, 'unfinished 1')", &[&key, &column(&rig, id).await]).await;
-    let mut events = rig.client.subscribe().unwrap();
+    let mut events = rig.engine.subscribe().unwrap();
     rig.pass(Duration::from_mins(1)).await;
     while rig.client.steps(id).await.unwrap().len() < 3 {
         events.next().await;

@@ -1,7 +1,7 @@
 //! Tasks that are defined with `TaskDef`.
 
 use super::log::Log;
-use super::rig::{Rig, retries};
+use super::rig::{Rig, request, retries};
 use leasehold_contract::{ListTasks, Workers};
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;

@@ -3,7 +3,7 @@
 use crate::engine::log::Log;
 use crate::nodes::rig::{PATIENCE, Rig, pass, until};
 use leasehold_actors::fleet::{FleetHealth, HandlerOutcome};
-use leasehold_sdk::{ActorHandler, ActorTask, WorkerRuntime};
+use leasehold_sdk::{ActorHandler, ActorTask, WorkerBuilder};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -108,7 +108,7 @@ async fn tasks_behind_a_panic_wait_until_the_actor_is_back_and_run_once() {
         let current = current.clone();
         ActorHandler::resolving(move || Some(current.lock().unwrap().clone()))
     };
-    let builder = WorkerRuntime::builder(rig.nodes[0].engine.clone());
+    let builder = WorkerBuilder::embedded(rig.nodes[0].engine.clone());
     let worker = builder.on("even", handler()).on("odd", handler()).start().await.unwrap();
 
     let poison = client.submit("even", "panic").await.unwrap().execution_id;
@@ -135,7 +135,7 @@ async fn other_kinds_keep_running_beside_the_tasks_of_a_dead_actor() {
     let rig = Rig::start(1).await;
     let client = &rig.nodes[0].client;
     let (actor, _) = Actor::spawn(None, Clerk(Arc::default()), ()).await.unwrap();
-    let builder = WorkerRuntime::builder(rig.nodes[0].engine.clone());
+    let builder = WorkerBuilder::embedded(rig.nodes[0].engine.clone());
     let worker = builder.on("print", ActorHandler::new(actor)).on("mail", || async {}).start().await.unwrap();
 
     let poison = client.submit("print", "error").await.unwrap().execution_id;
@@ -155,7 +155,7 @@ async fn tasks_that_a_running_actor_drops_still_fail() {
     let rig = Rig::start(1).await;
     let client = &rig.nodes[0].client;
     let (actor, _) = Actor::spawn(None, Clerk(Arc::default()), ()).await.unwrap();
-    WorkerRuntime::builder(rig.nodes[0].engine.clone()).on("work", ActorHandler::new(actor)).start().await.unwrap();
+    WorkerBuilder::embedded(rig.nodes[0].engine.clone()).on("work", ActorHandler::new(actor)).start().await.unwrap();
 
     let first = client.submit("work", "ignore").await.unwrap().execution_id;
     let second = client.submit("work", "ignore").await.unwrap().execution_id;
@@ -180,7 +180,7 @@ async fn supervise(rig: &Rig, runs: Arc<AtomicUsize>) -> Arc<AtomicUsize> {
     });
 
     let handler = ActorHandler::resolving(move || current.borrow().clone());
-    WorkerRuntime::builder(rig.nodes[0].engine.clone()).on("work", handler).start().await.unwrap();
+    WorkerBuilder::embedded(rig.nodes[0].engine.clone()).on("work", handler).start().await.unwrap();
     restarts
 }
 
@@ -247,7 +247,11 @@ async fn a_task_fails_even_if_its_crashed_actor_never_comes_back() {
         let rig = Rig::start(1).await;
         let client = &rig.nodes[0].client;
         let (actor, _) = Actor::spawn(None, Clerk(Arc::default()), ()).await.unwrap();
-        WorkerRuntime::builder(rig.nodes[0].engine.clone()).on("work", ActorHandler::new(actor)).start().await.unwrap();
+        WorkerBuilder::embedded(rig.nodes[0].engine.clone())
+            .on("work", ActorHandler::new(actor))
+            .start()
+            .await
+            .unwrap();
 
         let id = client.submit("work", poison).await.unwrap().execution_id;
         assert!(!client.wait(id, PATIENCE).await.unwrap().is_success(), "{poison}");
@@ -262,7 +266,7 @@ async fn an_actor_handles_a_task_in_the_same_span_as_a_function_does() {
     let (actor, _) = Actor::spawn(None, Clerk(Arc::default()), ()).await.unwrap();
     let function =
         || async { HandlerOutcome::Complete(Some(tracing::Span::current().metadata().unwrap().name().into())) };
-    let builder = WorkerRuntime::builder(rig.nodes[0].engine.clone());
+    let builder = WorkerBuilder::embedded(rig.nodes[0].engine.clone());
     builder.on("actor", ActorHandler::new(actor)).on("function", function).start().await.unwrap();
 
     let span = async |kind| {

@@ -2,7 +2,7 @@
 
 use crate::nodes::rig::{Node, PATIENCE, Rig, soon, until};
 use leasehold_core::ids::ExecutionId;
-use leasehold_sdk::{EventStream, Notice, Subscribe, WorkerRuntime};
+use leasehold_sdk::{EventStream, Notice, Subscribe, WorkerBuilder};
 use std::collections::BTreeSet;
 
 /// Runs an execution in each partition.
@@ -31,7 +31,7 @@ async fn expect(events: &mut EventStream, mut ids: BTreeSet<ExecutionId>) {
 async fn a_stream_and_its_cursor_miss_nothing_over_a_move_and_a_crash() {
     let rig = Rig::start(3).await;
     let [reader, leaving, crashing] = &rig.nodes[..] else { unreachable!() };
-    WorkerRuntime::builder(crashing.engine.clone()).on("work", || async {}).start().await.unwrap();
+    WorkerBuilder::embedded(crashing.engine.clone()).on("work", || async {}).start().await.unwrap();
     run_everywhere(leaving).await;
     let mut events = reader.client.events(Subscribe::default()).await.unwrap();
     expect(&mut events, run_everywhere(leaving).await).await;
@@ -49,7 +49,7 @@ async fn a_stream_and_its_cursor_miss_nothing_over_a_move_and_a_crash() {
     until("it is taken over", || reader.engine.router().routes().unserved().is_empty()).await;
     expect(&mut events, ids.clone()).await;
 
-    WorkerRuntime::builder(reader.engine.clone()).on("work", || async {}).start().await.unwrap();
+    WorkerBuilder::embedded(reader.engine.clone()).on("work", || async {}).start().await.unwrap();
     let later = run_everywhere(reader).await;
     expect(&mut events, later.clone()).await;
     ids.extend(later);

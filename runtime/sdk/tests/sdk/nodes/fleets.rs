@@ -2,14 +2,14 @@
 
 use crate::nodes::rig::{Node, PATIENCE, Rig, pass, until};
 use leasehold_sdk::FleetState::{self, Claiming, Paused, Standby, Stopped};
-use leasehold_sdk::{FleetReport, Json, Worker, WorkerBuilder, WorkerRuntime};
+use leasehold_sdk::{FleetReport, Json, Worker, WorkerBuilder};
 use std::time::Duration;
 
 /// Starts a worker on each node. Its lane has its name, and its handler returns the node's number.
 async fn start(rig: &Rig, name: &str, adjust: fn(WorkerBuilder) -> WorkerBuilder) -> Vec<Worker> {
     let mut workers = Vec::new();
     for (number, node) in rig.nodes.iter().enumerate() {
-        let builder = WorkerRuntime::builder(node.engine.clone()).worker_id(name).lanes([name]);
+        let builder = WorkerBuilder::embedded(node.engine.clone()).worker_id(name).lanes([name]);
         let builder = builder.worker_instance_id(format!("{name}-{number}"));
         workers.push(adjust(builder).on("where", move || async move { Json(number) }).start().await.unwrap());
     }

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use leasehold_actors::ShutdownReport;
 use leasehold_actors::partition::PartitionMsg;
 use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext, LiveHandle};
-use leasehold_sdk::{ActorOptions, HookError, Method, WorkerRuntime};
+use leasehold_sdk::{ActorOptions, HookError, Method, WorkerBuilder};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -260,7 +260,7 @@ async fn a_last_node_accepts_messages_from_its_handlers_and_actors_but_no_new_on
             address.tell(HANDLE, Relay(7, "b".into())).await.unwrap();
         }
     };
-    let worker = WorkerRuntime::builder(node.engine.clone()).on("relay", handler).start().await.unwrap();
+    let worker = WorkerBuilder::embedded(node.engine.clone()).on("relay", handler).start().await.unwrap();
     node.client.submit("relay", "").await.unwrap();
     until("the handler runs", || worker.status().running == 1).await;
 

@@ -103,7 +103,7 @@ impl Rig {
             env = env.clustered(cluster);
         }
         let engine = EngineHandle::start(env).await.unwrap();
-        self.nodes.push(Node { client: Client::new(engine.clone()), engine, address, backend });
+        self.nodes.push(Node { client: Client::embedded(engine.clone()), engine, address, backend });
     }
 
     pub fn owner(&self, name: &str) -> usize {

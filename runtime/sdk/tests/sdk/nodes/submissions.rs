@@ -3,7 +3,7 @@
 use crate::nodes::rig::{Rig, pass};
 use futures::future::{join, join_all, join3};
 use leasehold_contract::{Retention, SetRetention};
-use leasehold_sdk::{TaskDef, WorkerRuntime};
+use leasehold_sdk::{TaskDef, WorkerBuilder};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ async fn a_submission_runs_once_when_its_owner_stalls_or_crashes_before_respondi
             recorded.lock().unwrap().push(number);
             std::future::ready(())
         };
-        WorkerRuntime::builder(node.engine.clone()).task(COUNT, count).start().await.unwrap();
+        WorkerBuilder::embedded(node.engine.clone()).task(COUNT, count).start().await.unwrap();
         pass(Duration::from_secs(10)).await;
         runs.lock().unwrap().sort_unstable();
         assert_eq!(*runs.lock().unwrap(), (0..60).collect::<Vec<_>>());

@@ -115,7 +115,7 @@ async fn a_duplicate_that_differs_is_logged_or_refused_from_the_answer() {
 
 #[tokio::test]
 async fn a_key_with_any_characters_is_the_same_in_a_submission_and_in_a_path() {
-    use leasehold_contract::{CreateQuotaPolicy, Quotas, ReadQuotaKey, SetQuotaKey, UnsetQuotaKey};
+    use leasehold_contract::{CreateQuotaPolicy, ReadQuotaKey, SetQuotaKey, UnsetQuotaKey};
     let ((rig, remote), quota, key) = (start().await, uuid::Uuid::nil().into(), "a/b ?,+%ä");
     remote.engine().create_quota_policy(CreateQuotaPolicy::new(quota)).await.unwrap();
     let mut own = SetQuotaKey::new(quota, key);
@@ -183,7 +183,6 @@ async fn what_a_request_cannot_carry_is_refused_and_not_dropped() {
         let error = remote.flow("f").node("a", node()).node("b", odd).await.unwrap_err();
         assert!(error.to_string().contains(&format!("nodes[1]: {field}")), "{error}");
     }
-    assert_eq!(node().into_create().unwrap_err().code(), "unavailable");
     assert_eq!(remote.flow("f").node("a", node()).into_spec().unwrap_err().code(), "unavailable");
     assert_eq!(count(&remote).await, 0);
 }

@@ -3,6 +3,7 @@
 mod addresses;
 mod client;
 mod durable;
+mod either;
 mod exchange;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 mod isolation;
@@ -20,6 +21,7 @@ mod transact;
 mod typed;
 mod version;
 
+use leasehold_actors::events::{Received, Subscription};
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{SystemClock, SystemEntropy};
 use leasehold_contract::{Reads, Suspension};
@@ -30,8 +32,7 @@ use leasehold_core::state::PublicState;
 use leasehold_http::{HttpOptions, router, serve};
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use leasehold_sdk::{
-    Cancel, Client, Context, Data, HandlerError, Issued, Json, Payload, Received, RemoteError, RemoteWorker, Resumed,
-    Steps, Subscription, Wait,
+    Cancel, Client, Context, Data, HandlerError, Issued, Json, Payload, RemoteError, RemoteWorker, Resumed, Steps, Wait,
 };
 use std::future::{Ready, ready};
 use std::sync::Arc;
@@ -61,7 +62,7 @@ impl Rig {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(serve(listener, router, std::future::pending()));
-        Self { client: Client::new(engine.clone()), engine, url }
+        Self { client: Client::embedded(engine.clone()), engine, url }
     }
 
     fn worker(&self) -> RemoteWorker {
@@ -133,7 +134,7 @@ async fn a_handler_waits_at_several_steps_over_http() {
 #[tokio::test]
 async fn a_wait_over_http_frees_the_slot_and_nothing_behind_it_happens() {
     let rig = Rig::start().await;
-    let mut events = rig.client.subscribe().unwrap();
+    let mut events = rig.engine.subscribe().unwrap();
     let waits_for_ever = |steps: Steps| async move {
         drop(steps.wait("step", Wait::approval()).await);
         "behind"

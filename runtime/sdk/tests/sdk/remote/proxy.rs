@@ -1,7 +1,7 @@
 //! Workers behind a proxy that counts requests and fails one.
 
 use crate::remote::{PATIENCE, Rig};
-use leasehold_contract::{Reads, ResumeExecution, Suspension};
+use leasehold_contract::{Reads, ResumeExecution};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_sdk::{Cancel, Child, Data, Frames, HandlerError, Payload, RemoteError, RemoteWorker, Steps, Wait};
 use leasehold_services::{Connection, Tap, TcpProxy};
@@ -255,7 +255,7 @@ async fn a_result_that_a_firewall_refuses_fails_the_attempt() {
 async fn a_resumed_handler_gets_its_suspension_with_the_task() {
     let rig = Rig::start().await;
     let (worker, reads) = proxy(&rig, "/suspension HTTP", PASS);
-    let mut events = rig.client.subscribe().unwrap();
+    let mut events = rig.engine.subscribe().unwrap();
     let handler = |steps: Steps| async move {
         Ok::<_, HandlerError>(format!("{:?}", steps.wait("step", Wait::operator()).await?.how))
     };

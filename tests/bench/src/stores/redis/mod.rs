@@ -8,7 +8,8 @@ use super::{Activity, Check, Counts, Meter, Place, RawCommits, RawRates, Store, 
 use crate::{BenchResult, machine};
 use async_trait::async_trait;
 use info::Info;
-use leasehold::{Durability, RedisOptions};
+use leasehold::RedisOptions;
+use leasehold::embed::Durability;
 use leasehold_backend::{Backend, Clock, SystemClock};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_redis::RedisBackend;

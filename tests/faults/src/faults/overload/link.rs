@@ -2,9 +2,9 @@
 
 use crate::rig::time;
 use leasehold_services::{Connection, Tap, TcpProxy};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use std::io;
-use std::sync::{Arc, Condvar, Once, mpsc};
+use std::sync::{Arc, Once, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -39,8 +39,8 @@ struct Shared {
 impl Shared {
     /// Blocks until the link has carried a piece.
     fn carry(&self, direction: Direction, piece: &[u8]) {
-        drop(self.resumed.wait_while(self.state.lock(), |state| state.is_silent));
         let mut state = self.state.lock();
+        self.resumed.wait_while(&mut state, |state| state.is_silent);
         let Some(rate) = state.bytes_per_second else { return };
         let begin = state.taken_until[direction as usize].max(time::now());
         let end = begin + Duration::from_secs(piece.len() as u64) / rate;

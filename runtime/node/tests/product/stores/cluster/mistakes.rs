@@ -2,7 +2,8 @@
 
 use super::{Member, PARTITIONS, balanced, owners, steer, until, valkey};
 use crate::stores::Configured;
-use leasehold::{EngineOptions, Node, RedisOptions, cluster};
+use leasehold::embed::EngineOptions;
+use leasehold::{Node, RedisOptions, cluster};
 use leasehold_backend::{Clock, Sleep, SystemClock};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;

@@ -105,7 +105,7 @@ async fn a_stopped_node_hands_over_and_forwards_while_it_is_not_ready() {
 async fn an_old_connection_is_closed_and_a_programs_router_keeps_its_probe_paths() {
     let node = Box::pin(Node::builder().memory().open()).await.unwrap();
     let options = HttpOptions::new(PartitionConfig::default(), Arc::new(SystemEntropy::default()));
-    let router = router_with(Arc::new(node.engine().clone()), options, leasehold::http_extras(&node));
+    let router = router_with(Arc::new(node.engine().clone()), options, leasehold::embed::http_defaults(&node).1);
     let (listener, mut limits) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), ConnectionLimits::default());
     limits.max_age = Some(Duration::ZERO);
     let mut stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

@@ -1,0 +1,34 @@
+//! Starts a worker in the background, on an embedded node or for a server.
+
+use super::builder::Source;
+use super::{Worker, WorkerBuilder};
+use leasehold_contract::EngineResult;
+#[cfg(feature = "engine")]
+use {super::extract::Origin, super::handler::Handlers, std::sync::Arc};
+
+impl WorkerBuilder {
+    /// Starts the worker, which claims at once. The worker of a server first waits until that server is reachable.
+    ///
+    /// If the server later refuses the worker for good, as for a wrong token, the worker logs that and stops. `run`
+    /// returns that error instead.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` or `invalid_capabilities` for an invalid option, `unavailable` if the node is not running, and
+    /// `server_too_old` if the server is of an earlier release than this SDK.
+    pub async fn start(self) -> EngineResult<Worker> {
+        match self.source.clone() {
+            #[cfg(feature = "engine")]
+            Source::Node(engine) => {
+                let handler = |handlers: Arc<Handlers>| {
+                    Arc::new(move |task, context| handlers.run(task, Origin::Local(context))) as _
+                };
+                let (worker, declaring) = self.plan(&engine)?.start(&engine, handler).await?;
+                declaring.spawn(engine, worker.fleet().clone());
+                Ok(worker)
+            }
+            #[cfg(feature = "remote")]
+            Source::Server(addresses) => crate::remote::start(self, addresses).await,
+        }
+    }
+}
