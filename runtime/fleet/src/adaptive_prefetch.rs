@@ -1,10 +1,8 @@
 //! Adaptive prefetch: sizes the prefetch from recently finished tasks, if the user has not configured one.
 //!
-//! A *slot* is the capacity for one handler, and the *prefetch* is a queue of claimed tasks that wait for a slot.
-//! Without a prefetch, the slots of short handlers would be idle during each claim. The engine prefetches only
-//! tasks that are allowed to wait, and the fleet requeues them as soon as its handlers turn out to be slow.
-//!
-//! The *intake* is the fleet's source of claimed tasks, and a *credit* asks it for one task.
+//! Without a prefetch, a queue of claimed tasks that wait for a slot, the slots of short handlers would be idle during
+//! each claim. The engine prefetches only tasks that are allowed to wait, and the fleet requeues them as soon as its
+//! handlers turn out to be slow.
 
 use std::time::Duration;
 

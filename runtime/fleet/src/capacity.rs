@@ -1,20 +1,18 @@
 //! Tracks a fleet's capacity, so that it claims only as many tasks as it can run or queue.
 //!
-//! A *slot* is the capacity for one handler, and the *prefetch* is a queue of claimed tasks that wait for a slot.
-//! The *intake* is the source of claimed tasks, and delivers one for each *credit*. The fleet grants a credit for
-//! each free *place*: a slot or room in the prefetch.
+//! The fleet asks its intake for one task, with a credit, whenever it has a free slot or room in the prefetch.
 //!
 //! The basic rule is `new credits = slots + prefetch - occupied places - credits already offered`. With 4 slots, a
 //! prefetch of 2, 3 running handlers and 1 unused credit, the fleet grants 2 more. Three things change that number:
 //!
-//! - The prefetch varies. A *configured* one drops to 0 after a task with a quota or a time limit, since both count
-//!   from the claim, and is capped for fair lanes. An [*adaptive*](crate::adaptive_prefetch) one follows the handlers'
+//! - The prefetch varies. A configured one drops to 0 after a task with a quota or a time limit, since both count
+//!   from the claim, and is capped for fair lanes. An [adaptive](crate::adaptive_prefetch) one follows the handlers'
 //!   speed.
 //! - Claims pause while a [suspect](crate::suspects) starts (`isolates`).
 //! - After the application's runtime was blocked, claims [resume gradually](crate::starts) (`unstarted_max`).
 //!
-//! A `TimestampMs` here is *steady time*: a clock that never jumps, in which leases and time limits are measured. A
-//! `Duration` is the process's monotonic clock, which is precise enough to time short handlers.
+//! A `TimestampMs` here is on the host's [steady clock](crate::Host::steady_now), which measures leases and time
+//! limits. A `Duration` is the process's monotonic clock, which is precise enough to time short handlers.
 
 use crate::Intake;
 use crate::adaptive_prefetch::{AdaptivePrefetch, Ahead, PREFETCH_BYTES_MAX};

@@ -1,8 +1,7 @@
 //! Publishes a fleet's task declarations to the engine's catalogue, at startup and then every hour. Also declines
 //! claimed tasks for which the fleet has no handler.
 //!
-//! The *catalogue* is the engine's list of the task kinds that workers have declared. A "task" in a declaration is
-//! thus a kind of job, not one claimed execution.
+//! A "task" in a declaration is a kind of job, not one claimed execution.
 
 use crate::context::HandlerContext;
 use crate::pool::Pool;

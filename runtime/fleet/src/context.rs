@@ -1,7 +1,6 @@
 //! Defines handlers, and the context that one receives with its task.
 //!
-//! The SDK builds its own context on this one. Most of its calls to the engine are retried during an outage. A
-//! *host* is the fleet's access to an engine, which runs in this process or on a server.
+//! The SDK builds its own context on this one. Most of its calls to the engine are retried during an outage.
 
 use crate::lease::Lease;
 use crate::outcome::HandlerOutcome;

@@ -1,8 +1,8 @@
 //! Handles a wait that a handler drops during its notification, for example in a timeout.
 //!
-//! The *notification* is the application's code that tells others about a new wait, such as an email that asks for
-//! an approval. The SDK calls `suspend` once before it (`Notification::Started`) and once after it. If the handler
-//! drops the wait in between, the fleet makes a second, *closing* call instead.
+//! An application can notify others of a new wait, as with an email that asks for an approval. The SDK calls `suspend`
+//! once before that notification (`Notification::Started`) and once after it. If the handler drops the wait in between,
+//! the fleet makes the second call instead, and closes the wait.
 //!
 //! A wait with one waitpoint is closed, and the handler continues. A wait with several has already freed the quota
 //! slot, so the run ends and the execution is suspended.

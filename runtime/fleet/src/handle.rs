@@ -1,7 +1,7 @@
-//! Starts, resizes and drains a fleet, and restarts its loops.
+//! Starts, resizes and gracefully stops a fleet.
 //!
-//! A *drain* is a graceful shutdown. The *loops* are the fleet's background tasks, which receive claimed tasks (the
-//! intake), renew leases and watch time limits. The `Pool` is the state that they share.
+//! It also restarts the fleet's background loops, which receive claimed tasks, renew leases and watch time limits. The
+//! `Pool` is the state that they share.
 
 use crate::capacity::FleetStatus;
 use crate::context::{HandlerContext, RunsHandlers};

@@ -1,9 +1,8 @@
 //! The loop that receives claimed tasks and passes them to the pool.
 //!
-//! The *pool* is the fleet's shared state, and the *host* is its access to the engine. An *intake* is the host's
-//! stream of claimed tasks. It delivers one task for each *credit*, which the fleet grants when it has room for
-//! one. The loop reopens the intake when the host replaces it or the pool needs to revoke credits. Tasks that the
-//! fleet no longer accepts are requeued.
+//! An [`Intake`](crate::Intake) delivers one task for each credit, which the fleet grants when it has room for one. The
+//! loop reopens the intake when the host replaces it or the pool needs to revoke credits. Tasks that the fleet has
+//! stopped accepting are requeued.
 
 use crate::options::SLOTS_MAX;
 use crate::pool::{Pool, Wanted};

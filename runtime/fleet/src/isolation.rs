@@ -2,10 +2,6 @@
 //!
 //! When a process crashes, every task that it holds uses up one of its limited reclaims. So the fleet claims no
 //! more tasks while a suspect starts. `State::isolates` is true during that pause.
-//!
-//! A *poll* is a request to the engine for tasks, and a *credit* asks for one task.
-//!
-//! A *reclaim* is the next claim of an execution after a lost lease.
 
 use crate::pool::Pool;
 use crate::suspects::Pause;

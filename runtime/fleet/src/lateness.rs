@@ -3,9 +3,8 @@
 //! A task's time limits count from the claim, so a late task is requeued instead (see [`crate::starts`]). A task is
 //! `Waiting` until it gets a slot, and then `Scheduled` until the runtime polls it.
 //!
-//! A *slot* is the capacity for one handler, and "the runtime" is the application's Tokio runtime, which other code
-//! may be blocking. A *time limit* is an attempt timeout, a deadline or a start deadline. The *steady clock* is a
-//! clock that never jumps.
+//! "The runtime" is the application's Tokio runtime, which other code may be blocking. The time limits are an attempt
+//! timeout, a deadline and a start deadline.
 //!
 //! The allowed wait counts from the task's arrival, and depends on its shortest time limit:
 //!

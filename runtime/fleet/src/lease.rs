@@ -7,15 +7,12 @@
 //!
 //! *Lost*: the engine has rejected or released it. The flag `lost` is also set for a presumed loss.
 //!
-//! *Lingering*: the engine has cancelled or timed out the attempt, but holds back undos, the retry or the mailbox's
-//! next message until the handler has stopped. The fleet *prolongs* such a lease instead of renewing it.
+//! Lingering: the engine has cancelled or timed out the attempt, but holds back undos, the retry or the mailbox's
+//! next message until the handler has stopped. The fleet prolongs such a lease instead of renewing it.
 //!
-//! *Steady time* is the host's clock that never jumps. A *slot* is the capacity for one handler, the *prefetch* is
-//! the queue of tasks that wait for one, and the *token* is the handler's cancellation token.
-//!
-//! The same moment has two names: a lease *expires* on the engine's clock, and *lapses* in steady time. A *stop* is a
-//! shutdown of the fleet. `settling` means that the outcome is being reported, and is unrelated to a settled execution.
-//! A prefetch is *configured* if the application sets its size, and *adaptive* if the fleet does.
+//! The same moment has two names: a lease expires on the engine's clock, and *lapses* on the host's [steady
+//! clock](crate::Host::steady_now). `settling` means that the outcome is being reported, and is unrelated to a settled
+//! execution.
 
 use crate::Host;
 use crate::pausing::Pausing;

@@ -1,7 +1,7 @@
 //! Lets the SDK wait for an external blob store without using up the task's attempt timeout.
 //!
-//! A *codec* can offload large payloads and results to such a store, which is not the engine's store. If it is
-//! slow, the handler is not to blame, so the wait counts as *lost time*.
+//! A codec can offload large payloads and results to such a store, which is not the engine's store. If it is slow, the
+//! handler is not to blame, so the wait counts as lost time.
 //!
 //! The engine times an attempt out at the first lease renewal after its limit. The fleet therefore gives lost time
 //! back by sending no renewal around the limit, until the lost time has passed too. The lease may expire during

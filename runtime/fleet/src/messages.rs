@@ -1,8 +1,7 @@
 //! The handler context for durable actors: reads the actor's state, and completes messages with their state changes.
 //!
-//! A message's *followers* are the next messages of its mailbox, which the engine sends along so that one run can
-//! handle several. A completion is *stale* if the engine did not accept it because the state or a follower has
-//! changed. A *slot* is the fleet's capacity for one handler.
+//! The engine sends a mailbox's next messages along with the first, so that one run can handle several. It rejects a
+//! completion as stale if the state or one of those followers has changed.
 
 use crate::context::HandlerContext;
 use crate::lease::Returned;

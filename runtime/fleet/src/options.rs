@@ -1,7 +1,4 @@
 //! Defines the options of a fleet.
-//!
-//! A *slot* is the capacity for one handler. A *capability* is a label that a worker offers and an execution can
-//! require. A *poll* is a request for tasks, and its *credits* are the number of tasks that it asks for.
 
 use leasehold_contract::{
     CREDITS_MAX, EngineResult, PollTasks, STEPS_CAPABILITY, TIMEOUTS_CAPABILITY, TaskDeclaration,

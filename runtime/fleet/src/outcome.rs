@@ -1,7 +1,6 @@
 //! Defines the ways in which a handler ends.
 //!
-//! A handler returns a `HandlerOutcome`, which the fleet reports to the engine. A failure's *category* is a label
-//! that the retry policy can match.
+//! A handler returns a `HandlerOutcome`, which the fleet reports to the engine.
 
 use bytes::Bytes;
 use leasehold_contract::SuspendArgs;

@@ -1,9 +1,7 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 //!
-//! A *slot* is the capacity for one handler, and the *prefetch* is the queue of claimed tasks that wait for one.
-//! Together they are the fleet's *places*. The *intake* is the source of claimed tasks, and delivers one for each
-//! *credit* that the pool grants. A *halt* is a reason not to claim, such as a pause. A *suspect* is a task that
-//! may be crashing its workers. The *registry* is the engine's list of workers.
+//! The pool grants the intake a credit for each task that it has room for, unless something halts its claims, such as a
+//! pause.
 //!
 //! A task passes through `admit` when it arrives, `turns` when it gets a slot, `ended` when its handler returns,
 //! and `release` when its outcome has been reported.

@@ -1,7 +1,6 @@
 //! Holds claimed tasks until a slot is free for them.
 //!
-//! A *slot* is the capacity for one handler. A fleet may claim more tasks than it has slots, so that the next
-//! handler can start without waiting for a claim. This queue of extra tasks is the *prefetch*.
+//! A fleet may claim more tasks than it has slots, so that the next handler can start without waiting for a claim.
 
 use crate::lease::Lease;
 use leasehold_contract::Task;

@@ -1,8 +1,8 @@
-//! Identifies *suspects*: tasks whose lease has expired so often that they may be crashing their workers.
+//! Identifies the tasks whose lease has expired so often that they may be crashing their workers.
 //!
-//! A *reclaim* runs a task again after its lease has expired, and uses one of the task's `max_reclaim_count`
-//! reclaims. A crash costs every task in the process a reclaim, so fleets start suspects apart in time to find the
-//! guilty one. See `docs/design/workers.md#poison-tasks`.
+//! Running a task again after its lease has expired uses one of its `max_reclaim_count` reclaims. A crash costs every
+//! task in the process a reclaim, so fleets start such suspects apart in time to find the guilty one. See
+//! `docs/design/workers.md#poison-tasks`.
 
 use leasehold_contract::Assignment;
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;

@@ -1,7 +1,6 @@
 //! Tracks the fleets of an engine, for draining and health checks.
 //!
-//! A *drain* is a graceful shutdown. This list exists only in memory, and is unrelated to the engine's stored
-//! registry of workers.
+//! This list exists only in memory, and is unrelated to the engine's stored registry of workers.
 
 use crate::handle::FleetHandle;
 use crate::pool::Pool;

@@ -1,7 +1,4 @@
 //! Sends one lease renewal, or extends a [lingering](crate::linger) lease, and records the result in the lease.
-//!
-//! A lease *lingers* after its attempt was cancelled or timed out: the engine holds back the work that follows
-//! until the handler has stopped.
 
 use crate::lease::Lease;
 use crate::pool::Pool;

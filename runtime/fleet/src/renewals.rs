@@ -3,8 +3,7 @@
 //! An execution that finishes within a third of its lease needs no renewal. Renewals run concurrently, so a slow one
 //! does not delay the others. Each round also requeues late tasks and warns about blocked handlers.
 //!
-//! The loop works in *rounds*, several for each lease duration. A task is *late* if it has waited too long to
-//! start.
+//! The loop runs several rounds for each lease duration.
 
 use crate::pool::Pool;
 use crate::renew::renew;

@@ -3,8 +3,8 @@
 //! One at a time, each report of a short handler would cost two thread switches, and its free slot a separate claim.
 //! A batch leaves when no other handler is about to start, so a lone report never waits.
 //!
-//! Handlers run on the application's Tokio runtime. The *background runtime* is a separate one, which a handler
-//! cannot block.
+//! Handlers run on the application's Tokio runtime. The background runtime is a separate one, which a handler cannot
+//! block.
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;

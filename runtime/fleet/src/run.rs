@@ -1,8 +1,7 @@
-//! Runs the handler of one execution and *settles* its outcome, which here means reporting it to the engine.
+//! Runs the handler of one execution, and reports its outcome to the engine.
 //!
-//! A *slot* is the capacity for one handler, and the *pool* is the fleet's shared state. Handlers run on the
-//! application's Tokio runtime, and reports on the *background* runtime, which a handler cannot block. A lease
-//! *lingers* if the engine has ended its attempt but waits for the handler to stop.
+//! Handlers run on the application's Tokio runtime, and reports on the background runtime, which a handler cannot
+//! block.
 //!
 //! If the handler returns a suspension that is already satisfied, it runs again under the same lease.
 

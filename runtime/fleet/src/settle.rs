@@ -1,8 +1,6 @@
 //! Reports a handler's outcome to the engine.
 //!
-//! "Settle" here means this report, and not that an execution has finished its undos. A lease *lingers* if the
-//! engine has ended its attempt but waits for the handler to stop. A *place* is the fleet's room for one running or
-//! prefetched task.
+//! "Settle" here means this report, and not that an execution has finished its undos.
 //!
 //! An invalid result or a refused suspension fails the attempt permanently.
 //!

@@ -4,9 +4,8 @@
 //! it is given back unstarted and gets its full time with the next claim. The fleet then claims one task at a time,
 //! and one more with each start.
 //!
-//! [`crate::lateness`] defines how long a task may wait. A task is *scheduled* from getting a slot (the capacity
-//! for one handler) until the application's Tokio runtime polls it. A *suspect* is a task that may be crashing its
-//! workers.
+//! [`crate::lateness`] defines how long a task may wait. A task is *scheduled* from getting a slot until the
+//! application's Tokio runtime polls it.
 
 use crate::capacity::State;
 use crate::lateness::is_late;

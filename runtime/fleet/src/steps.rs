@@ -3,9 +3,8 @@
 //! The SDK's workflows are built on these calls. Each write has a sequence number, by which the engine recognises a
 //! retry. A `seq` is a position in the journal.
 //!
-//! The *token* is the handler's cancellation token. `Until::Refused` retries a call until the engine rejects the lease,
-//! even after it has expired on this worker's clock. Writes run `in_background`, on a runtime where no other handler
-//! can delay them.
+//! `Until::Refused` retries a call until the engine rejects the lease, even after it has expired on this worker's
+//! clock. Writes run `in_background`, on a runtime where no other handler can delay them.
 
 use crate::context::{HandlerContext, unless_full};
 use crate::retry::Until;

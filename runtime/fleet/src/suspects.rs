@@ -1,4 +1,4 @@
-//! Isolates *suspects* from each other: tasks that keep losing their workers, and may be crashing them.
+//! Isolates suspects from each other: tasks that keep losing their workers, and may be crashing them.
 //!
 //! A crash counts against every lease that the process holds, so innocent tasks become suspects too. To separate them,
 //! a fleet starts suspects at least `apart_ms` apart. Two can run at once, but only after the first has run that long

@@ -3,8 +3,8 @@
 //! The engine times an attempt out only when its worker renews after the limit. It can then tell a hung handler from a
 //! crashed worker, whose tasks run again. So this loop renews a running task at its limit, until the engine refuses.
 //!
-//! It also gives back the tasks that have waited too long to start, and ends the pause of claims around a task that
-//! is suspected of crashing workers. *Steady time* is the host's clock that never jumps.
+//! It also gives back the tasks that have waited too long to start, and ends the pause of claims around a task that is
+//! suspected of crashing workers.
 
 use crate::capacity::State;
 use crate::lateness::late_at;

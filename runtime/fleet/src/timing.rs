@@ -1,11 +1,10 @@
 //! Keeps the time limits of one task and the time that its handler has used, in [steady time](crate::Host::steady_now).
 //!
-//! The engine times an attempt out at the first renewal after its limit. So the fleet can *make up* for time that a
+//! The engine times an attempt out at the first renewal after its limit. So the fleet can make up for time that a
 //! handler has lost, in the prefetch or during an outage, by sending no renewal from just before the limit until that
 //! much later. A handler with a timeout of 600 s that started 0.2 s after its claim is not timed out before 600.2 s.
 //!
-//! Steady time is a clock that never jumps. The *prefetch* is the queue of claimed tasks that wait for a free
-//! handler. A *poll* is a worker's request for tasks, except in `polled_since`, which refers to `Future::poll`.
+//! `polled_since` refers to `Future::poll`, and not to a worker's request for tasks.
 
 use leasehold_contract::Assignment;
 use leasehold_core::time::TimestampMs;

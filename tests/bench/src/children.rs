@@ -9,7 +9,7 @@
 use super::crew::{Crew, Door, Handlers};
 use super::options::Common;
 use super::report::Report;
-use super::rig::{self, KIND, PATIENCE, Rig, completed, lock, ms, payload, rate};
+use super::rig::{self, KIND, PATIENCE, Rig, completed, ms, payload, rate};
 use super::stores::{self, Meter, Place};
 use super::summary::median;
 use super::{BenchResult, machine, verify};
@@ -17,10 +17,11 @@ use bytes::Bytes;
 use leasehold::worker::{IntoHandler, Payload, PayloadBytes};
 use leasehold::{Child, Data, HandlerError, Steps};
 use leasehold_backend::Clock;
+use parking_lot::Mutex;
 use serde_json::json;
 use std::num::NonZeroUsize;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const SLOTS: u32 = 256;
@@ -113,7 +114,7 @@ async fn calls(place: &dyn Place, count: usize, side: &str, report: &mut Report)
     verify::all_ended_once(&*rig.backend, rig.partitions(), 2 * count, 0).await?;
     drop(door);
     rig.remove().await?;
-    let (times, commits): (Vec<_>, Vec<_>) = lock(&shared.calls).iter().copied().unzip();
+    let (times, commits): (Vec<_>, Vec<_>) = shared.calls.lock().iter().copied().unzip();
     // The node's duties commit now and then, so the typical call is judged.
     let most = if side == "lone_remote" { 4.0 } else { 2.0 };
     report.must(&format!("{side}_call_commits"), median(&commits), "commits", 1.0..=most);
@@ -144,11 +145,11 @@ fn handlers() -> Handlers {
 
 async fn one(steps: Steps, shared: Data<Arc<Shared>>) -> Result<(), HandlerError> {
     let look = || (shared.clock.monotonic(), (shared.meter)().commits);
-    let (began, before) = *lock(&shared.began).get_or_insert_with(look);
+    let (began, before) = *shared.began.lock().get_or_insert_with(look);
     steps.call::<()>("child", shared.child()).await?;
     let (ended, after) = look();
-    lock(&shared.calls).push((ms(ended.saturating_sub(began)), (after - before) as f64));
-    *lock(&shared.began) = None;
+    shared.calls.lock().push((ms(ended.saturating_sub(began)), (after - before) as f64));
+    *shared.began.lock() = None;
     Ok(())
 }
 

@@ -5,7 +5,7 @@
 
 use super::crew::{Crew, Door};
 use super::options::Common;
-use super::rig::{PATIENCE, PAYLOAD_BYTES, Rig, completed, lock, ms};
+use super::rig::{PATIENCE, PAYLOAD_BYTES, Rig, completed, ms};
 use super::summary::median;
 use super::{BenchResult, machine, stores};
 use leasehold::worker::Payload;
@@ -13,9 +13,10 @@ use leasehold::{Data, HandlerError, RemoteWorker, Steps};
 use leasehold_backend::Clock;
 use leasehold_contract::{EntryKind, StepEntry};
 use leasehold_services::TcpProxy;
+use parking_lot::Mutex;
 use serde_json::json;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 #[derive(Debug, clap::Args)]
@@ -69,16 +70,16 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let stored = |kind| entries.iter().filter(|entry| entry.kind == kind).count() as f64;
     report.must("results", stored(EntryKind::Result), "entries", steps..=steps);
     report.must("sleeps", stored(EntryKind::Sleep), "entries", sleeps..=sleeps);
-    report.must("bodies", lock(&shared.steps).len() as f64, "bodies", steps..=steps);
+    report.must("bodies", shared.steps.lock().len() as f64, "bodies", steps..=steps);
     let bytes: usize = entries.iter().map(StepEntry::size).sum();
     report.add("journal_bytes", bytes as f64, "bytes", &[]);
     report.add("received_bytes", received as f64, "bytes", &[]);
     report.must("received_by_journal", received as f64 / bytes as f64, "ratio", ..=2.0);
-    let [first, last] = ends(&lock(&shared.steps));
+    let [first, last] = ends(&shared.steps.lock());
     report.add("first_steps_p50_ms", first, "ms", &[]);
     report.add("last_steps_p50_ms", last, "ms", &[]);
     report.add("last_by_first", last / first, "ratio", &[("aim", json!(1.0))]);
-    let [first, last] = ends(&lock(&shared.catch_ups));
+    let [first, last] = ends(&shared.catch_ups.lock());
     report.add("first_catch_ups_p50_ms", first, "ms", &[]);
     report.add("last_catch_ups_p50_ms", last, "ms", &[]);
     report.add("total_s", seconds, "s", &[]);
@@ -102,8 +103,8 @@ async fn long(size: Payload<(u32, u32)>, steps: Steps, shared: Data<Arc<Shared>>
             };
             steps.run(("step", round, number), body).await?;
             if let Some(began) = body_began {
-                lock(&shared.steps).push(ms(shared.clock.monotonic().saturating_sub(began)));
-                lock(&shared.catch_ups).extend(run_began.take().map(|run| ms(began.saturating_sub(run))));
+                shared.steps.lock().push(ms(shared.clock.monotonic().saturating_sub(began)));
+                shared.catch_ups.lock().extend(run_began.take().map(|run| ms(began.saturating_sub(run))));
             }
         }
         // tidy: sleep because it is a step of the handler

@@ -10,7 +10,6 @@ use leasehold_backend::{Backend, Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_contract::EngineResult;
 use leasehold_core::partition::fnv1a64;
 use leasehold_core::state::PublicState;
-pub(super) use leasehold_faults::rig::lock;
 use leasehold_sdk::worker::KindHandler;
 use leasehold_sdk::{HandlerError, IntoHandler, Outcome, Submission, Submitted};
 use leasehold_tests::harness::counted::Counter;

@@ -9,7 +9,7 @@ use super::actors::tally::{self, ADD, Tally};
 use super::crew::{Crew, Door};
 use super::options::Common;
 use super::report::Report;
-use super::rig::{self, KIND, PATIENCE, Rig, completed, lock, ms, payload, rate};
+use super::rig::{self, KIND, PATIENCE, Rig, completed, ms, payload, rate};
 use super::steps::{Shared, ten};
 use super::summary::percentile;
 use super::{BenchResult, machine, stores};
@@ -20,10 +20,10 @@ use leasehold_contract::{CreateQuotaPolicy, Quotas as _, Retention as _, SetRete
 use leasehold_core::ids::{LaneId, QuotaPolicyId};
 use leasehold_sdk::DurableActor;
 use leasehold_tests::checker::check_store;
+use parking_lot::Mutex;
 use serde_json::json;
 use sqlx::{Connection, Executor, PgConnection};
 use std::num::NonZeroU32;
-use std::sync::Mutex;
 use std::time::Duration;
 
 const CALLERS: u32 = 100;
@@ -106,7 +106,7 @@ impl Load<'_> {
                 };
                 completed(client.wait(submission.await?.execution_id, PATIENCE).await?)?;
             }
-            lock(&self.times).push(ms(rig.elapsed().saturating_sub(due)));
+            self.times.lock().push(ms(rig.elapsed().saturating_sub(due)));
         }
         Ok(())
     }
@@ -128,7 +128,7 @@ impl Load<'_> {
             }
             let until = part * (number + 1);
             rig.pause((self.began + until).saturating_sub(rig.elapsed())).await;
-            let times = std::mem::take(&mut *lock(&self.times));
+            let times = std::mem::take(&mut *self.times.lock());
             let parameters = [
                 ("until_s", json!(until.as_secs())),
                 ("p50_ms", json!(percentile(&times, 0.5).round())),

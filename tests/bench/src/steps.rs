@@ -6,7 +6,7 @@
 use super::crew::{Crew, Door};
 use super::options::Common;
 use super::report::Report;
-use super::rig::{self, KIND, Rig, completed, lock, ms, payload, rate};
+use super::rig::{self, KIND, Rig, completed, ms, payload, rate};
 use super::stores::{self, Meter, Place};
 use super::summary::median;
 use super::{BenchResult, machine, verify};
@@ -14,9 +14,10 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use leasehold::worker::{IntoHandler, Json, PayloadBytes};
 use leasehold::{Client, Data, HandlerError, RemoteClient, Steps};
+use parking_lot::Mutex;
 use serde_json::json;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 const STEPS: u32 = 10;
 
@@ -81,7 +82,7 @@ async fn measure(place: &dyn Place, args: &Args, side: &str, report: &mut Report
         report.add(&format!("{side}_per_s"), ten, "1/s", &parameters);
         report.add(&format!("{side}_steps_by_plain"), ten * f64::from(STEPS) / plain, "ratio", &parameters);
 
-        lock(&shared.reads).clear();
+        shared.reads.lock().clear();
         let (mut commits, mut times) = (Vec::new(), Vec::new());
         for _ in 0..alone {
             let (before, began) = ((shared.meter)().commits, rig.elapsed());
@@ -90,7 +91,7 @@ async fn measure(place: &dyn Place, args: &Args, side: &str, report: &mut Report
             commits.push(((shared.meter)().commits - before) as f64);
         }
         // The node's duties commit and read now and then, so the typical execution is judged.
-        let reads: Vec<_> = lock(&shared.reads).iter().map(|reads| *reads as f64).collect();
+        let reads: Vec<_> = shared.reads.lock().iter().map(|reads| *reads as f64).collect();
         report.must(&format!("{side}_commits_alone"), median(&commits), "commits", ..=COMMITS);
         report.must(&format!("{side}_reads_by_steps"), median(&reads), "reads", ..=0.0);
         let parameters = [("executions", json!(alone))];
@@ -115,7 +116,7 @@ pub(super) async fn ten(
     for number in 0..STEPS {
         sum += steps.run(("step", number), |_| std::future::ready(Ok::<_, HandlerError>(number))).await?;
     }
-    lock(&shared.reads).push((shared.meter)().reads.saturating_sub(before));
+    shared.reads.lock().push((shared.meter)().reads.saturating_sub(before));
     Ok(Json(sum))
 }
 

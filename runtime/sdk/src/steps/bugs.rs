@@ -67,6 +67,6 @@ mod tests {
                "kind":"error","name":"pack","reason":"[programming error] typo","category":"c"
                "kind":"error","name":"mail","reason":"[programming error] typo","category":"c""#,
         );
-        assert_eq!(Vec::from_iter(RunState::new(journal, None).uncatchable_bugs()), ["mail", "pack"]);
+        assert_eq!(Vec::from_iter(RunState::new(journal).uncatchable_bugs()), ["mail", "pack"]);
     }
 }

@@ -212,7 +212,7 @@ mod tests {
     use std::task::Waker;
 
     fn state(lines: &str, needs: impl IntoIterator<Item = Need>) -> RunState {
-        let mut state = RunState::new(journal(lines), None);
+        let mut state = RunState::new(journal(lines));
         for need in needs {
             state.waiters.block(need, Waker::noop().clone(), std::panic::Location::caller());
         }

@@ -2,9 +2,9 @@
 
 use crate::BenchResult;
 use crate::crew::Door;
-use crate::rig::lock;
 use leasehold_services::{Connection, TcpProxy};
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 /// The bytes that one connection has sent. A read may end inside a number, so they are searched at the end.
 type Sent = Arc<Mutex<Vec<u8>>>;
@@ -20,9 +20,9 @@ impl Credits {
         let all = connections.clone();
         let proxy = TcpProxy::tapped(door.address.port(), move || {
             let sent = Sent::default();
-            lock(&all).push(sent.clone());
+            all.lock().push(sent.clone());
             Some(move |connection: &Connection, bytes: &[u8]| {
-                lock(&sent).extend_from_slice(bytes);
+                sent.lock().extend_from_slice(bytes);
                 connection.send(bytes)
             })
         })?;
@@ -36,8 +36,8 @@ impl Credits {
     /// Returns the credits of each poll so far.
     pub fn of_polls(&self) -> BenchResult<Vec<u32>> {
         let mut polls = Vec::new();
-        for sent in lock(&self.connections).iter() {
-            polls.extend(credits(&String::from_utf8_lossy(&lock(sent)))?);
+        for sent in self.connections.lock().iter() {
+            polls.extend(credits(&String::from_utf8_lossy(&sent.lock()))?);
         }
         Ok(polls)
     }
