@@ -1,7 +1,8 @@
 //! Counts `fdatasync` calls to check that acknowledged writes reach the disk. A kill cannot distinguish the disk from
 //! the kernel's cache.
 
-use leasehold::{Node, SqliteOptions, Synchronous};
+use leasehold::{Node, SqliteOptions};
+use leasehold::embed::Synchronous;
 use leasehold_backend::SystemClock;
 use leasehold_sqlite::SqliteBackend;
 use std::path::Path;
@@ -34,7 +35,7 @@ fn strace() {
 /// Runs the calling test once more under `strace`. There it only makes the creates, so many at a time.
 fn run(synchronous: Synchronous, at_once: u64) -> Run {
     if let Some(folder) = env::var_os(FOLDER_VARIABLE) {
-        leasehold::runtime().unwrap().block_on(create(folder.as_ref(), synchronous, at_once));
+        leasehold::embed::runtime().unwrap().block_on(create(folder.as_ref(), synchronous, at_once));
         std::process::exit(0);
     }
     strace();

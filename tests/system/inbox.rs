@@ -1,7 +1,9 @@
 //! Transactional create, from an application's own connection to a SQLite
 //! file to the handler that runs the execution.
 
-use leasehold::{Client, EngineOptions, Node, PayloadBytes, SqliteOptions, sqlite_inbox};
+use leasehold::{Client, Node, SqliteOptions};
+use leasehold::embed::EngineOptions;
+use leasehold::worker::PayloadBytes;
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_core::ids::ExecutionId;
@@ -108,8 +110,9 @@ impl Running {
 async fn purchase(transaction: &mut Transaction<'_, Sqlite>, client: &Client, item: u64) -> ExecutionId {
     let order = sqlx::query("INSERT INTO orders VALUES (?)").bind(i64::try_from(item).unwrap());
     order.execute(&mut **transaction).await.unwrap();
-    let create = client.submit("order", item.to_be_bytes().to_vec()).into_create().unwrap();
-    sqlite_inbox::create(transaction, &create).await.unwrap()
+    let insert = client.submit("order", item.to_be_bytes().to_vec()).into_insert().await.unwrap();
+    sqlx::query(insert.sqlite()).bind(insert.parameter()).execute(&mut **transaction).await.unwrap();
+    insert.id()
 }
 
 async fn received(items: &mut mpsc::UnboundedReceiver<u64>) -> u64 {
@@ -267,13 +270,11 @@ async fn an_application_learns_of_a_refused_create_inside_its_transaction() {
     let scene = Scene::new().await;
     let running = scene.run(NEVER).await;
     let client = running.node.client();
-    let refused = client.submit("order", vec![0; (1 << 20) + 1]).into_create().unwrap_err();
+    let refused = client.submit("order", vec![0; (1 << 20) + 1]).into_insert().await.unwrap_err();
     assert_eq!(refused.code(), "payload_too_large");
     let pool = scene.application().await;
     let mut transaction = pool.begin_with("BEGIN IMMEDIATE").await.unwrap();
-    let mut create = client.submit("order", vec![0; 8]).into_create().unwrap();
-    create.tags = BTreeMap::from([("Upper".to_owned(), "case".to_owned())]);
-    let refused = sqlite_inbox::create(&mut transaction, &create).await.unwrap_err();
+    let refused = client.submit("order", vec![0; 8]).tag("Upper", "case").into_insert().await.unwrap_err();
     assert_eq!(refused.code(), "invalid_tag_key");
     purchase(&mut transaction, &client, 4).await;
     // Once it is committed, the sweep of a starting node may take the entry.

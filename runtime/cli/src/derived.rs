@@ -67,22 +67,36 @@ macro_rules! follow {
     };
 }
 
-macro_rules! rows {
-    ($($(#[$about:meta])* $concern:ident: $trait:ident {
-        $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
-            $method:ident $path:literal $attributes:tt;)*
-    })*) => {
-        &[$($(Row {
+/// Describes a row whose types are its JSON. No other row has a generated command.
+macro_rules! row {
+    ($(sent_by_hand)?; $kind:ident $trait:ident::$name:ident(args: $args:ty) -> $outcome:ty, $help:expr) => {
+        Some(Row {
             operation: named(stringify!($name)),
-            help: &[$($doc),*],
-            arguments: arguments::<leasehold_contract::$args>,
-            outcome: TypeId::of::<leasehold_contract::$outcome>,
+            help: $help,
+            arguments: arguments::<$args>,
+            outcome: TypeId::of::<$outcome>,
             follow: follow!($kind $trait $name),
-        },)*)*]
+        })
+    };
+    ($($other:tt)*) => {
+        None
     };
 }
 
-const ROWS: &[Row] = leasehold_operations::derived_operations!(rows);
+macro_rules! rows {
+    ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
+        $(#[doc = $doc:literal])+ $(#[doc(hidden)])? $kind:ident $name:ident $parameters:tt -> $outcome:ty:
+            $method:ident $path:literal $($form:ident $(($($json:tt)*))?)? [$($attribute:tt)*];
+    )*} $(getters $getters:tt)?)*) => {
+        &[$($(row!($($form)?; $kind $trait::$name $parameters -> $outcome, &[$($doc),+]),)*)*]
+    };
+}
+
+const ROWS: &[Option<Row>] = {
+    use leasehold_contract::table_prelude::*;
+
+    leasehold_operations::operations!(rows)
+};
 
 /// The fields that make a repeat safe and have another name than `idempotency_key`.
 const KEYS: &[(&Operation, &str)] =
@@ -132,7 +146,7 @@ impl Row {
 
     /// Returns the rows that begin with some words, each with its next word.
     fn under(words: &str) -> impl Iterator<Item = (&'static Self, Option<&'static str>)> {
-        ROWS.iter().filter_map(move |row| {
+        ROWS.iter().flatten().filter_map(move |row| {
             let mut own = row.operation.cli?.split(' ');
             words.split(' ').all(|word| own.next() == Some(word)).then(|| (row, own.next()))
         })
@@ -321,7 +335,7 @@ static TAKEN: OnceLock<Vec<String>> = OnceLock::new();
 impl Subcommand for DerivedCommand {
     fn augment_subcommands(command: Command) -> Command {
         TAKEN.get_or_init(|| command.get_subcommands().map(|taken| taken.get_name().to_owned()).collect());
-        ROWS.iter().fold(command, |command, row| {
+        ROWS.iter().flatten().fold(command, |command, row| {
             match row.words().filter(|(word, _)| command.find_subcommand(word).is_none()) {
                 Some((word, None)) => command.subcommand(row.command(word)),
                 Some((word, Some(_))) => command.subcommand(group(word, word)),

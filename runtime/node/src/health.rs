@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// and that none of its worker fleets has given up.
 ///
 /// In a cluster every partition must have a live owner, which may be another node, and the node must reach one.
-pub fn health_check(engine: EngineHandle) -> HealthCheck {
+pub(crate) fn health_check(engine: EngineHandle) -> HealthCheck {
     Arc::new(move || {
         let engine = engine.clone();
         Box::pin(async move { check(&engine).await })
@@ -26,7 +26,7 @@ pub fn health_check(engine: EngineHandle) -> HealthCheck {
 ///
 /// A node of a cluster follows [`EngineHandle::cluster_readiness`]. Any other node is ready while [`health_check`]
 /// passes.
-pub fn readiness_check(engine: EngineHandle) -> HealthCheck {
+pub(crate) fn readiness_check(engine: EngineHandle) -> HealthCheck {
     let alone = health_check(engine.clone());
     Arc::new(move || {
         let Some(verdict) = engine.cluster_readiness() else { return alone() };
@@ -35,7 +35,7 @@ pub fn readiness_check(engine: EngineHandle) -> HealthCheck {
 }
 
 /// Returns the hooks of a node for [`leasehold_http::router_with`].
-pub fn http_extras(node: &Node) -> Extras {
+pub(crate) fn http_extras(node: &Node) -> Extras {
     let mut extras = Extras::default();
     extras.access = with_keys(node.engine(), extras.access);
     extras.homes = node.engine().homes();

@@ -25,7 +25,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let command = Cli::read();
-    let runtime = match leasehold::runtime() {
+    let runtime = match leasehold::embed::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             output::note(&format!("error: cannot start threads: {error}"));

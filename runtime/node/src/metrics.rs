@@ -19,6 +19,6 @@ impl Metrics for Source {
 }
 
 /// Returns the value for [`leasehold_http::Extras::metrics`], which adds `/metrics` to the router.
-pub fn http_metrics(engine: EngineHandle) -> Arc<dyn Metrics> {
+pub(crate) fn http_metrics(engine: EngineHandle) -> Arc<dyn Metrics> {
     Arc::new(Source(engine))
 }

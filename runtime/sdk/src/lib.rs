@@ -37,8 +37,8 @@
 //!
 //! | Feature | Adds |
 //! |---|---|
-//! | `engine` (default) | `Client`, workers and live actors of an embedded engine. Turn it off if you use a server |
-//! | `remote` | `RemoteClient` and `RemoteWorker`, which reach a server over HTTP |
+//! | `engine` (default) | Clients, workers and live actors of an embedded engine. Turn it off if you use a server |
+//! | `remote` | Clients and workers of a server, also named `RemoteClient` and `RemoteWorker` |
 //! | `anyhow` | `anyhow::Result` in handlers, steps and actor methods. The examples use it |
 //! | `eyre` | The same for `eyre::Result` |
 //! | `transact-postgres`, `transact-sqlite` | `Steps::transact`, which commits a step in your own sqlx transaction |
@@ -64,22 +64,24 @@ mod task_defaults;
 pub mod waits;
 pub mod worker;
 
-#[cfg(feature = "engine")]
-pub use client::{Client, forward_events};
 #[cfg(any(feature = "engine", feature = "remote"))]
-pub use client::{Flow, Message, Outcome, Schedule, ScheduleHandle, Signal, Submission, Submitted, SubmittedFlow};
+pub use client::{
+    Client, Flow, Message, Outcome, Schedule, ScheduleHandle, Signal, Submission, Submitted, SubmittedFlow,
+};
 #[cfg(feature = "anyhow")]
 pub use worker::ErrorContext;
-pub use worker::Next;
+#[cfg(any(feature = "engine", feature = "remote"))]
+pub use worker::WorkerBuilder;
 #[cfg(feature = "engine")]
-pub use worker::{ActorHandler, ActorTask, Context, Worker, WorkerBuilder, WorkerRuntime};
+pub use worker::{ActorHandler, ActorTask, Context};
 pub use worker::{
     Call, Cancel, Data, FenceOf, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
     Rejection, Reserved, Spend, SpendError, TaskHandler, TaskInfo, TaskOptions, Trace, Upstreams, category,
 };
+pub use worker::{Next, Worker};
 
 #[cfg(any(feature = "engine", feature = "remote"))]
-pub use client::{ActorHandle, AskError, Asked, CancelAll, TaskError, TaskHandle};
+pub use client::{ActorHandle, AskError, Asked, Budget, CancelAll, Quota, TaskError, TaskHandle};
 pub use durable::{Address, DurableActor, Me, Method, Remind};
 pub use hook::Hook;
 pub use leasehold_contract::FindExecution;
@@ -90,15 +92,12 @@ pub use task_def::TaskDef;
 #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub use steps::transact;
 pub use steps::{Branch, Child, OnBug, OnError, Spawned, SpawnedTask, Step, StepDefaults, StepFailed, Steps, Won};
-pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
+pub use waits::{Answer, How, Issued, Resumed, Wait};
 #[cfg(feature = "remote")]
 pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};
 
 #[cfg(feature = "engine")]
-#[doc(hidden)]
-pub use leasehold_actors::apps::fleet::HandlerContext;
-#[cfg(feature = "engine")]
-pub use leasehold_actors::apps::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
+pub use leasehold_actors::apps::fleet_control::{FleetReport, FleetState, FleetView, SilentNode};
 #[cfg(feature = "engine")]
 pub use leasehold_actors::apps::live::{ActorOptions, HookError};
 #[cfg(feature = "engine")]
@@ -108,7 +107,7 @@ pub use leasehold_contract::{CatchUp, Overlap, ScheduleOutcome, ScheduledExecuti
 pub use leasehold_contract::{
     CursorRolledBack, CursorTooOld, EventCursor, EventFamily, EventStream, EventView, Notice, Subscribe,
 };
-pub use leasehold_contract::{EngineError, Task};
+pub use leasehold_contract::{EngineError, StopWork, Task};
 pub use leasehold_contract::{FollowItem, Frame, Transcript};
 pub use leasehold_core::backoff::FailureClass;
 pub use leasehold_core::flow::OnSatisfied;

@@ -23,7 +23,8 @@ use crate::serve::plain_message;
 use crate::serve::process::{Stop, raise_handle_limit};
 use group::Group;
 use leasehold::testing::skip::{Held, held_leases};
-use leasehold::{Node, NodeBuilder, http_defaults};
+use leasehold::{Node, NodeBuilder};
+use leasehold::embed::http_defaults;
 use leasehold_cli::{DevArgs, output};
 use leasehold_contract::{EngineError, Leases};
 use leasehold_core::command::RevokeLease;
@@ -144,7 +145,7 @@ fn store(args: &DevArgs) -> Result<(NodeBuilder, String), String> {
     let mut options = leasehold::SqliteOptions::new(&path);
     if args.test {
         // A test's store must survive a killed process, but not a loss of power.
-        (options.synchronous, options.wal_reserve_bytes) = (leasehold::Synchronous::Normal, 0);
+        (options.synchronous, options.wal_reserve_bytes) = (leasehold::embed::Synchronous::Normal, 0);
     }
     Ok((Node::builder().on_current_runtime().sqlite_with(options), path.display().to_string()))
 }

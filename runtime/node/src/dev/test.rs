@@ -7,7 +7,7 @@ use crate::serve::process::Stop;
 use leasehold::NodeBuilder;
 use leasehold::testing::TestNode;
 use leasehold::testing::skip::Skip;
-use leasehold::time::TimestampMs;
+use leasehold_core::time::TimestampMs;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{DevArgs, output};
 use leasehold_contract::EngineResult;

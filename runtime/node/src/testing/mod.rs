@@ -30,8 +30,11 @@ mod tasks;
 
 pub use tasks::run_task;
 
+use crate::client::Outcome;
 use crate::codec::Codec;
-use crate::{EngineOptions, FleetHealth, IntoHandler, Node, NodeBuilder, Outcome, Submission, WorkerBuilder};
+use crate::embed::EngineOptions;
+use crate::worker::{FleetHealth, IntoHandler};
+use crate::{Node, NodeBuilder, Submission, WorkerBuilder};
 use clock::SkippingClock;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_contract::EngineResult;

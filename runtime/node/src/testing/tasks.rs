@@ -2,7 +2,8 @@
 
 use super::skip::Skip;
 use super::{KIND, TestNode};
-use crate::{TaskDef, TaskError, TaskHandle, TaskHandler};
+use crate::worker::TaskHandler;
+use crate::{TaskDef, TaskError, TaskHandle};
 use leasehold_contract::{EngineResult, Reads, SearchExecutions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

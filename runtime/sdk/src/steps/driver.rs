@@ -3,11 +3,8 @@
 //! A step never calls the engine to store its outcome. It queues a journal entry and blocks. The driver polls the
 //! handler, sends the queued entries, and wakes the steps when the journal has them.
 //!
-//! A *branch* is one of the futures that the handler awaits at the same time. A run is *idle* if it can only wait, and
-//! *quiet* if further polls move no branch either. *News* are the entries that others add, such as messages and the
-//! ends of children. To *leave* is to end the run without reporting an outcome. A lease *lingers* after a cancellation
-//! or a timeout, so that running bodies can still store their results. A *misuse* is a mistake in the handler's use of
-//! steps, and parks the execution until a fix is deployed.
+//! The run parks once it can only wait, and further polls of the handler move nothing. After a mistake in the handler's
+//! use of steps (a misuse), it parks until a fix is deployed.
 
 use super::cache::{Cache, Handover, Key};
 use super::current::RUN;
@@ -94,19 +91,19 @@ pub(crate) async fn give_back_if_begun(context: &Coded, task: &Task, cache: &Cac
     }
 }
 
-/// Leaves a task for which this worker has no handler to other workers. Returns only if the engine has not taken the
-/// task back.
-pub(crate) async fn decline(context: &Coded, patience: Option<Duration>) {
-    let execution = context.execution_id();
+/// Leaves a task for which this worker has no handler to other workers. The engine fails it after `patience`.
+///
+/// Returns only if the engine has not taken the task back.
+pub(crate) async fn decline(context: &Coded, task: &Task, patience: Option<Duration>) -> HandlerOutcome {
     match context.decline(patience).await {
         Ok(declined) => {
             if declined.is_first || declined.outcome == DeclineOutcome::Failed {
+                let execution = context.execution_id();
                 tracing::warn!(%execution, reason = declined.reason, "a task has no handler in this worker");
             }
             match context.leave().await {}
         }
-        // An older server lacks the operation.
-        Err(error) => tracing::debug!(%execution, %error, "could not decline a task"),
+        Err(error) => give_back(context, task, &format!("could not decline a task without a handler: {error}")),
     }
 }
 
@@ -378,7 +375,6 @@ impl Driver<'_> {
 
         let failure = match error.code() {
             "resource_exhausted" => return Break(self.leave(error)),
-            "unavailable" => return Break(Stop::Report(give_back(context, &self.run.task, &error.to_string()))),
             "retention_limit_exceeded" => {
                 HandlerError::permanent(format!("the journal is full; shorten it with Steps::restart: {error}"))
             }

@@ -1,7 +1,7 @@
 //! Builds the journal entries that several modules write, and names those that the SDK stores for itself.
 //!
 //! A `forget` entry cancels the stored outcomes of the steps that it names, so that they run again. A `gave_up` entry
-//! records that the handler dropped a step. A *fallback* is the first step after a failed or dropped step.
+//! records that the handler dropped a step.
 
 use crate::worker::category;
 use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
@@ -14,7 +14,7 @@ pub(super) const DEFAULTS: &str = "leasehold.defaults";
 /// Begins the name under which a wait's outcome is stored before the handler has reached that wait.
 pub(super) const SAVED_WAIT: &str = "leasehold.wait/";
 
-/// Begins the name of a [fallback's marker](super::fallbacks). Released SDKs ignore results under `leasehold.wait/`.
+/// Begins the name of a [fallback's marker](super::fallbacks). All SDKs ignore results under `leasehold.wait/`.
 pub(super) const FALLBACK: &str = "leasehold.wait/fallback/";
 
 /// Returns true if an entry with this name is a fallback's marker, which records that the fallback has started.

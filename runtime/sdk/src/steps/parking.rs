@@ -1,6 +1,6 @@
 //! Keeps a run from parking while one of its branches can still go on.
 //!
-//! A park drops the handler's future with all its branches. A *hold* delays the park: while the handler is inside
+//! A park drops the handler's future with all its branches. A hold delays the park: while the handler is inside
 //! `Steps::busy`, during a short backoff, or while a timer of the handler may still drop a step that an earlier run has
 //! dropped. Timed holds end at `half_time`, when half of the attempt's timeout is used, so that they cannot make the
 //! attempt time out.
@@ -61,9 +61,8 @@ impl Shared {
 
     /// Returns the time until which a run may wait without parking, if the wait begins now. Zero means not at all.
     pub(super) fn patience(&self) -> Duration {
-        // A test's clock skips time only while no handler runs, so it needs the park. An older server does not send
-        // the attempt timeout, so waiting here could exceed it.
-        if self.context.engine().clock().skips() || self.context.terms().is_none() {
+        // A test's clock skips time only while no handler runs, so it needs the park.
+        if self.context.engine().clock().skips() {
             return Duration::ZERO;
         }
         (self.now() + PATIENCE).min(self.half_time)

@@ -1,7 +1,7 @@
 //! Postpones a task that this worker cannot run, or whose journal or values it cannot read.
 //!
-//! Another worker, or this one after a deployment, may be able to run the task, so it must not fail. The *codec*
-//! encrypts values or stores them elsewhere, and cannot decode one if, for example, it lacks the key.
+//! Another worker, or this one after a deployment, may be able to run the task, so it must not fail. A codec cannot
+//! decode a value if, for example, it lacks the key.
 
 use super::plan::Write;
 use super::reads::engine_time;
@@ -60,8 +60,7 @@ pub(crate) async fn unreadable(
             }
         }
         (Some(_), _) => "this worker's codec cannot decode the execution's data".to_owned(),
-        (None, None) => "this server does not support steps; upgrade all nodes, and run `leasehold migrate`".to_owned(),
-        (None, Some(_)) => format!("could not read the journal: {error}"),
+        (None, _) => format!("could not read the journal: {error}"),
     };
     if undecoded(error).is_none() {
         return give_back(context, task, &reason);

@@ -4,11 +4,11 @@
 //! So they enter `anyhow` or a box with an [`Original`] as their source, which the conversion back looks for.
 //! It has to be a source, because only the sources of an arbitrary error can be downcast.
 //!
-//! An error's *class* says whether it is retried, and must survive the round trip.
+//! An error's class says whether it is retried, and must survive the round trip.
 //! They also dereference to `dyn Error`, as `anyhow::Error` does, which is all that thiserror's `#[from]` needs.
 
 use super::{HandlerError, SpendError};
-use crate::{Halt, StepFailed};
+use crate::StepFailed;
 use ref_cast::RefCast;
 use std::cell::OnceCell;
 use std::error::Error;
@@ -228,4 +228,4 @@ macro_rules! into_application_errors {
     )*};
 }
 
-into_application_errors!(HandlerError, StepFailed, Halt, SpendError);
+into_application_errors!(HandlerError, StepFailed, SpendError);

@@ -5,7 +5,8 @@
 use crate::Fallible;
 use crate::report::line;
 use crate::rig::time;
-use leasehold::{Cancel, Child, Data, HandlerError, Json, Payload, RemoteWorker, Steps};
+use leasehold::worker::{Json, Payload};
+use leasehold::{Cancel, Child, Data, HandlerError, RemoteWorker, Steps};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -48,9 +49,12 @@ async fn order(
     Data(release): Data<u32>,
     steps: Steps,
 ) -> Result<Json<u32>, HandlerError> {
-    steps.run("charge", |step| effect(number, "charge", step.key())).undo(|()| Child::json(REFUND, &number)).await?;
+    steps
+        .run("charge", |step| effect(number, "charge", step.idempotency_key()))
+        .undo(|()| Child::json(REFUND, &number))
+        .await?;
     let packed = steps.call::<u32>("pack", Child::json(pack_kind(*release), &number).timeout(TIMEOUT)).await?;
-    steps.run("ship", |step| effect(number, "ship", step.key())).await?;
+    steps.run("ship", |step| effect(number, "ship", step.idempotency_key())).await?;
     Ok(Json(packed))
 }
 

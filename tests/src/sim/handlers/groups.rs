@@ -66,7 +66,7 @@ async fn page(
 pub fn calls(dice: &Dice, ledger: &Arc<Ledger>) -> Vec<Call> {
     let start = |kind: &'static str| {
         call(move |engine| async move {
-            Client::new(engine).submit_json(kind, &1).group(GROUP).idempotency_key(kind).await.map(drop)
+            Client::embedded(engine).submit_json(kind, &1).group(GROUP).idempotency_key(kind).await.map(drop)
         })
     };
     let (ledger, wait_ms) = (ledger.clone(), dice.pick(&[500, 4000, 8000]));
@@ -74,7 +74,7 @@ pub fn calls(dice: &Dice, ledger: &Arc<Ledger>) -> Vec<Call> {
         let ledger = ledger.clone();
         async move {
             ledger.work(wait_ms).await;
-            if Client::new(engine).cancel_all(GROUP).await? > 0 {
+            if Client::embedded(engine).cancel_all(GROUP).await? > 0 {
                 ledger.meet("group_cancelled");
             }
             let mut pages = kept::executions(&ledger.store, PARTITIONS).await;

@@ -69,12 +69,12 @@ pub fn calls(dice: &Dice, ledger: &Arc<Ledger>) -> Vec<Vec<Call>> {
         ledger.seen().orders.insert(number, seen);
         // Without its messages it cannot end, so retention cannot free the id before this call is answered.
         let mut calls = vec![call(move |engine| async move {
-            let order = Client::new(engine).submit_json("order", &Order { number, fails }).execution_id(id);
+            let order = Client::embedded(engine).submit_json("order", &Order { number, fails }).execution_id(id);
             order.tag(NUMBER_TAG, number.to_string()).after_failure(HOOK).await.map(drop)
         })];
         calls.extend((0..MESSAGES).map(|note| {
             call(move |engine| async move {
-                let sent = Client::new(engine).send(id, "notes", &note).idempotency_key(note.to_string()).await;
+                let sent = Client::embedded(engine).send(id, "notes", &note).idempotency_key(note.to_string()).await;
                 unless_ended(sent).map(drop)
             })
         }));

@@ -44,10 +44,10 @@ pub fn calls() -> Vec<Call> {
     });
     let submit = |key: &'static str| {
         call(move |engine| async move {
-            let sync = Client::new(engine).submit_json("sync", &()).group(GROUP).timeout(Duration::from_secs(10));
+            let sync = Client::embedded(engine).submit_json("sync", &()).group(GROUP).timeout(Duration::from_secs(10));
             sync.quota(QUOTA).quota_key(key).await.map(drop)
         })
     };
-    let cancel = call(|engine| async move { Client::new(engine).cancel_all(GROUP).await.map(drop) });
+    let cancel = call(|engine| async move { Client::embedded(engine).cancel_all(GROUP).await.map(drop) });
     vec![create_quota, submit("a"), cancel, submit("a"), submit("b")]
 }

@@ -100,7 +100,7 @@ impl Nodes {
     }
 
     pub fn client(&self, node: usize) -> Client {
-        Client::new(self.engine(node).clone())
+        Client::embedded(self.engine(node).clone())
     }
 
     pub fn spawn(&mut self, node: usize, task: impl Future<Output = ()> + Send + 'static) {

@@ -1,7 +1,7 @@
 //! Flow files as people save them, and their mistakes.
 
 use crate::cli::{Ended, Server, command, run, utf16};
-use leasehold::PayloadBytes;
+use leasehold::worker::PayloadBytes;
 use serde_json::json;
 
 const PAYLOAD: &str = r#"{"z":18446744073709551617,"a":[0.12345678901234567890123,1.10,1e400],"ü":"a // b, ]"}"#;

@@ -1,7 +1,7 @@
 //! Flows from the command line.
 
 use crate::cli::{Server, command};
-use leasehold::Payload;
+use leasehold::worker::Payload;
 use serde_json::json;
 use std::process::Stdio;
 use tokio::io::AsyncWriteExt;
@@ -72,7 +72,7 @@ async fn a_failed_flow_shows_why_and_goes_on_from_there() {
     let build = |task: leasehold::TaskInfo| async move {
         if task.claimed.attempt_index.0 == 0 { Err(leasehold::HandlerError::permanent("no disk")) } else { Ok("7") }
     };
-    let echo = |leasehold::PayloadBytes(bytes)| async { bytes };
+    let echo = |leasehold::worker::PayloadBytes(bytes)| async { bytes };
     server.node.worker("ci").on("build", build).on("echo", echo).start().await.unwrap();
     let file = json!({"kind": "deploy", "flow_id": FLOW, "members": [
         {"name": "build", "kind": "build"},

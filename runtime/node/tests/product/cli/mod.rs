@@ -35,7 +35,8 @@ mod tls;
 mod trends;
 mod waits;
 
-use leasehold::{EngineOptions, Node, health_check, http_extras};
+use leasehold::embed::{EngineOptions, http_defaults};
+use leasehold::Node;
 use leasehold_backend::SystemEntropy;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
@@ -145,7 +146,7 @@ impl Server {
 
     /// Returns a server that knows API keys. [`ROOT`] is its token.
     async fn with_keys() -> Self {
-        Self::with_extras(|options| options.token = Some(Secret::try_new(ROOT).unwrap()), http_extras).await
+        Self::with_extras(|options| options.token = Some(Secret::try_new(ROOT).unwrap()), |node| http_defaults(node).1).await
     }
 
     async fn with_extras(change: impl FnOnce(&mut HttpOptions), extras: fn(&Node) -> Extras) -> Self {
@@ -153,7 +154,7 @@ impl Server {
         let options = EngineOptions { partitions, ..EngineOptions::default() };
         let node = Node::builder().memory().options(options).open().await.unwrap();
         let mut options = HttpOptions::new(partitions, Arc::new(SystemEntropy::default()));
-        options.health = health_check(node.engine().clone());
+        options.health = http_defaults(&node).0.health;
         change(&mut options);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

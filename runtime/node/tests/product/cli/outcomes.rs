@@ -1,7 +1,7 @@
 //! Tests the effect and output of each subcommand.
 
 use crate::cli::{Server, command, run};
-use leasehold::Payload;
+use leasehold::worker::Payload;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -207,7 +207,7 @@ async fn another_request_under_the_same_key_is_pointed_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn inspect_shows_progress_and_failure_by_the_id_without_braces() {
     let server = Server::start().await;
-    let handler = |context: leasehold::Context| async move {
+    let handler = |context: leasehold::worker::Context| async move {
         context.progress(Some(40), Some("page 4".to_owned())).await?;
         Err::<(), _>(leasehold::HandlerError::permanent("out of paper"))
     };

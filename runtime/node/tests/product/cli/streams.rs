@@ -1,7 +1,9 @@
 //! Frames and summaries.
 
 use crate::cli::Server;
-use leasehold::{Frame, Frames, HandlerError, OnError, Steps};
+use leasehold::contract::Frame;
+use leasehold::{Frames, HandlerError, Steps};
+use leasehold::steps::OnError;
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

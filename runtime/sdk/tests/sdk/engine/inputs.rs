@@ -1,9 +1,10 @@
 //! Arguments that would silently mean something else.
 
-use crate::engine::rig::Rig;
+use crate::engine::rig::{Rig, request};
+use crate::engine::steps::{begin, misuse};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
-use leasehold_sdk::{HandlerError, HandlerOutcome, Wait, Waits};
+use leasehold_sdk::{HandlerError, HandlerOutcome, Steps, Wait};
 
 const SECONDS: TimestampMs = TimestampMs(1_799_136_000);
 
@@ -22,28 +23,28 @@ async fn a_mistaken_argument_is_refused_alone_in_a_flow_and_for_the_inbox() {
     ] {
         let error = submission.clone().await.unwrap_err();
         assert!(error.to_string().contains(cause), "{error}");
-        assert_eq!(submission.clone().into_create().unwrap_err().to_string(), error.to_string());
+        assert_eq!(submission.clone().into_insert().await.unwrap_err().to_string(), error.to_string());
         assert_eq!(rig.client.flow("f").node("a", submission).await.unwrap_err().to_string(), error.to_string());
     }
-    let kept = new().keep_for(std::time::Duration::from_secs(2)).policy_json("{}").into_create().unwrap();
+    let kept = request(new().keep_for(std::time::Duration::from_secs(2)).policy_json("{}")).await;
     assert_eq!(kept.policy_json.unwrap(), r#"{"retention_ms":2000}"#);
-    let stored = |json| new().policy_json(json).into_create().unwrap().policy_json.unwrap();
-    assert_eq!(stored(r#"{"max_retries": 2}"#), r#"{"retry_policy":{"max_retries":2}}"#);
-    assert_eq!(stored(r#"{ "retry_policy": {} }"#), r#"{ "retry_policy": {} }"#);
+    let stored = async |json| request(new().policy_json(json)).await.policy_json.unwrap();
+    assert_eq!(stored(r#"{"max_retries": 2}"#).await, r#"{"retry_policy":{"max_retries":2}}"#);
+    assert_eq!(stored(r#"{ "retry_policy": {} }"#).await, r#"{ "retry_policy": {} }"#);
 }
 
 #[tokio::test]
-async fn a_handler_that_gives_seconds_fails_with_both_readings() {
+async fn a_handler_that_gives_seconds_is_told_both_readings() {
     let rig = Rig::start().await;
-    let wait = |mut waits: Waits| async move {
-        waits.wait("then", Wait::until(SECONDS)).await.map(drop).map_err(HandlerError::from)
+    let wait = |steps: Steps| async move {
+        steps.wait("then", Wait::until(SECONDS)).await.map(drop).map_err(HandlerError::from)
     };
     rig.worker().on("wait", wait).on("delay", || async { HandlerOutcome::Delay(SECONDS) }).start().await.unwrap();
-    for kind in ["wait", "delay"] {
-        let id = rig.client.submit(kind, "").await.unwrap().execution_id;
-        assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
-        assert!(rig.client.status(id).await.unwrap().unwrap().reason.unwrap().contains("as seconds"));
-    }
+    assert!(misuse(&rig, begin(&rig, "wait").await).await.contains("as seconds"));
+
+    let id = rig.client.submit("delay", "").await.unwrap().execution_id;
+    assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
+    assert!(rig.client.status(id).await.unwrap().unwrap().reason.unwrap().contains("as seconds"));
 }
 
 #[tokio::test]

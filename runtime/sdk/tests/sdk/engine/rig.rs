@@ -2,13 +2,13 @@
 
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, ManualClock, SeededEntropy};
-use leasehold_contract::{AttemptView, CreateQuotaPolicy, Reads};
+use leasehold_contract::{AttemptView, CreateExecution, Reads};
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::policy::{Backoff, ExecutionPolicy, RetryPolicy, TimeoutPolicy};
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::{FaultPlan, MemoryBackend, MemoryStore};
-use leasehold_sdk::{Client, Outcome, WorkerBuilder, WorkerRuntime};
+use leasehold_sdk::{Client, Outcome, Quota, Submission, WorkerBuilder};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,17 +65,16 @@ impl Rig {
         };
         let env = Env::new(backend.clone(), clock.clone(), Arc::new(SeededEntropy::new(seed)), options);
         let engine = EngineHandle::start(env).await.unwrap();
-        Self { client: Client::new(engine.clone()), engine, clock, faults, backend }
+        Self { client: Client::embedded(engine.clone()), engine, clock, faults, backend }
     }
 
     pub fn worker(&self) -> WorkerBuilder {
-        WorkerRuntime::builder(self.engine.clone())
+        WorkerBuilder::embedded(self.engine.clone())
     }
 
     /// Creates a quota with room for every test.
     pub async fn quota(&self, id: QuotaPolicyId) -> QuotaPolicyId {
-        let quota = CreateQuotaPolicy { max_concurrent: 100, ..CreateQuotaPolicy::new(id) };
-        self.client.put_quota(quota).await.unwrap().quota_policy_id
+        self.client.put_quota(Quota::new(id).max_concurrent(100)).await.unwrap().quota_policy_id
     }
 
     /// Lets everything happen that needs no time.
@@ -135,6 +134,12 @@ impl Rig {
     pub async fn failures(&self, id: ExecutionId) -> Vec<Option<String>> {
         self.attempts(id).await.into_iter().map(|attempt| attempt.failure_category).collect()
     }
+}
+
+/// Returns what the engine would receive for a submission, without sending it.
+pub async fn request<T>(submission: Submission<T>) -> CreateExecution {
+    // The entry follows two numbers of five digits and a UUID.
+    leasehold_core::inbox::decode(&submission.into_insert().await.unwrap().parameter()[26..]).unwrap()
 }
 
 /// No retries, no time limit of its own.

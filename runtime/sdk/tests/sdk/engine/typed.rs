@@ -1,7 +1,7 @@
 //! Tasks that are defined with `TaskDef`.
 
 use super::log::Log;
-use super::rig::{Rig, retries};
+use super::rig::{Rig, request, retries};
 use leasehold_contract::{ListTasks, Workers};
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;
@@ -70,7 +70,7 @@ async fn values_are_plain_json_and_a_missing_payload_is_null() {
     let rig = Rig::start().await;
     rig.worker().task(GREET, greet).task(TaskDef::<(), u8>::new("one"), async |()| 1_u8).start().await.unwrap();
 
-    let create = rig.client.submit_task(GREET, &"Ann".into()).into_create().unwrap();
+    let create = request(rig.client.submit_task(GREET, &"Ann".into())).await;
     assert_eq!(create.input_payload, r#""Ann""#);
     assert_eq!(create.payload_encoding.as_deref(), Some("json"));
 
@@ -113,8 +113,8 @@ async fn the_options_of_a_submission_override_the_defaults() {
     let mut alerts = flaky_worker(&rig).await;
     let submit = || rig.client.submit_task(FLAKY, &1);
 
-    assert_eq!(submit().into_create().unwrap().priority, 7);
-    assert_eq!(submit().priority(0).into_create().unwrap().priority, 0);
+    assert_eq!(request(submit()).await.priority, 7);
+    assert_eq!(request(submit().priority(0)).await.priority, 0);
     for submission in [submit().retries(1), submit().policy(&retries(1))] {
         submission.await.unwrap();
         assert_eq!(rig.until(alerts.recv()).await.unwrap().reason, "input 1, retry 1");
@@ -251,7 +251,7 @@ async fn a_typed_handler_delays_itself_without_a_retry() {
 async fn a_constant_can_name_its_quota() {
     const NAMED: TaskDef = TaskDef::new("geocode").quota_named("maps");
     let rig = Rig::start().await;
-    let policy = rig.client.submit_task(NAMED, &()).into_create().unwrap().policy_json.unwrap();
+    let policy = request(rig.client.submit_task(NAMED, &())).await.policy_json.unwrap();
     let policy: Value = serde_json::from_slice(&policy).unwrap();
     assert_eq!(policy["quota_policy_id"], json!(QuotaPolicyId::named("maps")));
 }

@@ -1,4 +1,4 @@
-//! The compact exchange: its counts, and the rules that it shares with the older routes.
+//! The compact exchange: its counts, and the rules that it shares with the JSON routes.
 
 use super::PATIENCE;
 use super::proxy::port;
@@ -110,7 +110,7 @@ async fn completions_reach_each_partition_as_one_message() {
 }
 
 #[tokio::test]
-async fn tasks_arrive_as_on_the_older_route() {
+async fn tasks_arrive_as_on_the_json_route() {
     let site = Site::start(MemoryStore::new()).await;
     let trace = json!({"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"});
     let plain = json!({"kind": "a", "partition_id": 0});
@@ -121,8 +121,8 @@ async fn tasks_arrive_as_on_the_older_route() {
     site.create(vec![rich.clone(), plain.clone(), plain, rich]).await;
     let options = FleetOptions::new("w".parse().unwrap(), "w-1".parse().unwrap(), vec!["default".parse().unwrap()]);
     let poll = PollTasks { request_id: Some(uuid::Uuid::from_u128(1).into()), ..options.poll(4, PATIENCE) };
-    let (older, mut seen) = (HttpEngine::new(site.client.clone()), Vec::new());
-    for engine in [older.clone().batching(), older] {
+    let (plain, mut seen) = (HttpEngine::new(site.client.clone()), Vec::new());
+    for engine in [plain.clone().batching(), plain] {
         let mut tasks = engine.poll_assignments(poll.clone()).await.unwrap();
         assert_eq!(tasks.len(), 4);
         tasks.sort_by_key(|task| task.claimed.execution_id.uuid());

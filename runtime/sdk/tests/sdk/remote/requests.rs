@@ -1,14 +1,14 @@
-//! Calls that share a request, and their way back to the routes of an older server.
+//! Calls that share a request.
 
 use super::proxy::{LOSE, PASS, WITHHOLD, listen};
 use super::{PATIENCE, Rig};
 use crate::engine::durable::{List, PUSH, push};
 use futures::future::{join_all, try_join_all};
 use leasehold_contract::Reads;
-use leasehold_sdk::{DurableActor, EngineError, Payload, RemoteClient, RemoteWorker};
+use leasehold_sdk::{DurableActor, EngineError, Payload, RemoteClient};
 use tokio_util::sync::CancellationToken;
 
-/// The answer of a server that does not know a member or a parameter.
+/// The answer of a server that rejects a request's content.
 const UNKNOWN: &str = "HTTP/1.1 422 Unprocessable Entity\r\nconnection: close\r\ncontent-length: 48\r\n\r\n\
     {\"error\":\"unknown field\",\"code\":\"invalid_input\"}";
 
@@ -55,7 +55,7 @@ async fn after_a_lost_answer_only_the_submissions_with_a_key_are_repeated() {
 }
 
 #[tokio::test]
-async fn sends_to_different_keys_share_a_request_unless_the_server_is_older() {
+async fn sends_to_different_keys_share_a_request_and_go_alone_if_that_is_rejected() {
     for (answer, expected) in [(PASS, 1), (UNKNOWN, 9)] {
         let rig = Rig::start().await;
         let (url, requests) = listen(&rig, "/messages", answer);
@@ -70,55 +70,26 @@ async fn sends_to_different_keys_share_a_request_unless_the_server_is_older() {
 }
 
 #[tokio::test]
-async fn a_result_comes_with_the_end_unless_the_server_is_older() {
+async fn a_result_comes_with_the_end() {
     let rig = Rig::start().await;
     let worker = rig.worker().on("echo", |Payload(number): Payload<u32>| async move { number.to_string() });
     tokio::spawn(worker.on("nothing", || async {}).run(CancellationToken::new()));
-    // An older server must also be asked whether the missing result was erased.
-    for (answer, expected) in [(PASS, 2), (UNKNOWN, 6)] {
-        let (url, requests) = listen(&rig, "GET /v1/executions", answer);
-        let client = RemoteClient::new(&url, None).unwrap();
-        for kind in ["echo", "nothing"] {
-            let id = rig.client.submit_json(kind, &7).await.unwrap().execution_id;
-            assert_eq!(client.wait(id, PATIENCE).await, rig.client.wait(id, PATIENCE).await);
-        }
-        assert_eq!(*requests.borrow(), expected);
-    }
-}
-
-#[tokio::test]
-async fn a_worker_goes_on_without_its_prefetch_if_a_node_refuses_that() {
-    let rig = Rig::start().await;
-    let (url, refused) = listen(&rig, "\"prefetch\"", UNKNOWN);
-    let worker = RemoteWorker::new(&url, None).unwrap().slots(2).on("quick", || async {});
-    tokio::spawn(worker.run(CancellationToken::new()));
-
-    // The worker asks for a prefetch only once its handlers look short, which takes longer on a busy machine.
-    for _ in 0..30 {
-        let was_refused = *refused.borrow() > 0;
-        let submissions = (0..100).map(|_| rig.client.submit("quick", ""));
-        for one in rig.client.submit_many(submissions).await {
-            let id = one.unwrap().execution_id;
-            assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
-            assert_eq!(rig.engine.read_total_attempt_count(id).await.unwrap(), 1);
-        }
-        if was_refused {
-            return;
-        }
-    }
-    panic!("the worker never asked for a prefetch");
-}
-
-#[tokio::test]
-async fn submissions_go_alone_behind_a_proxy_that_lacks_the_route_of_a_bulk() {
-    let rig = Rig::start().await;
-    let (url, bulks) =
-        listen(&rig, "/bulk", "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+    let (url, requests) = listen(&rig, "GET /v1/executions", PASS);
     let client = RemoteClient::new(&url, None).unwrap();
-    for _ in 0..2 {
-        try_join_all((0..4).map(|_| client.submit("k", "").send())).await.unwrap();
+    for kind in ["echo", "nothing"] {
+        let id = rig.client.submit_json(kind, &7).await.unwrap().execution_id;
+        assert_eq!(client.wait(id, PATIENCE).await, rig.client.wait(id, PATIENCE).await);
     }
-    assert_eq!(*bulks.borrow(), 1);
+    assert_eq!(*requests.borrow(), 2);
+}
+
+#[tokio::test]
+async fn a_proxy_that_lacks_the_route_of_a_bulk_is_an_error_that_names_it() {
+    let rig = Rig::start().await;
+    let (url, _) = listen(&rig, "/bulk", "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+    let client = RemoteClient::new(&url, None).unwrap();
+    let error = try_join_all((0..4).map(|_| client.submit("k", "").send())).await.unwrap_err();
+    assert!(error.to_string().contains("/v1/executions/bulk"), "{error}");
 }
 
 #[tokio::test]

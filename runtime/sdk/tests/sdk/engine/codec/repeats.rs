@@ -2,7 +2,7 @@
 
 use super::shelf::Shelf;
 use super::{codec, vectors};
-use crate::engine::rig::Rig;
+use crate::engine::rig::{Rig, request};
 use leasehold_contract::{Operator, Reads};
 use leasehold_core::ids::ExecutionId;
 use leasehold_sdk::codec::{Codec, Encryption, Layer};
@@ -13,8 +13,8 @@ use uuid::Uuid;
 async fn digests_match_the_shared_vectors() {
     let (rig, vectors) = (Rig::start().await, vectors());
     let stored = async |codec: Codec, value: String| {
-        let submission = rig.client.clone().codec(codec).submit("t", value).idempotency_key("k").into_create();
-        serde_json::from_slice::<Value>(&submission.unwrap().input_payload).unwrap()
+        let submission = rig.client.clone().codec(codec).submit("t", value).idempotency_key("k");
+        serde_json::from_slice::<Value>(&request(submission).await.input_payload).unwrap()
     };
     for case in vectors["digests"].as_array().unwrap() {
         assert_eq!(stored(codec("new"), case["value"].as_str().unwrap().to_owned()).await["digests"][0], case["keyed"]);
@@ -59,8 +59,8 @@ async fn a_repeat_differs_only_if_its_value_does() {
             // Only the client can compare a plain payload with an encrypted one.
             let is_known = is_same && number <= 5;
             assert_eq!(flow(later, &payload).await.is_ok_and(|flow| flow.duplicate), is_known, "{number} {b}");
-            let request = submission(later, &payload).into_create().unwrap();
-            assert_eq!(rig.engine.compare_execution(id, &request).await.unwrap().is_empty(), is_known, "{number} {b}");
+            let sent = request(submission(later, &payload)).await;
+            assert_eq!(rig.engine.compare_execution(id, &sent).await.unwrap().is_empty(), is_known, "{number} {b}");
         }
     }
 }
