@@ -3,8 +3,8 @@
 //! Each row gives the argument type, the outcome type and the operation's name. Rows under `executions`
 //! implement `ExecutionRule`, and rows under `partitions` implement `PartitionRule`.
 //!
-//! Each command then needs only its rule and one row, and the dispatch cannot get out of step with the list. A
-//! command's *subject* is the execution, flow or partition that determines where it is routed.
+//! Each command then needs only its rule and one row, and the dispatch cannot get out of step with the list. A command
+//! is routed by its subject: the execution, flow or partition that it names.
 
 macro_rules! commands {
     (

@@ -1,7 +1,7 @@
 //! Defines `ExecutionRule`, the trait of a command on one execution. Other commands implement `PartitionRule`.
 //!
-//! Each such command has its own file, and the `commands!` macro dispatches to it. The partition loads the records
-//! that the command names, and then calls `decide`. A flow's *members* are its executions.
+//! Each such command has its own file, and the `commands!` macro dispatches to it. The partition loads the records that
+//! the command names, and then calls `decide`.
 
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;

@@ -13,7 +13,7 @@
 //!
 //! - It succeeds, and the [`Decision`] holds its changes and its response.
 //! - It returns a `Rejection`. Its changes are discarded, unless the rejection keeps them.
-//! - It has read a record that is not in memory (`Halt::Missing`, `Verdict::Needs`). A record with a *minted* (newly
+//! - It has read a record that is not in memory (`Halt::Missing`, `Verdict::Needs`). A record with a minted (newly
 //!   generated) id cannot exist yet, and needs no load.
 //!
 //! After each rule, the `follow` function of each feature inspects the staged changes and adds their consequences. So

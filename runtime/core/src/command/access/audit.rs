@@ -1,7 +1,7 @@
 //! Maintains the audit log: appends an entry before a call, adds the outcome afterwards, and removes old entries.
 //!
-//! Entries are numbered consecutively in the system partition. One record, `AuditRange`, holds the numbers of the
-//! last entry and of the last removed one. A *trim* removes expired entries, and runs from a timer.
+//! Entries are numbered consecutively in the system partition. One record, `AuditRange`, holds the numbers of the last
+//! entry and of the last removed one. A timer removes the expired entries.
 
 use crate::access::{AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditDetail, AuditEntry, AuditId, AuditRange};
 use crate::command::flow::{FlowView, Halt, On};

@@ -1,12 +1,8 @@
-//! `block_execution_for_admission` and `unblock_execution`: take an eligible
-//! execution out of the queue for a reason other than time, and put it back.
+//! `block_execution_for_admission` and `unblock_execution`: take a claimable execution out of the queue for a reason
+//! other than time, such as an exhausted budget, and put it back.
 //!
 //! `block_route` is the same operation with the reason
 //! [`AdmissionBlock::WaitingForCapableWorker`].
-//!
-//! *Admission* is the check that an execution may start, for example that its budget is not used up. An execution
-//! is *eligible* if it can be claimed now. Its `vector()` is its state, and `parked` there only sets the reason why
-//! it waits. A *grant* reserves it for one worker.
 
 use crate::command::leases::fencing;
 use crate::command::{ExecutionRule, text};
@@ -155,7 +151,7 @@ pub struct UnblockExecution {
 pub struct Unblocked {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// Waiting, delayed, or resumable when an interrupted attempt goes on.
+    /// Waiting, delayed, or resumable when an interrupted attempt continues.
     pub public_state: PublicState,
 }
 

@@ -1,10 +1,9 @@
 //! Commands for bulk jobs, which cancel, replay or reprioritize every execution that matches a filter.
 //!
-//! A job works in batches, called turns. `keep_bulk` stores the targets of the next batch in the system partition,
-//! and `act_in_bulk` then changes each target in its own partition.
+//! A job works in batches, called turns. `keep_bulk` stores the next batch of matching executions, its targets, in the
+//! system partition, and `act_in_bulk` then changes each target in its own partition.
 //!
-//! The jobs are listed in one record, the `BulkRoll`. A job's `order` is its request: the filter and the action. A
-//! *target* is an execution that the search has found.
+//! The jobs are listed in one record, the `BulkRoll`. A job's `order` is its request: the filter and the action.
 
 use super::replay_execution::ReplayAmongMany;
 use crate::bulk::{self, EXAMPLES_MAX, KEPT_MAX, RUNNING_MAX};

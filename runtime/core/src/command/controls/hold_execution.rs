@@ -3,8 +3,7 @@
 //! An execution's state shows only one reason to wait. If it already waits for its dependencies or its mailbox, the
 //! hold is saved in a `Beneath` value, and applies when that wait ends (see `saved_hold.rs`).
 //!
-//! A *grant* reserves an execution for one worker, and must expire before a hold is possible. `vector()` is the
-//! execution's state, and `parked` there only sets the reason why it waits.
+//! If a grant has reserved the execution for a worker, that grant must expire before a hold is possible.
 
 use super::saved_hold;
 use crate::command::execution_rule::InFlow;

@@ -1,10 +1,9 @@
 //! Keeps the tag index in step with the executions, builds it after an upgrade, and repairs single entries.
 //!
-//! The *tag index* has one record, an *entry*, for each indexed tag of an execution, so that a search by tag needs
-//! no scan.
+//! The index has one entry for each indexed tag of an execution, so that a search by tag needs no scan.
 //!
-//! The extension `TagsIndexed` marks an execution whose entries are stored. The *build* only sets that mark on older
-//! executions, and `follow` then writes their entries.
+//! The extension `TagsIndexed` marks an execution whose entries are stored. Building the index only sets that mark on
+//! older executions, and `follow` then writes their entries.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject};

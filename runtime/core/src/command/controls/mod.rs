@@ -1,7 +1,6 @@
 //! Applies an operator's changes to executions: holds, priorities, start times, replays and tags.
 //!
-//! A *hold* is an operator's block on starting an execution. A *replay* runs a finished execution again under the same
-//! id.
+//! A *hold* is an operator's block on starting an execution.
 
 pub(super) mod block_execution;
 pub(super) mod bulk;

@@ -1,7 +1,6 @@
 //! The two options of a replay: how the execution was selected, and which of its steps run again.
 //!
-//! A *replay* runs a finished execution again under the same id. `Replay` is the form in which such a request is
-//! sent to another partition, and a `seq` is a position in the journal.
+//! `Replay` is the form in which such a request is sent to another partition. A `seq` is a position in the journal.
 
 use crate::record::Replay;
 

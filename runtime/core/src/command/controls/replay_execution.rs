@@ -12,12 +12,10 @@
 //! 5. Refuse stored steps that were based on an earlier state of an actor. This depends on the message's position in
 //!    the mailbox, which stage 4 assigns.
 //!
-//! A replay also resets the reclaim count, and is rejected until the execution's undos have finished. The execution
-//! holds its singleton, replace or debounce key again, unless its `dedup_window_ms` is above 1. The replay is rejected
-//! while another execution with that key is open or is running its undos.
-//!
-//! A *singleton* is an execution whose idempotency key is taken only until it finishes, and a key's *holder* is the
-//! execution that owns it.
+//! A replay also resets the reclaim count, and is rejected until the execution's undos have finished. If its
+//! idempotency key was taken only until it finished (a singleton), or is a replace or debounce key, the execution holds
+//! that key again, unless its `dedup_window_ms` is above 1. The replay is rejected while another execution with that
+//! key is open or is running its undos.
 
 use super::replay_choice::{Selection, StepChoice};
 use super::saved_hold;

@@ -1,7 +1,6 @@
 //! `reschedule_execution`: give a waiting, delayed or rate-limited execution another time.
 //!
-//! A *grant* reserves an execution for one worker, so its time cannot change until the grant expires. `vector()` is
-//! the execution's state, and `parked` there only sets the reason why it waits.
+//! While a grant reserves the execution for a worker, its time cannot change.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};

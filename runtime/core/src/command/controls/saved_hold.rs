@@ -1,9 +1,8 @@
-//! Saves an execution's hold and start date (its *standing*) while its state cannot express them: after it has
+//! Saves an operator's hold and the start date of an execution while its state cannot express them: after it has
 //! finished, or while it waits in a mailbox. They apply again after a replay, or when the wait ends.
 //!
-//! A *hold* is an operator's block on starting an execution. The saved value is a [`Beneath`], so named because it
-//! lies beneath the state that the execution shows. A flow member stores it in its member record. Any other
-//! execution stores it in an *extension*, an optional field of its record.
+//! The saved value is a [`Beneath`], so named because it lies beneath the state that the execution shows. A flow member
+//! stores it in its member record. Any other execution stores it in an optional field of its record.
 
 use crate::error::EngineError;
 use crate::record::flow::{Beneath, FlowKey, FlowRecord, Member};

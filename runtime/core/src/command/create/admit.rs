@@ -3,14 +3,12 @@
 //!
 //! This is a deferred `create_execution`. The same commit deletes the entry, even if the create is refused. A refused
 //! create is stored as a failed execution with the same id and payload, because the application already has that id.
-//! Every refusal also produces an event and a finding.
+//! Every refusal also produces an event, and a finding that reports the lost work to operators.
 //!
 //! A draining or disabled lane still accepts the entry, because the application's transaction has committed.
 //!
 //! An entry whose idempotency key belongs to another kind of task is stored on hold. Only a person can tell whether it
 //! is different work, or the same work under a new name.
-//!
-//! A *finding* is a stored report of lost work, which operators can list.
 
 use super::create_execution::Writer;
 use crate::command::lost_work::losses;

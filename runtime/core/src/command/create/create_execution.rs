@@ -1,11 +1,8 @@
 //! `create_execution`: creates an execution, or returns the existing one with the same idempotency key or id.
 //!
-//! The execution that currently owns an idempotency key is its *holder*. By default the holder is returned unchanged.
-//! `duplicates.rs` implements the other two modes, `replace` and `debounce`. A holder of another kind is a conflict.
-//!
-//! A *message* is an execution in a mailbox. A *group* is a name under which executions can be cancelled together.
-//! A *submit token* identifies one call, so that its retry can be told from a new request with the same key. An
-//! *extension* is an optional field of a record.
+//! By default, the execution that holds the key is returned unchanged. `duplicates.rs` implements the other two modes,
+//! `replace` and `debounce`, and the submit tokens that tell a retried call from a new one. If the key's holder is of
+//! another kind, the create is a conflict.
 
 use super::duplicates::{DebouncedSince, check_kind, holder_of, keep_hold, store_submit_token};
 use super::earlier_holders::note_earlier_holders;

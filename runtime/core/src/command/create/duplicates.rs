@@ -6,10 +6,10 @@
 //! started, it creates a new execution. In both modes, the latest create runs, with its own payload and options.
 //!
 //! The key alone cannot distinguish a retry from a new request in these modes, so a create may also carry a *submit
-//! token*. This file stores those tokens, and restores the key of a singleton that is replayed.
+//! token*. This file stores those tokens, and restores the key of a replayed singleton, which gave its key up when it
+//! finished.
 //!
-//! Neither mode can be combined with `refuse_different`. A debounce leaves an operator's hold in place. A
-//! *singleton* is an execution whose key is taken only until it finishes.
+//! Neither mode can be combined with `refuse_different`. A debounce leaves an operator's hold in place.
 
 use crate::access::{denial, lane_owner};
 use crate::command::controls::replay_choice::Selection;

@@ -1,19 +1,15 @@
-//! Numbers the children, undos and hooks that one execution creates under the same name.
+//! Numbers the children, undos and failure hooks that one execution creates under the same name.
 //!
-//! The number goes into the work's *seed*, the hash from which the idempotency keys of its steps derive (see
-//! `seeds.rs`). Work that is repeated on purpose must get new keys. Work that is repeated because the store was
-//! restored from a backup must get the same keys as before.
+//! The number goes into the hash from which the idempotency keys of the work's steps derive (see `seeds.rs`). Work that
+//! is repeated on purpose must get new keys. Work that is repeated because the store was restored from a backup must
+//! get the same keys as before.
 //!
-//! A name is used again after a replay, a yield or a `forget`, the journal entry that makes stored steps run again.
-//! Such an event may happen in the history that a restore loses but not in the repeated one, or the reverse. So each
-//! name has its own counters: if a replay repeats the child `charge`, that child gets number 1, while a later child
-//! `ship` still gets number 0.
+//! A name is used again after a replay, after an actor's message yields to break a deadlock, or after a `forget` entry
+//! in the journal makes stored steps run again. Such an event may happen in the history that a restore loses but not in
+//! the repeated one, or the reverse. So each name has its own counters: if a replay repeats the child `charge`, that
+//! child gets number 1, while a later child `ship` still gets number 0.
 //!
 //! A name is tracked only once it can be used again, so an execution without failures stores nothing.
-//!
-//! A *hook* is the execution that runs after another has failed. To *adopt* a child is to resume an earlier one
-//! instead of creating another. In a *yield*, an actor's message is aborted and runs again to resolve a deadlock. A
-//! *restart* is a `forget` of the whole journal.
 //!
 //! Keys still change after a restore if the payload differs, which includes turning a codec on or off, or if a
 //! different caller is now the first to send an actor's message with a shared idempotency key. They also change if a

@@ -2,15 +2,9 @@
 //! steps come. Steps pass those keys to outside services, so that work which runs twice has its effect only once.
 //! See `docs/design/workflows.md#idempotency-keys-of-steps`.
 //!
-//! Work that is created again after a restore must get the same seed, so no new id, lease, current time or journal
-//! position is hashed. Different work must get different seeds, so whatever lets an origin occur twice is counted.
-//!
-//! A restore here means that the store is reset to a backup. An *origin* is a hash of who created the work and why.
-//! `occurrences.rs` does the counting.
-//!
-//! An *ask* is a message whose sender waits for the result, and a *tell* is one whose sender does not. A *reminder*
-//! is a message that an actor schedules for itself. An *adoption* resumes an earlier child, and a *restart* forgets
-//! a workflow's whole journal. A `forget` is the journal entry that makes stored steps run again.
+//! Work that is created again after the store is restored from a backup must get the same seed, so no new id, lease,
+//! current time or journal position is hashed. Different work must get different seeds, so `occurrences.rs` counts
+//! whatever lets an origin occur twice. The *origin* is a hash of who created the work and why.
 //!
 //! | Execution | Its seed is a hash of |
 //! |---|---|
@@ -20,9 +14,9 @@
 //! | Failure hook | The failed execution's seed, the number of its earlier hooks, and the kind |
 //! | Scheduled or triggered run | Its id, which is deterministic, and the kind. A backfill with `again` has no seed |
 //!
-//! The *content* is the kind, the mailbox and the canonical payload. A creator without a seed contributes its id and
-//! creation time. A seed is set only at creation and at a restart, so an adoption or a format upgrade never changes the
-//! key of an unfinished step.
+//! "Content" stands for the kind, the mailbox and the canonical payload. A creator without a seed contributes its id
+//! and creation time. A seed is set only at creation and when a workflow restarts with an empty journal, so reusing an
+//! earlier child or upgrading the format never changes the key of an unfinished step.
 
 use super::create_execution::Writer;
 use super::occurrences::Occurrences;

@@ -1,9 +1,7 @@
 //! `cancel_execution`: cancels an unfinished execution in any state.
 //!
 //! The lease's expiry is not checked. A worker whose lease has expired may still cancel, as long as nobody has
-//! reclaimed the execution.
-//!
-//! A *reclaim* starts a new attempt after a lost lease. `vector()` is the execution's state.
+//! reclaimed the execution for a new attempt.
 
 use crate::command::controls::saved_hold;
 use crate::command::leases::fencing::{self, FenceTriple, Source};

@@ -1,7 +1,7 @@
 //! The commands of `cancel_group`: they store its cut-off, end one member, and remove the cut-off a day later.
 //!
-//! A *group* is a name under which executions in any partition can be cancelled together. The *cut-off* is the time
-//! of the cancellation, and each partition stores a copy. Executions that join the group later are not affected.
+//! The members of a [group](crate::record::group) can be in any partition, so each partition stores the time of the
+//! cancellation as the cut-off. Executions that join the group later are not affected.
 
 use super::groups;
 use crate::command::flow::{FlowView, Halt, On, member_rule};

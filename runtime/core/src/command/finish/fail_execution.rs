@@ -1,8 +1,7 @@
 //! `fail_execution`: ends the attempt in failure. The retry policy then schedules another attempt, or the execution
 //! fails permanently.
 //!
-//! A worker that gets no response sends the call again, and receives the first call's outcome. `vector()` is the
-//! execution's state, and a *group* is a name under which executions are cancelled together.
+//! A worker that gets no response sends the call again, and receives the first call's outcome.
 
 use super::complete_execution::check_index;
 use crate::backoff::{self, FailureClass};

@@ -1,7 +1,7 @@
 //! Applies the stored cancel of a [group](crate::record::group) to its members.
 //!
-//! A *group* is a name under which executions can be cancelled together. Cancelling a group stores a *cut-off* time
-//! in each partition. It covers the executions that joined the group up to that time.
+//! Each partition stores the time of the cancellation. That cut-off covers the executions that joined the group up to
+//! that time.
 
 use super::cancel_execution::CancelExecution;
 use crate::command::execution_rule::ExecutionRule;

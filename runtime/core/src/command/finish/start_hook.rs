@@ -1,6 +1,6 @@
 //! Starts the `after_failure` hook of an execution once it has failed or expired and has settled.
 //!
-//! The *hook* is another execution, which the failed one's policy describes. Its payload says what failed and why.
+//! The hook is another execution, which the failed one's policy describes. Its payload says what failed and why.
 //!
 //! The commit that settles the execution only stores a timer, because a full store must still let work end. The timer
 //! holds everything that the hook needs, so replaying or removing the execution in between has no effect on it.

@@ -1,12 +1,9 @@
-//! `apply_dependency_to_child`: makes an execution wait for a dependency that `stage_dependency_edge` has added.
+//! `apply_dependency_to_child`: makes an execution wait for a dependency that `stage_dependency_edge` has added to its
+//! [flow](crate::flow).
 //!
-//! If the upstream has already finished, the same commit resolves the dependency. The join is evaluated again either
-//! way, because some of its outcomes must wait until every staged dependency is applied.
-//!
-//! The *upstream* is the member that must succeed, and the *downstream*, or child, is the one that waits. The
-//! *join* (`inbound`) is the downstream's condition on all its dependencies, with one *slot* for each. It has
-//! *fired* once it is satisfied or impossible. "Staged" here means added to the graph but not yet applied. A
-//! *cascade* passes outcomes on through the flow.
+//! If the execution that it depends on has already finished, the same commit resolves the dependency. The child's
+//! condition on all its dependencies (`inbound`) is evaluated again either way, because some of its outcomes must wait
+//! until every added dependency is applied.
 
 use super::cascade::Cascade;
 use super::edges::data_ref;

@@ -1,11 +1,10 @@
-//! `build_flow`: stores one part of a flow whose whole graph is declared up front.
+//! `build_flow`: stores one part of a [flow](crate::flow) whose whole graph is declared up front.
 //!
 //! A large flow does not fit in one commit, so it is built in parts. Its members stay blocked until the last part
 //! *seals* the flow. A flow that is not sealed in time is cancelled. The caller has already validated the whole graph,
 //! so this command does not search for cycles.
 //!
-//! A *node* here is a member of the graph, and an *edge* is a dependency. A member's *ordinal* is its position in
-//! the flow's paged list of members. Its `beneath` saves the hold or start date that applies once it is unblocked.
+//! While a member is blocked, `beneath` saves the hold or start date that applies afterwards.
 
 use super::add_execution_to_flow::check_home;
 use super::cascade::Cascade;

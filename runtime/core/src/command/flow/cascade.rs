@@ -1,8 +1,8 @@
-//! Propagates the outcome of a finished member through its flow.
+//! Propagates the outcome of a finished member through its [flow](crate::flow).
 //!
-//! A finished member resolves its outgoing dependencies. Each downstream has a *join*, the condition on its incoming
-//! dependencies. The join *fires* when it becomes satisfied, which unblocks the member, or impossible, which skips it.
-//! A skipped member has finished too, so the process repeats.
+//! A finished member resolves its outgoing dependencies. That may satisfy a dependent's join (`inbound`), which
+//! unblocks the dependent, or make the join impossible, which skips it. A skipped member has finished too, so the
+//! process repeats.
 //!
 //! The work is a stack of items, processed until the change set is full. The same commit stores the rest as the flow's
 //! [`Continuation`]. Each item rereads its member first, so it is safe to repeat, or to run after the member has
@@ -18,10 +18,8 @@
 //! The traversal is depth-first, and a member leaves the stack before its last dependency is followed. So the stack is
 //! no deeper than the longest path in the graph.
 //!
-//! A dependency leads from an *upstream* to a *downstream*, and has one *slot* in the downstream's join
-//! (`inbound`). A `Bucket` classifies the upstream's outcome. A join's *siblings* are its upstreams that are still
-//! unfinished when it fires. An *ordinal* is a member's position in the flow. A declared flow is *sealed* when its
-//! last part is stored, and `beneath` saves a blocked member's hold or start date.
+//! `Bucket` classifies the finished member's outcome for the join. `CancelSiblings` cancels the other members that a
+//! decided join was still waiting for. An unblocked member gets back the hold or start date saved in `beneath`.
 
 use super::edges::{in_page, out_page, upstreams};
 use super::view::{FlowView, Halt};

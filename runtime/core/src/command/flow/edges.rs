@@ -1,10 +1,8 @@
-//! Adds dependencies to the graph and looks up those of a member.
+//! Adds dependencies to the graph of a [flow](crate::flow), and looks up those of a member.
 //!
-//! Both ends list a dependency. A member's first few are in its own record, and the rest in pages. A dependency's
-//! *slot* is its index among the downstream's incoming ones.
-//!
-//! The *upstream* is the member that must succeed, and the *downstream* is the one that waits for it. The
-//! downstream's `inbound` tracks the state of each slot. `Listed` says where an index is stored.
+//! Both ends list a dependency. A member's first few are in its own record, and the rest in pages; `Listed` says where.
+//! A dependency's *slot* is its index among the downstream's incoming ones, under which the downstream's `inbound`
+//! tracks its state.
 
 use super::view::{FlowView, Halt, missing};
 use crate::error::StateKind;

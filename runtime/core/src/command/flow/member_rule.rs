@@ -1,11 +1,10 @@
-//! Runs a command on an execution, and keeps the execution's flow, if it has one, consistent with the result.
+//! Runs a command on an execution, and keeps the execution's [flow](crate::flow), if it has one, consistent with the
+//! result.
 //!
 //! Before the command, a pending cancellation of the member is applied. After it, the member is blocked again if it
 //! must wait for dependencies, and the dependents of every member that finished are resolved.
 //!
-//! A member's *join* (`inbound`) is its condition on its upstreams, with one *slot* for each dependency. A
-//! *cascade* passes outcomes on through the flow. A declared flow is *sealed* once its last part is stored.
-//! `beneath` saves the hold or start date of a member that is blocked by dependencies.
+//! While dependencies block a member, its hold or start date is saved in `beneath`.
 
 use super::build_flow::NOT_SEALED;
 use super::cascade::{self, Cascade};

@@ -4,7 +4,7 @@
 //! dependents (`member_rule`, `cascade`) and updates the flow's counts.
 //!
 //! A flow fails if any member failed, expired, was cancelled or was skipped, unless that member was needed only for
-//! quorums that were reached without it. `flow/mod.rs` at the root of this crate defines the terms.
+//! quorums that were reached without it. [`crate::flow`] defines the terms.
 
 mod add_execution_to_flow;
 mod apply_dependency_to_child;

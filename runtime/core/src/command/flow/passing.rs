@@ -1,9 +1,6 @@
-//! Turns the results of upstreams into the payload of a downstream.
+//! Passes the results of a [flow](crate::flow)'s members into the payload of a member that depends on them.
 //!
 //! Either one result replaces the payload (`pass_one`), or the member has asked for all results by name (`pass_all`).
-//!
-//! An *upstream* is a flow member on which another, the *downstream*, depends. A *blob* is a payload or a result
-//! that is stored outside the execution's record.
 
 use super::edges::upstreams;
 use super::view::{FlowView, Halt};

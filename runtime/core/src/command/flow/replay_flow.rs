@@ -1,14 +1,11 @@
-//! `replay_flow`: run a flow again from where it failed, or from one member.
+//! `replay_flow`: run a [flow](crate::flow) again from where it failed, or from one member.
 //!
-//! The whole replay is planned and checked first, so a refusal changes nothing.
-//! Steps beyond one change set become the flow's continuation and survive a crash.
+//! The whole replay is planned and checked first, so a refusal changes nothing. The items of the plan (`ReplayStep`)
+//! that do not fit in one change set are stored as the flow's `Continuation`, and survive a crash.
 //!
 //! Members with `always` downstream of a replayed member run again too, with their dependents. With `from`, a dependent
 //! is left out if another upstream that it needs has not succeeded. Replayed members wait for their upstreams again,
 //! and receive the new results. A second replay without `from` has no effect until a member fails again.
-//!
-//! An *upstream* is a member on which another, its *downstream*, depends. A "step" here is one item of the plan,
-//! not a workflow step, and the *continuation* is the flow's stored list of remaining work.
 
 use super::cascade::{Cascade, members_at};
 use super::edges::in_edges;

@@ -2,8 +2,6 @@
 //!
 //! An item replays a finished member, makes a member wait for its dependencies again, or both. A large plan takes
 //! several commits, so a member may have changed by the time its item runs.
-//!
-//! A member's *join* (`inbound`) is its condition on its upstreams, the members on which it depends.
 
 use super::parking;
 use super::view::{FlowView, Halt};

@@ -1,7 +1,7 @@
-//! Wraps a new member's payload in an object that will also hold the results of its upstreams.
+//! Wraps a new member's payload in an object that will also hold the results of the members it depends on.
 //!
-//! An *upstream* is a flow member on which this one depends. `passing.rs` fills in the results once the member's
-//! dependencies are met, and recognises such a member by its payload's encoding.
+//! `passing.rs` fills in the results once the member's dependencies are met, and recognises such a member by its
+//! payload's encoding.
 
 use crate::command::CreateExecution;
 use crate::flow::results::{ENCODING, Results};

@@ -1,7 +1,7 @@
-//! `set_edge_group_policy`: sets how many of a member's upstreams must succeed before it runs.
+//! `set_edge_group_policy`: sets how many of a flow member's dependencies must succeed before it runs.
 //!
-//! The *upstreams* are the members on which it depends, and this condition is its *join* (`inbound`), also called
-//! an edge group. It can be set only before the member's first dependency is added ("staged").
+//! The edge group is the member's [join](crate::flow), stored as `inbound`. Its policy can be set only before the
+//! member's first dependency is added ("staged").
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};

@@ -1,11 +1,9 @@
-//! `drain_sibling_cancel_group` and `reconcile_sibling_cancel_group`: delete the list of upstreams that a join still
-//! has to cancel, such as the losers of an any-of join.
+//! `drain_sibling_cancel_group` and `reconcile_sibling_cancel_group`: delete the list of flow members that a
+//! [join](crate::flow) still has to cancel. Once an any-of or quorum join is decided, it can cancel the unfinished
+//! members that it was waiting for.
 //!
 //! Draining deletes the list unconditionally, and reconciling only once it is obsolete. The engine processes these
 //! lists itself; both commands exist for callers that cancel manually.
-//!
-//! A *join* is a member's condition on its *upstreams*, the members on which it depends. An any-of or quorum join
-//! can cancel those that are still unfinished when it *fires*, which means that it is decided.
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};

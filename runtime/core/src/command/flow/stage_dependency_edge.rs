@@ -1,9 +1,9 @@
-//! `stage_dependency_edge`: adds a dependency to the graph. It blocks nothing until `apply_dependency_to_child`.
+//! `stage_dependency_edge`: adds a dependency to the graph of a [flow](crate::flow). It blocks nothing until
+//! `apply_dependency_to_child`.
 //!
 //! A *staged* dependency is thus stored but not yet applied, which is unrelated to a partition's staged changes.
 //!
-//! The *upstream* is the member that must succeed, and the *downstream* is the one that waits. The graph's
-//! *revision* grows with each change, so a caller with an outdated view of the graph is refused.
+//! The graph's revision grows with each change, so a caller with an outdated view of the graph is refused.
 
 use super::edges::{Applies, NewEdge, connect, data_ref, downstreams};
 use super::view::{FlowView, Halt};

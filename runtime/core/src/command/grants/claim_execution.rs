@@ -1,7 +1,6 @@
 //! `claim_execution`: use a grant and start a new attempt.
 //!
-//! A *grant* reserves an execution for one worker, and comes from `issue_claim_grant`. Fleets use `claim` instead,
-//! which needs no grant. `vector()` is the execution's state.
+//! The worker has reserved the execution with `issue_claim_grant`. Fleets use `claim` instead, which needs no grant.
 
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::command::registry::lanes;

@@ -1,9 +1,8 @@
 //! `claim_resumed_execution`: use a grant and continue an interrupted
 //! attempt.
 //!
-//! A *grant* reserves an execution for one worker, and comes from `issue_claim_grant`. An attempt is *interrupted*
-//! when it releases its lease without ending, for example to wait for a signal. `vector()` is the execution's
-//! state.
+//! Such an attempt has released its lease without ending, for example to wait for a signal. The worker has reserved the
+//! execution with `issue_claim_grant`.
 
 use crate::command::leases::leasing::{self, ClaimedExecution, Grantee};
 use crate::command::registry::lanes;

@@ -1,11 +1,10 @@
-//! `issue_claim_grant`: promise an eligible execution to one worker for a
-//! short time.
+//! `issue_claim_grant`: reserve a claimable execution for one worker, for a short time.
 //!
 //! The execution stays eligible and in its queue, so an unused grant needs no cleanup: it just expires. The same kind
 //! of grant serves fresh and resumed claims.
 //!
-//! The worker then uses the grant with `claim_execution` or `claim_resumed_execution`. An execution is *eligible*
-//! if it can be claimed now, and *capabilities* are labels that it requires of its worker.
+//! The worker then uses the grant with `claim_execution` or `claim_resumed_execution`. It must have every capability
+//! that the execution requires.
 
 use crate::capability::CapabilitySet;
 use crate::command::registry::lanes;

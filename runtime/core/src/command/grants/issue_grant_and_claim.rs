@@ -1,9 +1,7 @@
-//! `issue_grant_and_claim`: an operator takes one execution, without regard
-//! to capabilities.
+//! `issue_grant_and_claim`: an operator takes one execution, whatever capabilities it requires of a worker.
 //!
-//! *Capabilities* are labels that an execution requires of its worker, and a *grant* reserves it for one worker.
-//! Despite the name, no grant is stored: the operator gets the lease at once. An *interrupted* attempt has released
-//! its lease without ending, and is continued instead of starting a new one.
+//! Despite the name, no grant is stored: the operator gets the lease at once. If an attempt has released its lease
+//! without ending, that attempt continues instead of a new one.
 
 use crate::command::ExecutionRule;
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};

@@ -1,8 +1,8 @@
 //! `issue_reclaim_grant`: promise an execution whose lease was lost to one
 //! worker for a short time.
 //!
-//! This reservation is a *grant*, which the worker then uses with `reclaim_execution` to start a new attempt. An
-//! execution that has reached its *cap*, the maximum number of reclaims, fails here instead.
+//! The worker then calls `reclaim_execution` to start a new attempt. An execution that has reached its maximum number
+//! of reclaims fails here instead.
 
 use super::reclaim_execution;
 use crate::capability::CapabilitySet;

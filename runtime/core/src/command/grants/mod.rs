@@ -1,9 +1,9 @@
 //! Issues and consumes grants, and records capability mismatches.
 //!
-//! A grant reserves an execution for one worker, which then claims it in a second call. Fleets use `claim` instead,
+//! A *grant* reserves an execution for one worker, which then claims it in a second call. Fleets use `claim` instead,
 //! which needs only one call.
 //!
-//! *Capabilities* are labels that an execution requires of its worker, and a *mismatch* is a worker that lacks one.
+//! A mismatch is recorded when a worker lacks a [capability](crate::capability) that the execution requires.
 
 pub(super) mod claim_execution;
 pub(super) mod claim_resumed_execution;

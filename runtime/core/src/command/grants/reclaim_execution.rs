@@ -1,7 +1,7 @@
 //! `reclaim_execution`: use a grant to start a new attempt after the previous lease expired or was revoked.
 //!
-//! A *grant* reserves the execution for one worker, and comes from `issue_reclaim_grant`. An execution that kills
-//! its workers must not be reclaimed for ever, so it fails at its *cap*, the maximum number of reclaims.
+//! The worker has reserved the execution with `issue_reclaim_grant`. An execution that kills its workers must not be
+//! reclaimed for ever, so it fails at its maximum number of reclaims.
 
 use crate::command::grants::{self, GrantStatus};
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};

@@ -1,8 +1,7 @@
 //! `append_frame`: a worker adds frames to the stream of its attempt.
 //!
-//! A *stream* is an attempt's live output, such as a model's tokens, and a *frame* is one piece of it. A frame's
-//! *mode* says whether it is durable, is best-effort, or patches the stream's *summary*, a JSON document. The
-//! *head* is the record with the stream's counters.
+//! The [stream](crate::stream) carries live output, such as a model's tokens. Each frame is durable, is best-effort, or
+//! patches a JSON summary of the stream. The stream's counters are in its head record.
 
 use super::fencing::{self, OnExpiry, Override, Source};
 use crate::command::{ExecutionRule, text};

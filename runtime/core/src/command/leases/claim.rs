@@ -1,11 +1,8 @@
 //! `claim`: leases an execution to a worker in one step, without a separate grant. It starts a new attempt, continues
-//! an interrupted one, or reclaims one whose lease was lost.
+//! one that released its lease to wait or was interrupted, or reclaims one whose lease was lost.
 //!
-//! The partition tries one candidate after another. A candidate that is no longer ready, is granted to another worker
+//! The partition tries one candidate after another. A candidate that is no longer ready, is reserved for another worker
 //! or needs a capability that this worker lacks is skipped without an error.
-//!
-//! A *grant* reserves an execution for a worker that claims it in a second call. An attempt is *interrupted* when
-//! it releases its lease without ending, as in a wait. `vector()` is the execution's state.
 
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::capability::{CapabilitySet, TIMEOUTS_CAPABILITY};

@@ -1,14 +1,13 @@
 //! `decline_task`: takes a task back from a worker that has no handler for it.
 //!
 //! This is normal during a deploy, so the task is offered again with exponential backoff. It fails after a time limit
-//! only if no worker serves or has declared its kind, and a failure would undo no work. See `is_skipped` for the one
-//! case that fails at once.
+//! only if no live worker has a handler for its kind, none has listed the kind in the catalogue of tasks, and a failure
+//! would undo no work. See `is_skipped` for the one case that fails at once.
 //!
 //! The time limit is ten minutes from the first decline, and the failure is the transient error `runtime_no_handler`.
 //! The execution's deadline applies throughout.
 //!
-//! A kind is *served* if a live worker has a handler for it, and *declared* if a worker has listed it in the
-//! engine's catalogue of tasks. The execution stores the state of its wait as `Unhandled`.
+//! The execution stores the state of its wait as `Unhandled`.
 
 use super::fencing::Source;
 use super::{give_back, leasing};

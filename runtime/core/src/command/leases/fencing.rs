@@ -3,8 +3,8 @@
 //! The order of the checks determines which error the caller gets. For example, an expired lease is reported as
 //! expired even if the fence is also wrong.
 //!
-//! An execution is *active* from a claim until its lease is released, which includes the time after that lease has
-//! expired or was revoked. `vector()` is the execution's state.
+//! An execution stays in the active phase from a claim until its lease is released, even after that lease has expired
+//! or was revoked.
 
 use super::leasing;
 use crate::decision::{Context, Rejection};

@@ -1,14 +1,11 @@
 //! `give_back`: returns a claimed task to its queue, for example when its worker shuts down.
 //!
-//! If the handler has not started, the claim is undone. Only the lease epoch keeps its new value, so that the old
-//! fence stays invalid. If the handler has started, the attempt is interrupted (*cut off*) and runs again.
+//! If the handler has not started, the claim is undone. Only the lease epoch keeps its new value, so that the old fence
+//! stays invalid. If the handler has started, the attempt is cut off and runs again. If the attempt has already ended,
+//! this releases the lease that was kept until the handler stopped (see `steps/linger.rs`).
 //!
 //! This file also has `SettleDelivery`, which decides whether the task of a lost poll is given back or delivered to the
 //! retry of that poll.
-//!
-//! A *poll* is a worker's request for tasks. A *rerun* repeats a run that was cut off. A lease *lingers* if its
-//! attempt has been ended while the handler may still run. A *grace period* is extra time that a lease gets after
-//! an outage of the engine. An attempt's *lineage* says why it exists, and `vector()` is the execution's state.
 
 pub use super::fencing::GiveBack;
 use super::fencing::{self, Held, OnExpiry, Override, Source};

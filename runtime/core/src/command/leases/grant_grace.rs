@@ -1,14 +1,12 @@
 //! `grant_grace`: gives a worker extra time to report after an outage of the engine. See
 //! `docs/design/workers.md#grace-after-an-outage`.
 //!
-//! The partition decides this before any other command on an overdue lease. It postpones a live lease's expiry,
-//! timeout and deadline. If the attempt has already ended, it extends the lingering lease and the quota slot that
-//! wait for the handler to stop. It never revives a lease that is marked as expired.
+//! The partition decides this before any other command on an overdue lease. It postpones a live lease's expiry, timeout
+//! and deadline. If the attempt has already ended, it extends the lease and the quota slot that linger until the
+//! handler stops. It never revives a lease that is marked as expired.
 //!
-//! Without this, an outage would cost every running task its lease, although its worker is healthy. A lease
-//! *lingers* if its attempt was cancelled or timed out while the handler may still run. A *quota slot* is an
-//! execution's share of a quota's concurrency. A timeout is *on call* if the worker's own calls trigger it, instead
-//! of a timer.
+//! Without this, an outage would cost every running task its lease, although its worker is healthy. For timeouts that a
+//! worker's call triggers instead of a timer, see `worker_calls.rs`.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Command, PartitionRule, Subject, limits, steps};

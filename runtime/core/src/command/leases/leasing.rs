@@ -3,10 +3,9 @@
 //! Every transition into or out of the active phase uses these functions, so that a lease, its attempt, its events
 //! and its timers change together.
 //!
-//! An execution is *active* while it has a lease, and `vector()` is its state. A `Park` is the reason why it waits
-//! afterwards, not a workflow's park. A *reclaim* starts a new attempt after a lost lease. An attempt's timeout is
-//! either running (`At`) or paused (`Remaining`). It is *on call* if the worker's own calls trigger it, instead of
-//! a timer.
+//! A `Park` is the reason why an execution waits after its lease, not a workflow's park. An attempt's timeout is either
+//! running (`At`) or paused (`Remaining`). It is triggered by a timer, or "on call" by the worker's own calls (see
+//! `worker_calls.rs`).
 
 use crate::error::EngineError;
 use crate::event::{Fact, LeaseFact};

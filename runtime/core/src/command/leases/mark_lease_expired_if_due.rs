@@ -1,9 +1,4 @@
-//! `mark_lease_expired_if_due`: note that a lease ran out, so that the
-//! execution can be reclaimed.
-//!
-//! A *reclaim* is the next claim after a lost lease, and starts a new attempt.
-//!
-//! An execution's `vector()` is its state, with one value for each aspect, such as its phase and its ownership.
+//! `mark_lease_expired_if_due`: note that a lease ran out, so that the next claim can start a new attempt.
 
 use super::leasing;
 use crate::command::ExecutionRule;

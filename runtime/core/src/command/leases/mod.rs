@@ -1,7 +1,6 @@
 //! Starts, renews and ends leases, and handles a worker's calls under a lease that do not end its attempt.
 //!
-//! A lease *lapses*, or expires, unless its worker renews it. The next claim is then a *reclaim*, which starts a new
-//! attempt.
+//! A lease expires unless its worker renews it. The next claim is then a *reclaim*, which starts a new attempt.
 
 pub(super) mod append_frame;
 pub(super) mod claim;

@@ -1,8 +1,8 @@
 //! `progress`: store the progress that a worker reports.
 //!
-//! Progress is a percentage and a message for readers. SDKs also use the message to report that a task is waiting
-//! for its *codec*, which encrypts values or keeps them in an external store. Such a report is stored separately,
-//! and leaves the handler's own message in place.
+//! Progress is a percentage and a message for readers. SDKs also use the message to report that a task is waiting for
+//! its codec, which encrypts values or keeps them in an external store. Such a report is stored separately, and leaves
+//! the handler's own message in place.
 
 use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
 use crate::command::{ExecutionRule, text};

@@ -1,8 +1,8 @@
 //! `revoke_lease`: take a lease away from its worker. The execution can be
 //! reclaimed at once.
 //!
-//! An operator uses this to free the task of a worker that is gone or hangs, without waiting for the lease to
-//! expire. A *reclaim* is the next claim, which starts a new attempt.
+//! An operator uses this to free the task of a worker that is gone or hangs, without waiting for the lease to expire.
+//! The next claim starts a new attempt.
 
 use super::{fencing, leasing};
 use crate::command::{ExecutionRule, text};

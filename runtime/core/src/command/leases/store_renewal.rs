@@ -1,9 +1,9 @@
 //! `store_renewal`: persists a lease renewal that the partition has already confirmed from memory.
 //!
-//! The partition stores the promised expiry within half a TTL. It stores exactly that expiry, not one counted from
-//! now, so this write cannot extend the lease of a worker that has stopped renewing.
+//! The partition stores the promised expiry within half the lease's duration. It stores exactly that expiry, not one
+//! counted from now, so this write cannot extend the lease of a worker that has stopped renewing.
 //!
-//! Confirming renewals from memory saves a commit for each one. The *TTL* is the lease's duration.
+//! Confirming renewals from memory saves a commit for each one.
 
 use super::leasing;
 use crate::command::ExecutionRule;

@@ -1,8 +1,8 @@
 //! Recognises the commands that a worker sends under a lease, and the timeout that such a call triggers.
 //!
-//! With an SDK's worker, no timer ends an attempt, because a timer cannot tell a hung handler from a dead worker.
-//! The attempt times out when its worker calls after the limit instead. The *allowance* is a fixed amount of extra
-//! time for each attempt, which covers requests that a proxy has held up.
+//! With an SDK's worker, no timer ends an attempt, because a timer cannot tell a hung handler from a dead worker. The
+//! attempt times out when its worker calls after the limit instead. Each attempt gets a fixed allowance of extra time,
+//! which covers requests that a proxy has held up.
 
 use crate::command::{Command, ExpireExecution, ExpirePhase, Subject};
 use crate::decision::Context;

@@ -1,14 +1,11 @@
-//! Enforces the admission results of budgets and quota policies in the execution's own partition.
+//! Starts an execution or makes it wait, in its own partition, as its [limits](crate::record::limits) have decided.
 //!
 //! A limit and an execution never share a commit, so each execution keeps a counter, `turn`, that grows with every
-//! admission and every wait. A slot's ticket is valid only while it is above that counter, so it is used at most once.
+//! admission and every wait. A quota admits a claim with a numbered ticket. The ticket is valid only while it is above
+//! that counter, so it is used at most once.
 //!
 //! The counter is part of the execution's `AdmissionState`. There, `seated` means that it holds a quota slot, and
-//! `called` that a quota has woken it. An execution *is taken* while it has a lease or grant.
-//!
-//! *Admission* is a limit's permission to start. A *slot* is one unit of a quota's concurrency, and its *ticket* is
-//! the number that the claim presents. A *waiter* is the record of an execution in a limit's queue, which is
-//! ordered by *rank*, a combination of priority and age. A *grant* reserves an execution for one worker.
+//! `called` that a quota has woken it. An execution counts as taken while it has a lease or grant.
 
 use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};

@@ -1,9 +1,8 @@
 //! Detects spending that would exceed a budget's hard limit, records the breach, and decides whether the execution is
 //! suspended or failed.
 //!
-//! A budget limits amounts in named *dimensions*, such as tokens. A *reservation* sets an amount aside before it is
-//! spent, and a *settlement* replaces it with the amount that was really spent. A budget is *stopped* by an
-//! operator, and *closed* after a refusal, so that it admits no new work until the refused amounts would fit.
+//! A refusal can close the [budget](crate::record::limits), which then admits no new work until the refused amounts
+//! would fit. A stopped budget is one that an operator has stopped.
 
 use super::records::LimitRecords;
 use super::reservations;

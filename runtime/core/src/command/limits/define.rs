@@ -1,12 +1,10 @@
-//! Creates, changes, resets and deletes limits.
+//! Creates, changes, resets and deletes [budgets and quota policies](crate::record::limits).
 //!
-//! A budget has three kinds of dependent records. A *receipt* deduplicates a usage report, a *reservation* sets an
-//! amount aside before it is spent, and a *ledger* holds one execution's spending so that it can be refunded.
+//! A budget has three kinds of dependent records: receipts that deduplicate usage reports, reservations, and ledgers
+//! from which an execution's spending can be refunded.
 //!
-//! A limit's `terms` are its definition. Its record can exist without one, for example if usage was reported first,
-//! and `head.created_at` is set only once it is defined. A *dimension* is a named amount, such as tokens. A *slot*
-//! is one unit of a quota's concurrency, whose maximum is `cap`. A *waiter* is an execution that is queued for a
-//! limit.
+//! A limit's `terms` are its definition. Its record can exist without one, for example if usage was reported first, and
+//! `head.created_at` is set only once it is defined. A quota's `cap` is its maximum concurrency.
 
 use super::records::{LimitRecords, ledger_expiry};
 use crate::error::{EngineError, Entity, ValidationKind};
@@ -291,7 +289,7 @@ impl DeleteLimit {
                 budget.extensions.remove::<ResetCalendar>();
                 budget.extensions.remove::<StopOrder>();
                 // The emptied record stays until `kept_until`, so that its generation outlives all dependent records.
-                // It also lets the executions that were using the budget go on making reservations.
+                // It also lets the executions that were using the budget keep making reservations.
                 if existed {
                     budget.kept_until = budget.kept_until.max(ledger_expiry(now));
                 }

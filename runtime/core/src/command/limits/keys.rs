@@ -1,9 +1,8 @@
 //! Handles quota keys: admits the executions of many keys in one command, and overrides the limits of a single key.
 //!
-//! A quota policy can apply separately to each *key*, such as a customer, and can also have a *total* across all
-//! keys. A *slot* is one unit of concurrency, and its *ticket* lets one claim start. The *pool* stores the slots of
-//! many keys in shared records. An *ask* is one execution's request for a slot, and its *rank* is its place by
-//! priority and age. An *audit* later frees the slots that were never used.
+//! A [quota policy](crate::record::limits) can apply separately to each key, such as a customer. Each execution asks
+//! for a slot under its key, and must also fit the policy's total across all keys, if there is one. A key that is below
+//! its limit keeps its slots in shared records (see `pool.rs`).
 //!
 //! With more than 4,096 keys in use, a change to the quota may take a minute to reach waiting executions.
 

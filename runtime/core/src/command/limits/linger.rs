@@ -1,14 +1,12 @@
 //! Keeps a quota slot occupied after someone other than the worker ends the lease, because the handler may still run.
 //!
 //! The slot is freed when a response tells the worker that its lease is over, or when the lease would have expired. If
-//! the lease itself lingers (see `steps::linger`), the slot stays until that ends or a plain task sends its final
-//! report. A revoked lease keeps no slot, because the operator has declared its worker gone.
+//! the lease itself is kept until the handler stops (see `steps::linger`), the slot stays until that lease ends. A task
+//! that has no steps and is not a message also frees it with its final report. A revoked lease keeps no slot, because
+//! the operator has declared its worker gone.
 //!
-//! Two extensions have similar names: `Lingering` marks a kept slot, and `Linger` a lingering lease.
-//!
-//! A *slot* is one unit of a quota's concurrency, and `seated` means that the execution holds one. A lease
-//! *lingers* when the engine holds back undos, a retry or the next message until the handler has stopped. A *plain
-//! task* has no steps and is not a message.
+//! Two extensions have similar names: `Lingering` marks a kept slot, and `Linger` a kept lease. An execution is
+//! `seated` while it holds a slot.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::leases::worker_calls::caller;

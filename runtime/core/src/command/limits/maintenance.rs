@@ -1,16 +1,10 @@
-//! Maintains budgets and quotas: applies the effects that executions send them, handles their due alarms, and repairs
-//! their counters.
+//! Maintains [budgets and quotas](crate::record::limits): applies the intents that executions send them, does the work
+//! that has become due, and repairs their counters.
 //!
-//! An *effect* is the content of an intent, and an *alarm* is the stored time at which a limit or one of its
-//! records needs attention. A limit's `head` has the counters that budgets and quotas share. A *waiter* is an
-//! execution in the limit's queue.
+//! A limit's `head` has the counters that budgets and quotas share.
 //!
-//! A *slot* is one unit of a quota's concurrency, and an *audit* checks that its execution still uses it. A slot's
-//! *ticket* is valid while it is above the execution's `turn`, which grows with each admission (see
-//! `admission.rs`).
-//!
-//! A budget's *receipt* deduplicates a usage report, a *reservation* sets an amount aside, and a *ledger* holds one
-//! execution's spending for a refund (see `define.rs`).
+//! An audit checks that an execution still uses its quota slot. The slot's ticket is valid while it is above the
+//! execution's `turn`, which grows with each admission (see `admission.rs`).
 
 use super::define::ResetUsage;
 use super::records::{LimitRecords, replace};

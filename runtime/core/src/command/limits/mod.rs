@@ -11,9 +11,7 @@
 //!
 //! A slot is stored before its lease and freed after it. An audit voids the ticket of a slot before it frees the slot.
 //!
-//! A *slot* is one unit of a quota's concurrency, and its *ticket* lets one claim start. A *waiter* is an execution
-//! in a limit's queue, and an *alarm* is the time at which the limit needs attention. An *audit* finds slots that
-//! are not in use. `record/limits/mod.rs` defines the other terms.
+//! [`crate::record::limits`] defines the terms.
 
 mod admission;
 mod breach;

@@ -1,6 +1,6 @@
 //! Stores the name of a budget or quota policy, so that lists can show it. The limit's id is derived from that name.
 //!
-//! The name is an *extension*, an optional field of the limit's record.
+//! The name is an optional field of the limit's record.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject};

@@ -3,8 +3,8 @@
 //! A quota key below its limit has no record. Its slots are pooled with those of the policy's other keys, in one page
 //! per partition of the executions. A `KeyRange` is the id prefix that all keys of a policy share.
 //!
-//! A quota policy can apply separately to each *key*, such as a customer, and a *slot* is one unit of that key's
-//! concurrency. Pooling spares a policy with many keys from writing a record for each one.
+//! Pooling spares a [quota policy](crate::record::limits) with many keys, such as one per customer, from writing a
+//! record for each one.
 
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};

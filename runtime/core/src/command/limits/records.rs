@@ -1,12 +1,11 @@
-//! Holds working copies of the budget and quota records that one command edits.
+//! Holds working copies of the [budget and quota records](crate::record::limits) that one command edits.
 //!
 //! A rule opens records through `LimitRecords` and changes them freely. `LimitRecords::close` then stages those that
-//! changed, and updates what derives from them: versions, alarms and totals.
+//! changed, and updates what derives from them: their versions, the times at which they next need attention, and a
+//! policy's total across its keys.
 //!
-//! A *slot* is one unit of a quota's concurrency. A policy can apply separately to each *key*, and its *total*
-//! limits all keys together. The *pool* holds the slots of the keys that have no record of their own. An *alarm* is
-//! the stored time at which a record needs attention, and a limit's `head` has the counters that budgets and quotas
-//! share.
+//! A limit's `head` has the counters that budgets and quotas share. For quota keys without a record of their own, see
+//! `pool.rs`.
 
 use super::pool::Pool;
 use crate::decision::Context;

@@ -9,8 +9,8 @@
 //! `Holdings` lists an execution's reservations in the budget's partition. `Ties` lists, on the execution, the budgets
 //! in which its current lease has reserved.
 //!
-//! A *reservation* sets an amount of a budget aside before it is spent. Without the tie to its lease, the
-//! reservation of a crashed worker would block that amount until it expires.
+//! Without the tie to its lease, the amount that a crashed worker has set aside would stay blocked until the
+//! reservation expires.
 
 use super::records::{LimitRecords, replace};
 use crate::command::flow::{FlowView, Halt, On};

@@ -1,10 +1,9 @@
 //! Creates or updates a budget together with two options: a cron calendar for its resets, and `finish_started`.
 //!
-//! `DefineBudget` and `AdjustBudget` set the `BudgetTerms`, such as the limits and the reset interval. That stored
-//! struct cannot gain fields, so this command wraps either of them and stores the two options as extensions.
+//! `DefineBudget` and `AdjustBudget` set the `BudgetTerms`, such as the limits and the reset interval. This command
+//! wraps either of them, and stores the two options beside the terms, as optional fields of the record.
 //!
-//! An *extension* is an optional field of a record. `finish_started` lets executions that have started continue
-//! while the budget is exhausted.
+//! `finish_started` lets executions that have started continue while the budget is exhausted.
 
 use super::define::{AdjustBudget, DefineBudget, LimitOutcome};
 use super::records::LimitRecords;

@@ -1,12 +1,10 @@
-//! Decides, in the partition of a budget or quota policy, whether an execution may start.
+//! Decides, in the partition of a [budget or quota policy](crate::record::limits), whether an execution may start.
 //!
 //! A quota admits an execution by storing a slot and returning the slot's ticket, which the claim then presents (see
-//! `admission`). Capacity is held back for waiters that rank ahead, so new work cannot overtake them.
+//! `admission`). Capacity is held back for waiting executions that rank ahead by priority and age, so new work cannot
+//! overtake them.
 //!
-//! A *slot* is one unit of a quota's concurrency. A *waiter* is an execution in the limit's queue, and its *rank*
-//! is its place by priority and age; `contenders` counts the waiters by priority. A waiter that the quota has woken
-//! is *called*. A policy can apply separately to each *key*, and its *total* limits all keys together. An *audit*
-//! frees a slot that turns out to be unused.
+//! `contenders` counts the waiting executions by priority. In this file's names, to call a waiter is to wake it.
 
 use super::define::checked;
 use super::maintenance::apply;

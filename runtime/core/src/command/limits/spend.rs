@@ -1,7 +1,8 @@
-//! Checks amounts against a budget and counts them, in one atomic step.
+//! Checks amounts against a [budget](crate::record::limits) and counts them, in one atomic step.
 //!
-//! A call reports usage, reserves an amount, or settles a reservation. A counted call with a key leaves a receipt for a
-//! day, which makes retries idempotent. A ledger records what one execution spent, so that it can be refunded.
+//! A call reports usage, reserves an amount, or settles a reservation with the amount that was really spent. A counted
+//! call with a key leaves a receipt for a day, which makes retries idempotent. A ledger records what one execution
+//! spent, so that it can be refunded.
 //!
 //! A report or reservation that would exceed a hard limit is rejected whole. A settlement cannot be rejected, because
 //! the money is already spent. With a limit of 100 and a usage of 90, settling 30 raises the usage to 100 and records
@@ -17,9 +18,7 @@
 //! A report that would exceed the hard limit of one dimension counts no amount at all. A settlement is not a breach if
 //! it is within the reserved amount.
 //!
-//! A *dimension* is a named amount, such as tokens. A *reservation* sets an amount aside, and to *settle* it is to
-//! replace it with the amount that was really spent, which is unrelated to a settled execution. A *stop order* ends
-//! the lease of an execution that has breached the budget.
+//! A stop order ends the lease of an execution that has breached the budget (see `stop.rs`).
 
 use super::breach::HardBreach;
 use super::define::check_dimensions;

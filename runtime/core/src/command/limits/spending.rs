@@ -1,7 +1,7 @@
 //! Defines the commands that count or reserve amounts, and their outcomes.
 //!
-//! The amounts are a budget's usage in named *dimensions*, such as tokens. A *hard* limit refuses amounts, and a
-//! *soft* one only reports that it was passed. A *ledger* holds one execution's spending. `spend.rs` has the rules.
+//! The amounts are the usage of a [budget](crate::record::limits), such as tokens. A hard limit refuses amounts, and a
+//! soft one only reports that it was passed. `spend.rs` has the rules.
 
 use crate::ids::{BudgetId, ExecutionId, LeaseEpoch};
 use crate::partition::Partition;

@@ -1,9 +1,8 @@
 //! Sets, maintains and recounts a quota policy's total: the rate and concurrency limits across all of its keys.
 //!
-//! A quota policy can apply separately to each *key*, such as a customer. Executions wait at their key, as its
-//! *waiters*. A key that could wake a waiter joins the total's queue, so keys take turns. Its entry there is a
-//! *place*, and its *part* is what it contributes to the total. The total's `load` holds the counters, and a *slot*
-//! is one unit of concurrency.
+//! Executions wait in the queue of their [quota key](crate::record::limits), such as a customer. A key that could wake
+//! one of them takes a place in the total's queue, so keys take turns. The total's `load` holds the counters, to which
+//! each key contributes its part (see `total_records.rs`).
 
 use super::define::{AdjustQuota, DefineQuota, LimitOutcome, WINDOW_SECONDS_MAX};
 use super::maintenance::TendLimit;

@@ -1,12 +1,10 @@
-//! Keeps the counters and the queue of a policy's total consistent with the records of its keys.
+//! Keeps the counters and the queue of a [quota policy](crate::record::limits)'s total consistent with the records of
+//! its keys.
 //!
-//! Each key stores its contribution, a `TotalPart`: its slot count and its queue entry. When a part changes, the total
-//! changes by the difference.
+//! Each key stores its contribution, a `TotalPart`: its slot count and its place in the total's queue. When a part
+//! changes, the total changes by the difference.
 //!
-//! A quota policy can apply separately to each *key*, such as a customer, and its *total* limits all keys together.
-//! A *slot* is one unit of concurrency, and a *waiter* is a queued execution. A key's entry in the total's queue is
-//! its *place*. A *rank* orders a queue by priority and then by time, and its *band* is the part that stands for
-//! the priority.
+//! The queue is ordered by rank: first by a band, which stands for the priority, and then by time.
 
 use super::records::LimitRecords;
 use crate::error::EngineError;

@@ -1,9 +1,7 @@
-//! Counts *losses*, accepted work that did not run, so that findings can report them. `losses.rs` sends them here.
+//! Counts accepted work that did not run, such as an inbox entry whose create was refused, so that operators can see
+//! it. `losses.rs` sends these losses here.
 //!
 //! The system partition has one counter per cause and kind, and deletes it a day after the latest loss.
-//!
-//! A *finding* is a problem that the engine shows to operators. An example of a loss is an inbox entry whose create
-//! was refused.
 
 use super::losses::NoteLoss;
 use crate::command::flow::{FlowView, Halt, On};

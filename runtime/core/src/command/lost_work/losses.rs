@@ -1,4 +1,4 @@
-//! Reports *losses*, accepted work that did not run, to the system partition. `keep_losses.rs` counts them there.
+//! Reports accepted work that did not run to the system partition. `keep_losses.rs` counts it there.
 //!
 //! Such work has no caller left to receive an error, as with an inbox entry whose create is refused. Operators see
 //! these losses instead.

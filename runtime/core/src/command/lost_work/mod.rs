@@ -1,6 +1,4 @@
-//! Counts accepted work that did not run, so that findings can report it.
-//!
-//! A *finding* is a problem that the engine shows to operators.
+//! Counts accepted work that did not run, so that the engine can report it to operators as a finding.
 
 pub(super) mod keep_losses;
 pub(super) mod losses;

@@ -1,8 +1,7 @@
 //! Turns a request to send a message, or to start a task from an actor, into a validated `CreateExecution`.
 //!
-//! Clients, workflow steps and actor methods all describe such work as a `ChildRequest`. A *message* is an
-//! execution whose policy names a mailbox. Its `on_failure` says whether its failure pauses that mailbox or is
-//! skipped.
+//! Clients, workflow steps and actor methods all describe such work as a `ChildRequest`. If its policy names a mailbox,
+//! the execution is a message, and `on_failure` says whether its failure pauses that mailbox or is skipped.
 
 use crate::command::CreateExecution;
 use crate::error::{EngineError, ValidationKind};

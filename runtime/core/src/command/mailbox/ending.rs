@@ -2,8 +2,8 @@
 //!
 //! Those rules need an attempt and a fence, so `begin` creates both for a message without a lease.
 //!
-//! This is needed for a *follower*, a message that a worker has run under the lease of the mailbox's first message,
-//! the *front*. It is also needed for a message that the engine fails without running it.
+//! This is needed for a message that a worker has run in a batch, under the lease of the mailbox's first message. It is
+//! also needed for a message that the engine fails without running it.
 
 use crate::backoff::FailureClass;
 use crate::command::leases::leasing::{self, FreshAttempt, Grantee};

@@ -1,7 +1,6 @@
 //! Validates a new message, and applies the defaults that its mailbox requires.
 //!
-//! A *message* is an execution in a mailbox. It is either a call of a durable actor's method or a task with an
-//! ordered key.
+//! A message is either a call of a durable actor's method or a task with an ordered key.
 
 use super::open;
 use crate::capability::CapabilitySet;

@@ -4,10 +4,8 @@
 //! followers. Their results, the actor's new state, the messages they send and their reminders are stored together or
 //! not at all.
 //!
-//! A *tell* is a message that a method sends without waiting for its result, and a *reminder* is one that the actor
-//! schedules for itself. A method *rejects* a message by answering with an error. A *pure* method has used no steps
-//! and touched nothing outside its actor. A *seed* is the hash from which an execution's steps derive their
-//! idempotency keys.
+//! The messages that a method sends here are tells: it does not wait for their results. A method that returns an error
+//! rejects its message. It is reported as pure if it has used no steps and touched nothing outside its actor.
 
 use super::ending::{begin, end};
 use super::enrol::check_size;

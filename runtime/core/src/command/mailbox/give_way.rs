@@ -1,8 +1,7 @@
 //! Completes a [yield](super::yields): moves the asks that a deadlocked message blocked ahead of it, and replays it.
 //!
-//! An *ask* is a message whose sender waits for the result. If the *front*, the mailbox's first message, is part of
-//! a cycle of such waits, it *yields*: it undoes its steps (*unwinds*), lets the blocked asks run, and then runs
-//! again.
+//! The sender of an ask waits for its result, so asks can form a cycle. The mailbox's first message breaks that cycle:
+//! it undoes its steps, lets the blocked asks run, and then runs again.
 
 use super::open;
 use super::step_results::keeps_result;

@@ -5,8 +5,8 @@
 //!                                                                 └── failed permanently ──▶ the mailbox pauses
 //! ```
 //!
-//! The front is the first message in the queue, and the only one that can be claimed. A front whose failure pauses the
-//! mailbox is its poison message. A rule reads a mailbox with `open`, edits it, and stages it with `Mailbox::close`.
+//! The *front* is the first message in the queue, and the only one that can be claimed. A front whose failure pauses
+//! the mailbox is its *poison* message. A rule edits a mailbox between `open` and `Mailbox::close`, which stages it.
 //!
 //! [`follow`] inspects the changes of every command, so the next message starts however the previous one finished.
 //!

@@ -1,7 +1,7 @@
 //! Pauses and resumes a mailbox for an operator, and marks a mailbox as stuck if its first message makes no progress.
 //!
-//! The first message is the *front*. A front whose failure has paused the mailbox is its *poison* message, which
-//! the operator must retry or skip. A pause `is_ordered` if an operator requested it.
+//! If a failed message (the poison) has paused the mailbox, the operator must retry or skip it. A pause `is_ordered` if
+//! an operator requested it.
 
 use super::{LookAtMailbox, follow, open};
 use crate::command::flow::{FlowView, Halt, On};

@@ -3,9 +3,8 @@
 //! The first ids are in the mailbox's own record, and the rest in a doubly linked list of pages. Each message remembers
 //! the page that it joined, so it can be removed without a search.
 //!
-//! Paging keeps the mailbox's record small, however long the queue is. Pages are numbered from 1, and `pages` holds
-//! the first and the last number. The *front* is the first message, and its *followers* are the next ones, which a
-//! worker may run in the same batch. The *poison* is a failed message that has paused the mailbox.
+//! Paging keeps the mailbox's record small, however long the queue is. Pages are numbered from 1, and `pages` holds the
+//! first and the last number. A worker may run the first message and those that follow it in one batch.
 
 use crate::error::EngineError;
 use crate::ids::ExecutionId;

@@ -2,8 +2,8 @@
 //!
 //! The mailbox lists the reminders by name. Each has a timer, which holds the command that creates its message.
 //!
-//! A reminder's *origin* identifies the message that set it. The idempotency keys of the steps in its messages
-//! derive from the origin, through a hash called the *seed*.
+//! A reminder's origin identifies the message that set it. The idempotency keys of the steps in its messages derive
+//! from that origin (see `create/seeds.rs`).
 
 use super::{Sender, open};
 use crate::command::create::seeds::ReminderOrigin;

@@ -2,11 +2,10 @@
 //! computed from an older state.
 //!
 //! A completed message cannot be replayed. To replay a message of `steps.ask`, replay the caller, unless the message
-//! has paused its mailbox. Rejected messages do not appear in the findings, and a bulk replay skips them.
+//! has paused its mailbox. A message that its method has rejected with an error is not reported to operators as a
+//! finding, and a bulk replay skips it.
 //!
-//! An *ask* is a message whose sender waits for the result, and a *rejected* message is one that its method has
-//! answered with an error. *Findings* are the problems that the engine shows to operators. `is_lost` means that an
-//! execution has finished without success. A failed message's `version` is that of the state which its steps saw.
+//! A failed message's `version` is that of the state which its steps saw.
 
 use super::{fail_unrun, is_poison, open};
 use crate::command::controls::replay_choice::{Selection, StepChoice};

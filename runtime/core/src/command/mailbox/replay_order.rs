@@ -2,8 +2,6 @@
 //!
 //! That message, the poison, returns to the front, while any other replayed message joins the end. So the older
 //! messages of the same job are moved to the front, and the poison returns directly behind them.
-//!
-//! A *bulk replay* is a job that replays every execution that matches a filter.
 
 use super::finish::move_up;
 use super::open;

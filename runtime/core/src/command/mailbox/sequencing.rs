@@ -3,12 +3,11 @@
 //! `join` queues a message as blocked, and `follow` removes it once it has settled. Both end in `Mailbox::close`, which
 //! unblocks the first message, the front, and sets the timer that detects a stuck mailbox.
 //!
-//! A mailbox's `is_free` means that its front has been unblocked, and `look` is its pending check for being stuck. A
-//! pause `is_ordered` if an operator requested it. A message has a `page` only while it is queued.
+//! A mailbox's `is_free` means that its front has been unblocked, `has_failed` that its front has failed a try, and
+//! `look` is its pending check for being stuck. A pause `is_ordered` if an operator requested it. A message has a
+//! `page` only while it is queued.
 //!
-//! An *ask* is a message whose sender waits for the result. The *poison* is a failed message that has paused its
-//! mailbox. A *hold* is an operator's block on starting an execution, and `is_lost` means that an execution has
-//! finished without success. A mailbox's `has_failed` means that its front has failed a try.
+//! A failed front can pause the mailbox, and is then recorded as its poison. The sender of an ask waits for its result.
 
 use super::queue::replayed_ahead;
 use super::step_results::keeps_result;

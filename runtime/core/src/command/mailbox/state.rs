@@ -1,8 +1,7 @@
 //! Reads, stores and removes the state of an actor.
 //!
-//! A durable actor's state is one JSON object. Its `version` is an id that changes with each write, by which a
-//! change that is based on an outdated state is refused. Its `schema` is the application's number for the state's
-//! layout. The *front* is the first message of the mailbox.
+//! A durable actor's state is one JSON object. Its `version` is an id that changes with each write, by which a change
+//! that is based on an outdated state is refused. Its `schema` is the application's number for the state's layout.
 
 use super::open;
 use crate::command::flow::{FlowView, Halt, On};

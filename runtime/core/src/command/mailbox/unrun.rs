@@ -3,9 +3,8 @@
 //!
 //! A timer does this, so that a long series of such messages is spread over many decisions.
 //!
-//! The first message is the *front*. An *ask* is a message whose sender waits for the result, and a *tell* is one
-//! whose sender does not. A duplicate is marked with `RepeatOf`. To *yield* is to undo a message's steps and run it
-//! again later, which resolves a deadlock.
+//! A duplicate is marked with `RepeatOf`. Steps can be outdated if the message has let others run first to break a
+//! deadlock (see `yields.rs`).
 
 use super::ending::{begin, end};
 use super::{fail_unrun, open};

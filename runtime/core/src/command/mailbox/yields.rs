@@ -1,8 +1,9 @@
-//! Lets a message that nobody waits for give way in a deadlock, instead of failing for good.
-//! See `docs/design/actors.md#deadlocks`.
+//! Lets a message that nobody waits for give way in a deadlock, instead of failing permanently. See
+//! `docs/design/actors.md#deadlocks`.
 //!
-//! To yield, the message undoes its steps, lets the asks that it blocks run first, and is then replayed. This file
-//! records what a yield needs while the deadlock is detected; `give_way` carries it out.
+//! To *yield*, the message undoes its steps, lets the blocked messages whose senders wait (asks) run first, and is then
+//! replayed. This file records what a yield needs while the deadlock is detected (`steps/probe.rs`); `give_way` carries
+//! it out.
 //!
 //! ```text
 //! a probe passes ── the waiting ask is noted ──▶ an ask fails as `deadlock` ──▶ the method does not catch that
@@ -14,10 +15,6 @@
 //! step without an undo, and an ask that ran ahead has since changed the state. The reason is then `steps_outdated`, or
 //! `state_changed` if the step is in a method that it called. A replay with `--keep-steps` keeps the step's result, and
 //! one with `--from` runs the step again.
-//!
-//! An *ask* is a message whose sender waits for the result, and a *tell* is one whose sender does not. The *front*
-//! is a mailbox's first message. A *probe* follows the waits between executions to find a cycle, and to *unwind* is
-//! to run the undos.
 
 use super::open;
 use crate::error::EngineError;

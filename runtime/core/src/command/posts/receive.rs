@@ -3,9 +3,9 @@
 //! A `PostMark` records the last post applied from that sender. It advances in the same commit as the posts' effects,
 //! so a redelivered post is recognised and skipped.
 //!
-//! Most posts are about a child that is in another partition than its parent. A *tie* or *link* names the parent
-//! and the journal entry that spawned the child. A *tell* is a message whose sender does not wait, a *probe*
-//! searches for a deadlock, and a *seed* is the hash from which an execution's steps derive their idempotency keys.
+//! Most posts are about a child that is in another partition than its parent. They name the parent and the journal
+//! entry that spawned the child (see `steps/posted.rs`). Others carry a message whose sender does not wait, or search
+//! for a deadlock (see `steps/probe.rs`).
 
 use super::send::decode;
 use crate::command::flow::{FlowView, Halt, On};

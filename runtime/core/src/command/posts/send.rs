@@ -1,8 +1,6 @@
 //! Encodes the contents of posts, and checks their size while the sending command can still be refused.
 //!
-//! The receiver gets a post only after the sender has committed, when an error could no longer reach the caller. A
-//! *seed* is the hash from which the new execution's steps derive their idempotency keys. A *spread* child is
-//! placed in any partition, instead of its parent's.
+//! The receiver gets a post only after the sender has committed, when an error could no longer reach the caller.
 
 use crate::command::{CreateExecution, steps};
 use crate::error::EngineError;

@@ -1,8 +1,8 @@
 //! `declare_tasks`: stores the tasks that a worker declares it can run. A timer removes a declaration once no worker
 //! has refreshed it for 30 days.
 //!
-//! A "task" here is a kind of job in a lane, not one claimed execution. The declarations form the *catalogue*, from
-//! which the engine knows that a kind has a handler even while no worker is running.
+//! A "task" here is a kind of job in a lane, not one claimed execution. The declarations form the
+//! [catalogue](crate::catalogue), which shows that a kind has a handler even while no worker is running.
 
 use super::workers::{NAMESPACE, REGISTRY, within};
 use crate::catalogue::{DECLARE_TASKS_MAX, DeclareTasks, DeclaredCount, DeclaredKind, DeclaredTask, TasksDeclared};

@@ -1,7 +1,7 @@
 //! `set_lane_shares`: turns fair scheduling between a lane's keys on or off, and sets their weights.
 //!
-//! In a *fair* lane, the executions of different *keys*, such as tenants, take turns, so that one key's backlog
-//! cannot starve the others. A key's *weight* is its share of those turns.
+//! In a fair lane, the executions of different keys, such as tenants, take turns, so that one key's backlog cannot
+//! starve the others. A key's weight sets its share of those turns.
 //!
 //! The settings are part of the [`LaneOrder`], the versioned record of a lane's requested settings, which
 //! `lanes.rs` distributes to every partition.

@@ -4,8 +4,7 @@
 //! order). [`ApplyLaneOrder`] copies it to each partition, and [`SettleLaneOrder`] marks it as complete. A partition
 //! ignores older versions, so concurrent and retried changes end in the same state everywhere.
 //!
-//! A *draining* lane rejects new submits, while workers finish its queue. It still accepts replays and duplicate
-//! submits. A *grant* reserves an execution for one worker.
+//! A draining lane rejects new submits, while workers finish its queue. It still accepts replays and duplicate submits.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject, text};

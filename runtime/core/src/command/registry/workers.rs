@@ -1,9 +1,8 @@
 //! Registers, refreshes and removes workers.
 //!
-//! The *registry* is the list of live workers in the system partition, which shows operators who serves which lanes
-//! and kinds. It never touches a lease. A *logical worker* is the name that an application gives its worker, and an
-//! *instance* is one process of it. A remote worker stays listed by heartbeats, and one inside a node for as long
-//! as that node lives.
+//! The system partition lists the live workers, to show operators who serves which lanes and kinds. That list never
+//! affects a lease. A *logical worker* is the name that an application gives its worker, and an *instance* is one
+//! process of it. A remote worker stays listed by heartbeats, and one inside a node for as long as that node lives.
 
 use crate::capability::CapabilitySet;
 use crate::command::flow::{FlowView, Halt, On};

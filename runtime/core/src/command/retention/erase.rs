@@ -1,11 +1,10 @@
 //! Erases the values of a settled execution in bounded steps. Each step may be repeated.
 //!
-//! The first step blanks the execution's own record and marks it, after which it never runs again and takes no new
-//! value. So a scan of the store finds all its other records, and the service sends them in pages.
+//! An [erasure](crate::erasure) removes personal data, such as payloads, results and reasons, and keeps the execution's
+//! history. Each step is one command, not a workflow step.
 //!
-//! An *erasure* removes personal data, such as payloads, results and reasons, and keeps the execution's history. To
-//! *blank* a record is to remove those values from it. A "step" here is one command, not a workflow step, and "the
-//! service" is the code in the node that sends these commands.
+//! The first step removes the values from the execution's own record and marks it, after which it never runs again and
+//! takes no new value. So a scan of the store finds all its other records, and the node's service sends them in pages.
 
 use crate::command::controls::saved_hold;
 use crate::command::flow::{FlowView, Halt, On};

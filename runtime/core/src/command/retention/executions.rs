@@ -1,11 +1,11 @@
 //! Removes finished executions whose retention has expired, together with their dependent records.
 //!
 //! A small execution is deleted in one step. A larger one is hidden first, and `PurgeExecution` then deletes its
-//! records in batches. If an execution must stay longer, a cleanup marker brings the sweep back to it.
+//! records in batches. If an execution must stay longer, a cleanup marker tells the retention duty when to look at it
+//! again.
 //!
-//! The *sweep* is the background duty that finds the candidates. Its *cut-offs* are the finish times up to which
-//! each retention rule no longer keeps an execution. A *cleanup marker* is a record that tells the sweep to look at
-//! something again at a given time.
+//! That duty's sweep finds the candidates. Its cut-offs give, for each retention rule, the finish time up to which
+//! executions have expired.
 
 use super::markers::{discard, free_key, set_marker};
 use crate::command::flow::{FlowView, Halt, On};

@@ -1,15 +1,13 @@
 //! Removes a finished flow in bounded steps.
 //!
-//! The first steps check, one page at a time, that every member may be removed. Then the header is deleted, which hides
-//! the flow, followed by the members in order. The summary stores the progress, so it is deleted last.
+//! The first steps check, one page at a time, that every member may be removed. Then the flow's main record (the
+//! header) is deleted, which hides the flow, followed by the members in order. The summary, which counts the members by
+//! state, also stores the progress, so it is deleted last.
 //!
-//! Cleanup markers bring the sweep back to a flow. `FlowAgain` requests another check. `FlowRemains` marks a partly
-//! removed flow, and is written automatically with its summary (`CleanupMarker::derived`).
+//! Cleanup markers bring the retention duty back to a flow at a given time. `FlowAgain` requests another check.
+//! `FlowRemains` marks a partly removed flow, and is written automatically with its summary (`CleanupMarker::derived`).
 //!
 //! If you reuse the id of a large flow that is still being deleted, you get a retryable error.
-//!
-//! The *sweep* is retention's background duty, and a *cleanup marker* tells it to look at something at a given
-//! time. A flow's *header* is its main record, and its *summary* has the counts of its members by state.
 
 use super::executions::{is_due, is_idle, is_past_retention, raise_horizon, remove};
 use super::markers::{discard, set_marker};

@@ -1,10 +1,9 @@
 //! Writes and dismisses cleanup markers, and deletes expired idempotency keys.
 //!
-//! A cleanup marker tells the retention sweep to look at an execution, flow or key at a given time.
+//! A *cleanup marker* tells the retention duty to look at an execution, flow or key at a given time.
 //!
-//! The *sweep* is the background duty that removes old records. It finds most of them by their finish time, and
-//! needs markers for those that must stay longer. `Reminded` names a marker's subject, and is unrelated to an
-//! actor's reminders.
+//! That duty's sweep finds most old records by their finish time, and needs markers for those that must stay longer.
+//! `Reminded` names a marker's subject, and is unrelated to an actor's reminders.
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};

@@ -1,7 +1,7 @@
 //! Writes the rules and the progress of retention to the system partition.
 //!
-//! A *rule* here is a setting that says how long finished executions or events are kept, not the function that
-//! decides a command. The *sweep* is the background duty that applies those rules.
+//! These rules are settings that say how long finished executions or events are kept. The retention duty applies them
+//! in its sweeps.
 
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};

@@ -1,9 +1,8 @@
 //! `put_schedule` stores a definition. `change_schedule` pauses, resumes, retires, deletes or checks a schedule.
 //!
-//! A schedule's *target* is the template of the executions or flows that it starts, and its *cursor* is the last
-//! scheduled time that it has handled. Its `conduct` holds the overlap and catch-up policies, and its *salt* is a
-//! random value from which the ids of its runs derive. A *set* is all the schedules that one owner declares in
-//! code. A schedule is *retired* when its set no longer has it.
+//! A schedule is retired when the application no longer declares it (see `set.rs`). Its `cursor` is the last scheduled
+//! time that it has handled, and `conduct` holds its overlap and catch-up policies. The ids of its runs derive from its
+//! random salt.
 
 use super::fire::{arm, next_due};
 use super::{find, home, loaded, overdue};

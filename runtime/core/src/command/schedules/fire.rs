@@ -3,9 +3,8 @@
 //! The schedule's cursor is the last time that was handled. `Due::of` picks the later times that the catch-up policy
 //! keeps, and `Due::stage` starts, skips or queues each one according to the overlap policy.
 //!
-//! A *time* is one scheduled instant, and a *run* is the execution or flow that the schedule creates for it from
-//! its *target*, the template. The *catch-up policy* says which times still run after an outage. The *overlap
-//! policy* says what happens if the previous run has not finished. Both are in `conduct`.
+//! Each run is an execution or a flow, created from the schedule's target. The catch-up policy applies after an outage,
+//! and the overlap policy while the previous run is unfinished. Both are in `conduct`.
 
 use super::overlap::LastRun;
 use super::runs::{self, Run};

@@ -1,10 +1,10 @@
 //! Stores schedules, fires them and creates their runs.
 //!
-//! A schedule and its runs share a partition. One commit thus creates a run and moves the cursor past its time.
+//! A schedule and its runs share a partition. One commit thus creates a run and moves the schedule's cursor, the last
+//! scheduled time that was handled, past that run's time.
 //!
-//! In this module, a *run* is the execution or flow that a schedule creates, and the *target* is its template. A *time*
-//! is one scheduled instant, and the *cursor* is the last time that was handled. A schedule's `conduct` holds its
-//! overlap and catch-up policies. A *set* is all the schedules that one owner declares in code.
+//! A run here is the execution or flow that a schedule creates from its target, not a pass through a handler.
+//! `record/schedule.rs` defines the terms.
 
 mod change;
 mod fire;

@@ -1,8 +1,8 @@
 //! Keeps a schedule's overdue times when its timing changes or it resumes, and counts the times that it drops.
 //!
-//! A time is *owed* from when it is due until the schedule's cursor passes it. An owed time is kept if the new timing
-//! has it too, and the cursor stays before the oldest kept time. The new timing may have other past times after that
-//! cursor, which were never owed. *Holes* are the stored ranges that exclude them.
+//! A scheduled time is owed from when it is due until it is handled, which moves the schedule's cursor past it. An owed
+//! time is kept if the new timing has it too, and the cursor stays before the oldest kept time. The new timing may have
+//! other past times after that cursor, which were never owed. *Holes* are the stored ranges that exclude them.
 //!
 //! ```text
 //! owed          10        20        30   │ the change
@@ -10,12 +10,9 @@
 //!             missed     kept hole kept
 //! ```
 //!
-//! Times that fall due while a schedule is paused or retired count as `skipped`. An edit starts no runs for other past
-//! times. A rollback of a declaration catches up as after an outage, unless the change is over seven days old, the
-//! schedule has run since, or it was only renamed. A forward jump of the clock also acts as an outage.
-//!
-//! A *time* is one scheduled instant, and the *cursor* is the last time that was handled. A schedule is *retired*
-//! when the application no longer declares it.
+//! Times that fall due while a schedule is paused or no longer declared count as `skipped`. An edit starts no runs for
+//! other past times. A rollback of a declaration catches up as after an outage, unless the change is over seven days
+//! old, the schedule has run since, or it was only renamed. A forward jump of the clock also acts as an outage.
 
 use super::log_dropped;
 use crate::calendar::COUNT_MAX;

@@ -5,10 +5,7 @@
 //! predecessor, so if either run is a flow, creating the new run is postponed instead.
 //!
 //! With `skip`, an unfinished run blocks later runs even if no worker claims it. But once workers have declined it for
-//! ten minutes, the next run cancels and replaces it.
-//!
-//! A *run* here is the execution or flow that a schedule creates. To *unwind* is to run the undos. A worker
-//! *declines* a task for which it has no handler.
+//! ten minutes because they have no handler for it, the next run cancels and replaces it.
 
 use super::loaded;
 use super::runs::{self, Run};

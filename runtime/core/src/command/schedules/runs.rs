@@ -1,10 +1,6 @@
-//! Creates, finds and cancels the runs of a schedule.
+//! Creates, finds and cancels the runs of a schedule: the executions or flows that it starts from its target template.
 //!
-//! A run's id derives from the schedule and the time, so a second attempt to start it finds the first.
-//!
-//! A *run* here is the execution or flow that a schedule creates, and the *target* is its template. The *salt* is a
-//! random value of the schedule. A *seed* is the hash from which an execution's steps derive their idempotency
-//! keys.
+//! A run's id derives from the schedule, its random salt and the time, so a second attempt to start it finds the first.
 
 use super::loaded;
 use crate::command::create::seeds;

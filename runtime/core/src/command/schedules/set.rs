@@ -1,11 +1,11 @@
-//! `declare_schedules`: compares an owner's declared schedules with the current set, and sends out the changes.
+//! `declare_schedules`: compares the schedules that an application (their owner) declares in code with its current set,
+//! and sends out the changes.
 //!
 //! During a deploy, old and new workers declare different sets. A set never seen before takes effect at once. An
 //! earlier set takes effect again, as a rollback, only after nobody has declared the current set for `ROLLBACK_MS`.
 //!
-//! A *set* is all the schedules that one *owner*, an application, declares in its code. The system partition stores
-//! a digest of each, and sends every change to the schedule's own partition as an intent. A schedule that leaves
-//! the set is *retired*: it stays stored, but no longer fires.
+//! The system partition stores a digest of each schedule, and sends every change to the schedule's own partition as an
+//! intent. A schedule that leaves the set is *retired*: it stays stored, but no longer fires.
 
 use super::change::{ChangeSchedule, ScheduleChange, StoreSchedule};
 use super::loaded;

@@ -1,8 +1,8 @@
 //! `trigger_schedule` and `backfill_schedule`: create runs on demand, ignoring any pause and the overlap policy.
 //!
-//! A *run* here is the execution or flow that a schedule creates. A *trigger* starts one now, and a *backfill*
-//! starts those of the scheduled times in a past range. The schedule's *cursor* is the last time that its timer has
-//! handled. The *horizon* is the latest finish time of anything that retention has removed from the partition.
+//! A trigger starts one execution or flow now, and a backfill starts one for each scheduled time in a past range. The
+//! schedule's `cursor` is the last time that its timer has handled. The *horizon* is the latest finish time of anything
+//! that retention has removed from the partition.
 
 use super::runs::{self, Run};
 use super::{find, home, loaded};

@@ -3,17 +3,15 @@
 //! If the child was erased after it completed, the parent's step fails with the category `result_erased`. If it was
 //! erased after it failed, a new child starts.
 //!
-//! A spawn adopts the earlier child with the same name, kind and payload. A failed or cancelled child resumes. For any
-//! other, the parent uses or awaits the result.
+//! A `spawn` entry *adopts* the earlier child with the same name, kind and payload. A failed or cancelled child
+//! resumes. For any other, the parent uses or awaits the result.
 //!
 //! A new child with new keys starts if the parent had completed, the child was spawned at or after the `--from` step,
 //! the payload has changed, or the earlier child was deleted. So does one if the child has stored no step and a fixed
 //! option has changed (see `full_policy/adopt.rs`). A child with stored steps keeps its old fixed options.
 //!
-//! A *spawn* is the journal entry that starts a child, and an *ask* is a child that is a message to an actor. A
-//! child is *posted* if it may be in another partition, as with the option `spread`. The parent then knows it only
-//! by the `PostedSpawn` that is stored with the spawn. A step is *kept* if its undo has failed, so that its effect
-//! remains. `is_lost` means that an execution has finished without success, and `Remains` says what is left of it.
+//! If a child may be in another partition, the parent knows it only by the `PostedSpawn` that is stored with the entry
+//! (see `posted.rs`). `Remains` says what is left of an earlier child.
 
 use super::follow;
 use super::writer::JournalWriter;

@@ -2,17 +2,16 @@
 //!
 //! A timer runs [`AdvanceJournal`] repeatedly. Each turn handles a few entries, which keeps its commit small.
 //!
-//! An unwinding searches the journal from its newest entry to its oldest, and runs the undo of each step that still
-//! counts. A step is *forgotten*, and no longer counts, if a later entry lists it in `names` or covers it with `from`.
-//! Last, it retries the undos that failed in an earlier unwinding, whose steps are called *kept*.
+//! When an execution ends without success, an *unwinding* searches the journal from its newest entry to its oldest, and
+//! runs the undo of each step that still counts. A step no longer counts if a later entry lists it in `names` or covers
+//! it with `from`. Last, it retries the undos that failed in an earlier unwinding, whose steps are called *kept*.
 //!
 //! The execution shows its final state before its undos run. They start once its children have unwound, and its worker
 //! has stopped the running steps or its lease has expired. A worker can take a third of the lease to learn of a
 //! cancellation. Up to 1,024 failed undos are retried, and any others must be replayed by hand.
 //!
-//! A *spawn* is the entry that starts a child, and a *posted* child may be in another partition. The journal's
-//! *floor* is its first entry that still counts, which a restart raises. `journal.spawns` and `journal.undos` are
-//! the ranges of entries that are still to be searched.
+//! Entries before the journal's `floor`, which a restart raises, no longer count. `journal.spawns` and `journal.undos`
+//! are the ranges of entries that are still to be searched for children and undos.
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, adopt};

@@ -1,8 +1,7 @@
 //! Validates a `write_steps` request: its sizes, and the fields of each journal entry. It reads no stored state.
 //!
-//! The *floor* is the journal's first entry that still counts. A `forget` entry makes earlier steps run again, a
-//! `gave_up` entry says that the handler has stopped waiting for a step, and a `close` entry rejects further
-//! messages on a topic.
+//! A `forget` entry makes earlier steps run again, a `gave_up` entry says that the handler has stopped waiting for a
+//! step, and a `close` entry rejects further messages on a topic.
 
 use crate::error::{EngineError, ValidationKind};
 use crate::steps::{

@@ -1,11 +1,10 @@
 //! Updates journals and parents after a command has changed executions.
 //!
 //! It looks at the staged states and not at the command, so individual commands do not have to wake a waiting
-//! execution, start an unwinding or report a child's end.
+//! execution, cancel the children and start the undos of one that did not succeed, or report a child's end.
 //!
-//! An *unwinding* cancels the children of an execution that did not succeed, and runs its undos. A *successor* is
-//! an execution that waits until another has settled. A child is *posted* if it may be in another partition than
-//! its parent. A lease *lingers* while the handler of an ended attempt may still run.
+//! `succession.rs` handles executions that wait for another to settle, `posted.rs` children in other partitions, and
+//! `linger.rs` leases whose handler may still run after the attempt has ended.
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};

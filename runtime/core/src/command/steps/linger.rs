@@ -3,8 +3,8 @@
 //! While a lease lingers, no undo, retry or next message starts, and its quota slot stays taken. The worker releases it
 //! with `give_back`. If it does not, a timer does so when the lease would have expired.
 //!
-//! Without this, an undo could overtake the step that it reverses, or two messages of a mailbox could run at once.
-//! A *quota slot* is one unit of a quota's concurrency, and `seated` means that the execution holds one.
+//! Without this, an undo could overtake the step that it reverses, or two messages of a mailbox could run at once. An
+//! execution is `seated` while it holds a quota slot.
 
 use crate::command::{CommandSource, GiveBack};
 use crate::decision::Context;

@@ -1,19 +1,17 @@
-//! Handles children that may be in another partition than their parent. The two communicate through posts, which are
-//! durable messages between partitions.
+//! Handles *posted* children, which may be in another partition than their parent. The two communicate through posts.
 //!
 //! ```text
 //! parent ── Spawn, Cancel, GrantReplay ──▶ child
 //!        ◀── Ended, AskReplay, Detach ────
 //! ```
 //!
-//! Posts keep their order, so a cancel never overtakes its spawn. Posts in opposite directions may cross, so each
-//! names its spawn. The parent checks a post against that spawn's *tag* ([`PostedSpawn`]), and the child checks it
-//! against its *link* ([`Parent`]).
+//! Posts keep their order, so a cancel never overtakes its spawn. Posts in opposite directions may cross, so each names
+//! the `spawn` entry that started the child. The parent checks a post against that entry's tag ([`PostedSpawn`]), and
+//! the child checks it against its link to the parent ([`Parent`]).
 //!
-//! A *spawn* is the journal entry that starts a child. A [`Tie`] is the link together with what the child inherits.
-//! To *adopt* a child is to reuse it after the parent's replay, which *supersedes* the earlier spawn. A spawn's
-//! *identity* is a digest by which that replay recognises the same child. A payload's `Form` says how it can be
-//! compared, which depends on its codec.
+//! A [`Tie`] is that link together with what the child inherits. A replayed parent recognises an earlier child by a
+//! digest, the spawn's identity, and reuses the child under a new entry that supersedes the old one (see `adopt.rs`). A
+//! payload's `Form` says how it can be compared, which depends on its codec.
 
 use super::writer::{self, JournalWriter};
 use super::{adopt, follow, spawn};

@@ -5,11 +5,10 @@
 //! path. If it reaches an execution twice, it has found a cycle.
 //!
 //! Only a child that joins a mailbox can close a cycle, so a probe starts there and nothing polls. All probes of one
-//! cycle choose the same victim.
+//! cycle choose the same queued message as the victim, which is failed to break the cycle.
 //!
-//! A *hop* is one execution on a probe's path. The *victim* is the queued message that is failed to break the
-//! cycle, and a hop's *stake* is its rank in that choice. `BlocksMailbox` marks a child for which a message waits,
-//! directly or through other children.
+//! Each execution on the path is a hop, whose *stake* ranks it in that choice. `BlocksMailbox` marks a child for which
+//! a message waits, directly or through other children.
 
 use super::writer;
 use crate::command::mailbox::yields;

@@ -1,8 +1,8 @@
-//! Prepares the replay of an execution that has a parent, a lingering lease or successors.
+//! Prepares the replay of an execution that has a parent, a handler that may still be running (see `linger.rs`), or
+//! other executions that wait for it to settle (see `succession.rs`).
 //!
-//! A lease *lingers* while the handler of an ended attempt may still run. A *successor* is an execution that waits
-//! until this one has settled. A *posted* child or undo may be in another partition than its parent, and a parent
-//! *keeps* a step whose undo has failed. `is_lost` means that an execution has finished without success.
+//! The parent may be in another partition (see `posted.rs`). If the execution is an undo that has failed, the parent
+//! keeps the step that it was to reverse.
 
 use super::writer::{self, JournalWriter};
 use super::{linger, succession};

@@ -1,7 +1,7 @@
 //! `send_message`: appends a message to the journal of an execution that has not ended.
 //!
-//! This is how a client sends data to a running workflow, which receives it by its *topic*. Such a message is a
-//! journal entry, and is unrelated to the messages in a mailbox.
+//! This is how a client sends data to a running workflow, which receives it by its topic. Such a message is a journal
+//! entry, and is unrelated to the messages in a mailbox.
 
 use super::check;
 use super::writer::JournalWriter;

@@ -1,10 +1,12 @@
 //! Starts children and undos. A local child is created in the same commit as its `spawn` entry. A child that may belong
 //! to another partition is sent there in a post.
 //!
-//! The parent waits for an *attached* child and cancels it on failure, while a *detached* one is independent. An
-//! *ask* is an attached message to an actor, and a *tell* is a message for which nobody waits. To *adopt* is to
-//! reuse the child from before a replay. A [`Tie`] is the child's link to its parent, with what it inherits. A
-//! *seed* is the hash from which the child's steps derive their idempotency keys.
+//! The parent waits for an *attached* child and cancels it on failure, while a *detached* one is independent. A message
+//! to an actor is attached if it is an ask, whose sender waits for the result. A [`Tie`] is the child's link to its
+//! parent, with what it inherits.
+//!
+//! After a replay, an earlier child may be reused (see `adopt.rs`). `create/seeds.rs` derives the idempotency keys of a
+//! child's steps.
 
 use super::check;
 use super::writer::JournalWriter;
@@ -245,7 +247,7 @@ impl JournalWriter {
         let created_at = self.execution.spec.created_at;
         let own_depth = self.execution.parent()?.map_or(0, |link| link.depth);
         let depth = match role {
-            // Nothing waits for it, so a chain of such children may go on for ever.
+            // Nothing waits for it, so a chain of such children may continue for ever.
             ChildRole::Detached => 0,
             ChildRole::Attached => own_depth + 1,
             ChildRole::Undo => own_depth,

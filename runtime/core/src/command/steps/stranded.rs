@@ -3,7 +3,7 @@
 //! Every posted cancel gets a response: the child's outcome, or that the child is missing. Posts keep their order, so
 //! an outcome that was only delayed arrives first, and the parent then ignores the response.
 //!
-//! A *spawn* is the journal entry that starts a child, and `seq` is its position in the parent's journal.
+//! `seq` is the position, in the parent's journal, of the `spawn` entry that started the child.
 
 use super::writer::{self, JournalWriter};
 use super::{follow, posted};

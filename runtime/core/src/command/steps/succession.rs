@@ -6,7 +6,7 @@
 //! This keeps an old undo from reversing new work. The successor shows as `delayed`, and cancelling the undo lets it
 //! start.
 //!
-//! The *holder* is the execution that had the idempotency key, or the schedule's previous run. `Predecessor(None)`
+//! The predecessor is the previous holder of the idempotency key, or the schedule's previous run. `Predecessor(None)`
 //! marks a successor that has been released but not yet made eligible.
 
 use crate::command::timers::promote_delayed;

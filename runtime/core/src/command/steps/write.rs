@@ -2,10 +2,9 @@
 //!
 //! The writes under one lease are numbered. The journal remembers the last one, so a retried write appends nothing.
 //!
-//! A write's `seen` is the last journal entry that its worker has read. A *spawn* is an entry that starts a child.
-//! A *restart* runs the workflow again from nothing, and sets the *floor*, the first entry that still counts. A
-//! lease *lingers* after a cancel or timeout, so that the handler can still store the outcomes of its running
-//! steps.
+//! A write's `seen` is the last journal entry that its worker has read. A restart runs the workflow again from nothing,
+//! by raising the journal's `floor` past the earlier entries. After a cancel or timeout the lease lingers (see
+//! `linger.rs`), so that the handler can still store the outcomes of its running steps.
 
 use super::writer::{self, JournalWriter};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};

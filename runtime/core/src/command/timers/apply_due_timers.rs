@@ -3,9 +3,8 @@
 //! The partition sends this command when a timer fires, and after a takeover for leases whose worker is known to be
 //! dead. It uses the same rules as the individual commands, such as `expire_execution` and `promote_delayed`.
 //!
-//! "Settle" here is unrelated to a settled execution. These timers are due times in the execution's own records,
-//! not stored commands. A *grant* reserves an execution for one worker, and a *pending* waitpoint was created ahead
-//! of a suspension that has not come. `vector()` is the execution's state.
+//! "Settle" here is unrelated to a settled execution. These timers are due times in the execution's own records, not
+//! stored commands.
 
 use super::promote_delayed;
 use crate::command::finish::expire_execution::{self, ExpirePhase};

@@ -1,7 +1,7 @@
 //! Stores commands in timers and intents, and decides them when they are due or arrive.
 //!
-//! A *timer* is a stored command with a due time. No caller waits for such a command, so a refusal ends it for
-//! good. A *fault*, which is a bug or corrupt data, leaves it stored for another try.
+//! No caller waits for such a command, so a refusal ends it permanently. A fault, such as a bug or corrupt data, leaves
+//! it stored for another try.
 
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::partition_rule::PartitionRule;

@@ -1,10 +1,6 @@
-//! `promote_delayed`: a delayed execution whose time has come becomes
-//! eligible.
+//! `promote_delayed`: a delayed execution whose time has come becomes eligible to be claimed.
 //!
 //! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
-//!
-//! An execution is *eligible* if it can be claimed now. `vector()` is its state, and `parked` there only sets the
-//! reason why it waits.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};

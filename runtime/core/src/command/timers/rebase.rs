@@ -2,8 +2,6 @@
 //!
 //! Records store absolute times. Leases, attempt timeouts, grants, backoffs and resume delays are meant as durations,
 //! so they move with the jump. Requested start dates, deadlines and suspension timeouts do not move.
-//!
-//! A *grant* reserves an execution for one worker, and a *grace period* is extra time for a lease after an outage.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};

@@ -1,8 +1,8 @@
-//! `close_waitpoint`: closes a pending waitpoint that has expired or will not be used.
+//! `close_waitpoint`: closes a waitpoint that `create_waitpoint` made in advance, and that has expired or will not be
+//! used.
 //!
-//! A waitpoint is *pending* from `create_waitpoint` until a suspension uses it, which makes it *active*. A wait is
-//! *notifying* while its worker tells others where to send their signals. It is *postponed* if it was interrupted
-//! then, and the handler has since started another wait.
+//! Such a waitpoint is pending until a suspension makes it active. For a wait whose worker is still sending out its
+//! tokens, see `suspend/notification.rs`. For one that was set aside for another wait, see `postponed_waits.rs`.
 
 use super::waiting::close_waitpoints;
 use crate::command::ExecutionRule;

@@ -1,8 +1,8 @@
 //! `create_waitpoint`: creates a waitpoint before the execution suspends, so that its token can be handed out first.
 //! Signals that arrive before the suspension are buffered.
 //!
-//! Until then the waitpoint is *pending*. Its *token* is a signed proof that allows its bearer to send signals to
-//! it. A *notification* is the handler's code that hands the token out, for example in an email.
+//! Until then the waitpoint is *pending*. Its signed token lets the bearer send signals to it. The handler hands the
+//! token out in a notification, such as an email.
 
 use super::waiting::OPEN_WAITPOINTS_MAX;
 use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};

@@ -2,7 +2,7 @@
 //!
 //! It needs no waitpoint token. People may respond days later, when the key that signed the token has been retired.
 //!
-//! A *postponed* wait was interrupted, and still counts signals while the handler runs another wait first.
+//! A wait that was set aside for another still counts signals (see `postponed_waits.rs`).
 
 use super::deliver_signal::{DEFAULT_SIGNAL_ENCODING, DeliverSignal, SignalOutcome};
 use crate::access::votes::{personal_key, voted_already};

@@ -1,14 +1,14 @@
 //! `deliver_signal`: deliver a signal to a waitpoint.
 //!
-//! The token is checked first, so a sender without one learns nothing about the waitpoint, its suspension or earlier
-//! signals. A signal to a pending waitpoint is buffered until the execution suspends.
+//! The waitpoint's signed token is checked first, so a sender without one learns nothing about the waitpoint, its
+//! suspension or earlier signals. A signal to a pending waitpoint, which no suspension uses yet, is buffered until the
+//! execution suspends.
 //!
 //! A signal that does not count toward the condition is still stored, with an effect such as `no_op`. Its idempotency
 //! key is valid for a day, or until the wait ends if that is later.
 //!
-//! The *token* is a signed proof that the sender may signal this waitpoint. A waitpoint is *pending* until a
-//! suspension uses it, and then *active*. A wait is *notifying* while its worker still tells the senders about it.
-//! A *postponed* wait was interrupted then, and counts signals while the handler runs another wait first.
+//! Signals also count while the worker is still notifying the senders (see `suspend/notification.rs`), and while the
+//! wait is set aside for another (see `postponed_waits.rs`).
 
 use super::postponed_waits::PostponedWaits;
 use super::waiting::{BUFFERED_SIGNALS_MAX, close_suspension, resume};

@@ -1,10 +1,8 @@
 //! `expire_suspension`: apply the timeout behavior of a suspension at its deadline. Safe at any time; it acts at most
-//! once, on a suspended execution only. The exception is `escalate`, which also acts during a wait's notification.
+//! once, on a suspended execution only. The exception is `escalate`, which keeps waiting for an operator's review. It
+//! also acts while the worker still has its lease and is notifying the senders of signals.
 //!
 //! An outcome whose name ends in `Cleaned` means that there was nothing to do. Nothing is deleted.
-//!
-//! The *notification* is the time in which the worker still has its lease, and tells the senders of signals about
-//! the wait. To *escalate* is to keep waiting, for an operator's review.
 
 use super::waiting::{close_suspension, close_waitpoints, resume};
 use crate::command::ExecutionRule;

@@ -1,7 +1,7 @@
 //! Closes the waits of executions that have finished.
 //!
-//! This runs after every command, so that no waitpoint of a finished execution stays open. A *postponed* wait is an
-//! interrupted one that was set aside for another. A *notification* tells the senders of signals about a new wait.
+//! This runs after every command, so that no waitpoint of a finished execution stays open. That includes waits that
+//! were set aside for another (see `postponed_waits.rs`), and those whose tokens were still being sent out.
 
 use super::postponed_waits::{self, PostponedWaits};
 use super::waiting::{abandon_suspension, close_suspension, close_waitpoints};

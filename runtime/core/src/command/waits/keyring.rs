@@ -1,7 +1,7 @@
 //! Sets and rotates the HMAC key with which one partition signs waitpoint tokens.
 //!
-//! A *token* allows its bearer to send signals to one waitpoint. The *key ring* holds the current key and the
-//! earlier ones that still verify tokens, each under an id (`kid`). To *seed* the ring is to give it its first key.
+//! A token allows its bearer to send signals to one waitpoint. Earlier keys stay in the ring to verify their tokens,
+//! each under an id (`kid`). Seeding gives the ring its first key.
 
 use crate::command::{Command, Operation, Reply};
 use crate::decision::{Context, Rejection};

@@ -1,8 +1,9 @@
 //! Keeps an interrupted wait while new code runs another wait first.
 //!
-//! An execution has one current suspension. If its worker stops during the notification, the next worker may start a
-//! different wait, although the links of the first have been sent. The first wait is then *postponed*: its waitpoints
-//! count signals until its deadline, but it resumes nothing. It becomes current again when the handler reaches it.
+//! An execution has one current suspension. If its worker stops while it sends out the wait's tokens, for example as
+//! links in emails, the next worker may start a different wait, although the links of the first have been sent. The
+//! first wait is then *postponed*: its waitpoints count signals until its deadline, but it resumes nothing. It becomes
+//! current again when the handler reaches it.
 //!
 //! Postponed waits are stored in the execution, so other executions need no extra read. Their waitpoints are not in
 //! `Waits::open_waitpoints`, because clients look up an approver's key in that list and expect the current wait.
@@ -13,8 +14,6 @@
 //!
 //! An execution can have eight postponed waits with 256 KiB in total. Beyond that, the oldest is closed, and later
 //! starts with new links. A restart, or a retry that repeats an earlier step, also closes them.
-//!
-//! The *notification* is the handler's code that sends out a wait's tokens, for example as links in an email.
 
 use super::waiting::close_waitpoints;
 use crate::error::{EngineError, ValidationKind};

@@ -1,10 +1,9 @@
-//! Ends a quorum that rejections have made unreachable, for a suspension with the option `until_rejected`.
+//! Ends a wait for a number of approvals once rejections have made that quorum unreachable, if the suspension has the
+//! option `until_rejected`. Without the option, the wait would last until its timeout.
 //!
-//! Only the first vote at each waitpoint counts. A rejection is stored in the suspension's list of satisfying
-//! signals, but its waitpoint is not counted toward the quorum. This avoids a new field in the record.
-//!
-//! A *quorum* is a wait for a number of approvals, in which each approver has a waitpoint and each *vote* is a
-//! signal. Without the option, such a wait would last until its timeout even if too many approvers have rejected.
+//! Each approver has a waitpoint and votes with a signal. Only the first vote at each waitpoint counts. A rejection is
+//! stored in the suspension's list of satisfying signals, but its waitpoint is not counted toward the quorum. This
+//! avoids a new field in the record.
 
 use crate::access::votes::voted_already;
 use crate::error::EngineError;

@@ -4,11 +4,10 @@
 //! If signals that a pending waitpoint has buffered already satisfy the condition, the suspension closes immediately
 //! and the worker keeps its lease.
 //!
-//! A waitpoint is *pending* if `create_waitpoint` has made it in advance, and *fresh* if this call makes it. A
-//! worker may also suspend in two calls, and send out the waitpoints' tokens in between, which is the
-//! *notification*.
+//! A pending waitpoint comes from an earlier `create_waitpoint`, while this call creates the fresh ones. A worker may
+//! also suspend in two calls, and send out the waitpoints' tokens in between (see `suspend/notification.rs`).
 //!
-//! A *handle* is the opaque form of a lease.
+//! A [handle](crate::handle) identifies the lease in opaque form.
 
 mod notification;
 mod postpone;

@@ -1,7 +1,7 @@
 //! Closes suspensions and waitpoints, and resumes executions. Every way out of a suspension goes through here.
 //!
-//! `Waits` is an execution's record of its current suspension and its open waitpoints. A waitpoint is *pending*
-//! until a suspension uses it. `Park` is the reason why an execution waits, not a workflow's park.
+//! `Waits` is an execution's record of its current suspension and its open waitpoints. `Park` is the reason why an
+//! execution waits, not a workflow's park.
 
 use crate::error::EngineError;
 use crate::ids::WaitpointId;

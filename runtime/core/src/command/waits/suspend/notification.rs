@@ -8,9 +8,9 @@
 //! such a wait, the first call frees the quota slot and pauses the attempt timeout, and the second call always ends the
 //! run.
 //!
-//! The first call carries `Notification::Started`, and the second `Sent` or `Failed`. A *quota slot* is one unit of
-//! a quota's concurrency. An *abandoned* suspension is closed without an outcome, so that the handler starts its
-//! wait again. A *resume delay* must pass between the end of a wait and the next run.
+//! The first call carries `Notification::Started`, and the second `Sent` or `Failed`. An abandoned suspension is closed
+//! without an outcome, so that the handler starts its wait again. If the wait has a resume delay, that time must pass
+//! before the next run.
 
 use super::{Suspend, details, release_lease};
 use crate::command::leases::fencing::Held;

@@ -1,8 +1,8 @@
 //! Decides which wait a `suspend` call postpones, and which postponed wait it continues.
 //!
-//! A worker may be interrupted while it *notifies*, that is, sends out a wait's tokens. If the next run starts
-//! another wait first, the interrupted one is *postponed*, so that those tokens stay valid (see
-//! `postponed_waits.rs`). A suspension's *pointer* is the SDK's note of the step that it belongs to.
+//! A worker may be interrupted while it sends out a wait's tokens. If the next run starts another wait first, the
+//! interrupted one is set aside, so that those tokens stay valid (see `postponed_waits.rs`). The SDK notes in a
+//! suspension's pointer which step it belongs to.
 
 use super::Suspend;
 use crate::command::leases::fencing::Held;
