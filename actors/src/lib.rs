@@ -21,9 +21,7 @@
 //! EngineHandle → Router → PartitionActor → Slot → committer → Backend
 //! ```
 //!
-//! An *incarnation* is the period in which a node has one identity and one lease.
-//!
-//! A *duty* is a background loop of the node, which reads the store and sends commands like any other caller.
+//! A new incarnation means that the node registers again, under a new node id and with a new lease.
 //!
 //! # Authority
 //!

@@ -1,13 +1,11 @@
 //! Hosts fleets in the engine's process.
 //!
 //! `leasehold_fleet` has the worker loop, and reaches its surroundings through the traits `Host` and `Intake`, which
-//! this module implements. A remote fleet polls for tasks. An embedded fleet instead registers its *credits*, one for
-//! each task that it can accept, directly with the dispatcher. So the commit of a completion can also claim the next
+//! this module implements. A remote fleet polls for tasks. An embedded fleet instead registers directly with the
+//! dispatcher, with one credit for each task that it can accept. So the commit of a completion can also claim the next
 //! task.
 //!
-//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
-//! has lost its own lease in the store, or after an essential component has failed. The dispatcher is replaced with
-//! each incarnation, and the fleet then registers again.
+//! Each time the node registers under a new node id, its dispatcher is replaced, and the fleet registers again.
 
 pub use leasehold_fleet::{
     Asking, CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, DrainReport, FleetHandle, FleetHealth, FleetOptions,
@@ -125,7 +123,7 @@ impl Host for EngineHandle {
         // Start the one-time search for executions that an old release left blocked for lack of a capable worker.
         self.requeue_stranded(&fleet.options().capabilities);
         self.node.fleets.add(fleet);
-        // A *single* fleet runs on every node, but claims on only one. It starts on standby, until that task decides.
+        // A single fleet runs on every node, but claims on only one. It starts on standby, until that task decides.
         if fleet.is_on_standby() {
             self.env.tasks.spawn(Role::Request, crate::apps::fleet_control::follow_name(self.clone(), fleet.clone()));
         }
@@ -167,11 +165,11 @@ impl Host for EngineHandle {
     }
 }
 
-/// A fleet's registration with the dispatcher of one incarnation.
+/// A fleet's registration with one dispatcher.
 struct StandingCredits {
     dispatcher: DispatcherHandle,
     dispatchers: watch::Receiver<DispatcherHandle>,
-    /// `None` before the node's first incarnation.
+    /// `None` before the node has first registered.
     key: Option<WorkerKey>,
 }
 

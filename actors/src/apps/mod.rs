@@ -1,8 +1,8 @@
 //! Runs the application's code inside a node: its fleets and its live actors.
 //!
-//! A live actor runs on the node that owns its key's partition, for the length of one *ownership term*: the period in
-//! which no other node can have owned that partition. A *single* fleet is started on every node, but claims only on the
-//! owner of its name's partition. The others are on *standby*.
+//! A live actor runs on the node that owns its key's partition, for as long as no other node can have owned that
+//! partition (`ownership_term.rs`). A fleet runs on every node that starts it, but [`fleet_control`] can restrict its
+//! claims to one of them.
 
 mod flag;
 pub mod fleet;

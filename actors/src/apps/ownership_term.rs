@@ -1,7 +1,7 @@
 //! Tracks the time for which this node is the only owner of a partition.
 //!
-//! Live actors and single fleets run inside such an *ownership term*. The partition's actor *issues* it, which begins
-//! or resumes the term, and keeps an [`Issued`] guard for as long as it serves.
+//! Live actors, and fleets that must claim on only one node, run inside such an *ownership term*. The partition's actor
+//! begins or resumes the term, and keeps an [`Issued`] guard for as long as it serves.
 //!
 //! ```text
 //!            the partition reloads, or the node loses its lease
@@ -13,8 +13,8 @@
 //!
 //! A term keeps the epoch with which it began. Every later owner has a higher one, so that epoch stays a valid fence.
 //!
-//! The *lease* here is the node's own registration in the store. A *single* fleet claims on only one node of a cluster.
-//! When a partition *moves*, the previous owner *forwards* the queued messages of its live actors to the next one.
+//! A term holds only while the node's own [lease](crate::node::lease) in the store does. After a handover, the old term
+//! also tracks the forwarding of its live actors' queued messages to the next owner.
 
 use super::flag::Flag;
 use crate::node::lease::NodeLease;

@@ -1,8 +1,8 @@
 //! Drains a node's fleets and live actors, and shuts the node down gracefully.
 //!
-//! To *drain* a fleet is to stop its claims, and to wait for its running handlers. A graceful shutdown drains the
-//! fleets while it hands the partitions to other nodes. It then stops the live actors, waits for the calls in flight,
-//! and stops the engine. All phases share one *grace period*.
+//! A graceful shutdown stops the fleets' claims and waits for their running handlers, while it hands the partitions to
+//! other nodes. It then stops the live actors, waits for the calls in flight, and stops the engine. All phases share
+//! one grace period.
 
 use super::live::{self, Shutdown};
 use crate::engine::EngineHandle;

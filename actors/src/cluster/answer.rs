@@ -1,8 +1,7 @@
-//! Answers the requests of other nodes: checks the caller, and passes each request to the code for its route.
+//! Answers the requests of other nodes: checks the caller, and passes each request to its handler.
 //!
-//! A *route* here is the name of a request, and `protocol.rs` defines them all. Only nodes in the *roster*, the list of
-//! registered nodes in this node's own store, are served. That keeps out a node that runs on a copy of the store.
-//! `Member` is this node's own context in the cluster.
+//! `protocol.rs` defines the requests. Only nodes that are registered in this node's own store are served. That keeps
+//! out a node that runs on a copy of the store.
 
 use super::callers::NOT_A_MEMBER;
 use super::caused::{self, CAUSED_ROUTE};

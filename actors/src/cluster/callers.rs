@@ -4,9 +4,7 @@
 //! that node is registered only in the copy. A node registers before it sends a request, and the id of a dead node is
 //! never reused. So one read of the roster that starts after a caller's first request gives a final result.
 //!
-//! The *rebalancer* is the loop that reads the roster, and the *directory* is this node's cached copy of it. An
-//! *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it has
-//! lost its own lease in the store, or after an essential component has failed.
+//! `rebalancer.rs` does those reads, and caches the result in the [`Directory`](super::directory::Directory).
 
 use super::Cluster;
 use leasehold_core::ids::NodeId;

@@ -1,7 +1,7 @@
 //! Tracks lost and unresponsive nodes, for `leasehold cluster why` and to flag incomplete cluster statistics.
 //!
-//! A node is *lost* if it disappears from the roster, the store's list of registered nodes, without having announced
-//! its shutdown. The store forgets such a node, so its peers remember it for a few minutes to explain what happened.
+//! A node counts as lost if it disappears from the store's list of registered nodes without having announced its
+//! shutdown. The store forgets such a node, so its peers remember it for a few minutes to explain what happened.
 
 use super::Cluster;
 use super::node_info::NodeInfo;

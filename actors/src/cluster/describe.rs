@@ -1,8 +1,9 @@
-//! Implements `describe_cluster`, which shows operators each node's state and its share of the partitions.
+//! Implements `describe_cluster`, which shows operators each node's state and its [share](super::placement) of the
+//! partitions.
 //!
-//! It answers from the *directory*, this node's cached view of the cluster, without calling the store or a peer. So it
-//! also works during an outage. A node's *share* is the number of partitions that it should own. *Flow* partitions are
-//! those that hold executions, and a *hold* is an operator's pause of rebalancing.
+//! It answers from the cached [`Directory`](super::directory::Directory), without calling the store or a peer. So it
+//! also works during an outage. `flow_partitions` lists the partitions that hold executions, and `hold` is an
+//! operator's pause of rebalancing.
 
 use super::Cluster;
 use super::node_info::NodeInfo;

@@ -2,10 +2,8 @@
 //!
 //! The view may be stale. That is safe, because the store checks ownership on every commit.
 //!
-//! The *members* are the nodes in the *roster*, the store's list of registered nodes. A *move* hands a partition from
-//! one live node to another, and begins with an *offer*. An *incarnation* is the period in which a node runs under one
-//! node id. The node registers under a new id after it has lost its own lease in the store, or after an essential
-//! component has failed.
+//! The members come from the roster, the store's list of registered nodes. `moves.rs` explains the steps of a move. The
+//! view is cleared when the node's [incarnation](crate::node) ends.
 
 use super::Cluster;
 use super::callers::Callers;

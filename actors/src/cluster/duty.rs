@@ -1,9 +1,8 @@
-//! Runs the cluster's background tasks: the server for peers, the claims at other nodes, and the *rebalancer*, which
+//! Runs the cluster's background tasks: the server for peers, the claims at other nodes, and the rebalancer, which
 //! tracks the members and moves partitions.
 //!
-//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
-//! has lost its own lease in the store, or after an essential component has failed. The tasks restart for each
-//! incarnation, with an empty *directory*, which is the cached view of the cluster.
+//! The tasks restart with an empty [`Directory`](super::directory::Directory) for each [incarnation](crate::node), that
+//! is, whenever the node registers under a new id.
 
 use super::directory::Directory;
 use super::member::Member;

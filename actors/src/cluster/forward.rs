@@ -3,8 +3,8 @@
 //!
 //! A command is sent again only if it was certainly not decided. Otherwise its caller gets `outcome_unknown`.
 //!
-//! This lets any node accept any request. A waiting caller is *held*. The *directory* is this node's cached view of the
-//! members and of each partition's owner. A partition has a *route* if its actor runs on this node.
+//! This lets any node accept any request. The owner is looked up in the cached
+//! [`Directory`](super::directory::Directory), unless the router has a local route to the partition's actor.
 
 use super::peer::{Peer, unanswered};
 use super::timeouts::StoreTimeout;

@@ -1,8 +1,7 @@
 //! The cluster methods of `EngineHandle`: reporting this node's view, and leaving the cluster gracefully.
 //!
-//! The *directory* is this node's cached view of the members and of each partition's owner. A *move* hands a partition
-//! to another node. A node that leaves first moves all its partitions away, so that no caller has to wait for its lease
-//! to expire.
+//! Reports come from the cached [`Directory`](super::directory::Directory). A node that leaves first moves all its
+//! partitions to other nodes, so that no caller has to wait for its lease to expire.
 
 use super::directory::Moving;
 use super::peer::Reachability;

@@ -1,8 +1,7 @@
 //! The context that the cluster's tasks share during one incarnation, and the steps that follow acquiring a partition.
 //!
-//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
-//! has lost its own lease in the store, or after an essential component has failed. Each incarnation has its own
-//! `Member`, so a task that outlives it cannot act under the new id.
+//! Each [incarnation](crate::node) of the node has its own node id and its own `Member`, so a task that outlives it
+//! cannot act under the new id.
 
 use super::{Cluster, Incarnation};
 use crate::engine::EngineHandle;

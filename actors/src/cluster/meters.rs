@@ -1,6 +1,6 @@
 //! In-memory counters of partition moves and forwarded commands. `metrics.rs` exports them.
 //!
-//! A *move* hands a partition from one live node to another. The partition is *paused* meanwhile, and its callers wait.
+//! While a partition moves to another node, it is paused and its callers wait.
 
 use super::Cluster;
 use crate::shared::meters::{CALL, Histogram};

@@ -1,6 +1,6 @@
 //! Exports the cluster's metrics: the connections to peers, forwarded commands, and partitions that changed owner.
 //!
-//! Each peer has a *control* connection for small, urgent requests, and a *data* connection for the others.
+//! Each peer has two connections: `control` for small, urgent requests, and `data` for the others.
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::SampleSet;

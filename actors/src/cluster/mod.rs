@@ -12,14 +12,13 @@
 //! only its own partitions.
 //!
 //! * **Membership.** Each heartbeat returns the *roster*, the list of registered nodes. Each node publishes a
-//!   `NodeInfo` with its addresses, weight and versions, which the store's API calls a *card*. An *incarnation* is the
-//!   period in which a node has one id and one lease.
+//!   `NodeInfo` with its addresses, weight and versions, which the store's API calls a `card`. A node that registers
+//!   again under a new id is a new member.
 //! * **Routing.** The `Directory` caches the members and owners. Any node accepts any request, and forwards commands to
 //!   the owner. Peers stream a `PeerStatus` to each other, which includes their ready work (`Needs`), so a worker can
 //!   claim tasks from every node.
-//! * **Placement.** Each node's `Rebalancer` computes its *share* of the partitions. Its *room* is how far it is below
-//!   that share. Operators pin partitions and drain nodes with `PlacementOverrides`, which the store's API calls
-//!   *wishes*.
+//! * **Placement.** Each node's `Rebalancer` computes how many partitions the node should own. Operators pin partitions
+//!   and drain nodes with `PlacementOverrides`, which the store's API calls `wishes`.
 //! * **Moves.** The previous owner stops deciding, waits for its last commit, and sends its epoch to the receiver. The
 //!   receiver takes the partition by compare-and-set, and loads it from the store.
 //!
@@ -30,8 +29,8 @@
 //!
 //! # Failures
 //!
-//! A peer that misses three pings is *unreachable*: its callers wait, and nothing is taken from it. Once its lease
-//! has expired, another node marks it as dead, and its partitions become free. A request is sent again only if it was
+//! A peer that misses three pings is unreachable: its callers wait, and nothing is taken from it. Once its lease has
+//! expired, another node marks it as dead, and its partitions become free. A request is sent again only if it was
 //! certainly not decided.
 
 mod answer;

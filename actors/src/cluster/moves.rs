@@ -11,17 +11,14 @@
 //! arrives, the previous owner re-acquires the partition under a new epoch, which the store grants only while that node
 //! still owns it. So exactly one of the two nodes gets the partition.
 //!
-//! A move rebalances the cluster, or empties a node that is leaving, without failing any command. It is *needed* if the
-//! node is leaving or an operator has pinned the partition elsewhere. Other moves only balance, and the receiver
-//! refuses them beyond its *share*, the number of partitions that it should own.
+//! A move rebalances the cluster, or empties a node that is leaving, without failing any command. `is_needed` is true
+//! if the node is leaving or an operator has pinned the partition elsewhere. Other moves only balance, and the receiver
+//! refuses them if it already has its [share](super::placement) of the partitions.
 //!
 //! The previous owner runs `give`, which calls `release` to stop each partition and `hand_over` to send `go`. The
 //! receiver answers the offer in `consider`, and `go` in `receive`, which calls `take`.
 //!
-//! The *directory* is this node's cached view of the members and of each partition's owner. A *family* is one kind of
-//! partition: those for executions (called `Flow`), for budgets, for quotas, or the system partition for global
-//! records. An *incarnation* is the period in which a node runs under one node id. The node registers under a new id
-//! after it has lost its own lease in the store, or after an essential component has failed.
+//! Both nodes record the move in their [`Directory`](super::directory::Directory).
 
 use super::directory::Moving;
 use super::member::Member;

@@ -1,11 +1,9 @@
 //! The cluster data in the store: each node's info, the operators' placement overrides and the shared secret.
 //!
-//! The store's API and some messages call node info a *card*, and the overrides *wishes*.
+//! The store's API and some messages call node info a `card`, and the overrides `wishes`.
 //!
 //! Nodes find each other only through the store. The node info tells peers how to reach a node, the overrides tell all
-//! nodes where operators want partitions, and the secret authenticates connections between nodes. An *incarnation* is
-//! the period in which a node runs under one node id. The node registers under a new id after it has lost its own lease
-//! in the store, or after an essential component has failed.
+//! nodes where operators want partitions, and the secret authenticates connections between nodes.
 //!
 //! Node info and overrides are JSON. Readers ignore unknown fields, so different versions can run side by side.
 

@@ -1,7 +1,7 @@
 //! The client for another node: sends typed requests to it and tracks whether it is reachable.
 //!
-//! Each peer has a *control* connection for small, urgent requests, and a *data* connection for the others. A *route*
-//! is the name of a request. A node that registers again under a new id (a new *incarnation*) is a new `Peer`.
+//! Each peer has two connections: `Control` for small, urgent requests, and `Data` for the others. A node that
+//! registers again under a new id is a new `Peer`.
 
 use super::NodeInfo;
 use bytes::Bytes;

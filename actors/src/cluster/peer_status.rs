@@ -3,8 +3,7 @@
 //! A status update says which partitions a node owns, what unclaimed work it has, and whether it is leaving.
 //!
 //! The store alone decides who is a member and who owns a partition, but it is read only with each heartbeat. These
-//! updates let routing and remote claims react at once. The *roster* is the store's list of nodes, and the *rebalancer*
-//! is the loop that reads it. The *directory* is this node's cached view of the members and of each partition's owner.
+//! updates go into the [`Directory`](super::directory::Directory), so that routing and remote claims can react at once.
 
 use super::callers::NOT_A_MEMBER;
 use super::member::Member;

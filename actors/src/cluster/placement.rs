@@ -1,12 +1,12 @@
 //! Decides which node should own which partition. The algorithm is pure, and every node runs it independently.
 //!
-//! A *family* is one kind of partition: those for executions (called `Flow`), for budgets, for quotas, or the system
-//! partition for global records. Each family is divided separately among the nodes, in proportion to their weights. The
-//! number that a node should own is its *share*, and its *room* is how far it is below that. A partition stays where it
-//! is unless its owner is above its share. Rendezvous hashing, which gives each pair of node and partition a
-//! pseudo-random *score*, breaks ties. Every move brings both nodes closer to their shares, so rebalancing terminates.
+//! Each `PartitionFamily` (`Flow` for executions, `Budget`, `Quota` and `System`) is divided separately among the
+//! nodes, in proportion to their weights. The number that a node should own is its *share*, and its *room* is how far
+//! it is below that. A partition stays where it is unless its owner is above its share. Rendezvous hashing, which gives
+//! each pair of node and partition a pseudo-random score, breaks ties. Every move brings both nodes closer to their
+//! shares, so rebalancing terminates.
 //!
-//! A partition is *free* while it has no live owner. An operator can *pin* a partition to a node, or *drain* a node.
+//! A partition without a live owner is free. An operator can pin a partition to a node, or drain a node.
 
 use super::node_info::{NodeInfo, PlacementOverrides};
 use leasehold_core::ids::NodeId;

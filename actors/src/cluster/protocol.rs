@@ -3,8 +3,8 @@
 //! A request with an unknown field is rejected, while unknown fields in a response are ignored. A new field must
 //! therefore be optional, and is sent only once the node info of every member lists a protocol version that has it.
 //!
-//! Each request names its connection: `Control` for small, urgent requests, and `Data` for the others. Its *route* is
-//! its name on the wire. A *move* hands a partition to another node, first with `Offer` and then with `Go`.
+//! Each request names its connection: `Control` for small, urgent requests, and `Data` for the others. It also has a
+//! route, which is its name on the wire. `moves.rs` explains `Offer` and `Go`.
 
 pub(crate) use super::peer::Request;
 

@@ -6,11 +6,9 @@
 //! workers try another address. A node is isolated in two cases:
 //!
 //! * It does not own a partition, and has been unable to reach any owner for longer than `node.lease_ms`.
-//! * Its lease has expired, although other nodes can still use the store.
+//! * Its own [lease](crate::node::lease) has expired, although other nodes can still use the store.
 //!
 //! In the `/healthz` response, `unreachable_partitions` counts the partitions whose owner does not respond.
-//!
-//! The *lease* here is the node's own registration in the store, which its heartbeat renews.
 
 use super::Cluster;
 use super::directory::Directory;

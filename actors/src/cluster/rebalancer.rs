@@ -4,12 +4,10 @@
 //! round reads the store itself only after a change, or when another task suspects stale data (`refresh_roster`,
 //! `refresh_owners`). An idle cluster therefore sends the store nothing but heartbeats.
 //!
-//! The *directory* is this node's cached view of the members and of each partition's owner. A partition is *free* while
-//! it has no live owner, and a node's *share* is the number of partitions that it should own. A *move* hands a
-//! partition to another live node. A *lease* here is a node's registration in the store. An *incarnation* is the period
-//! in which a node runs under one node id. The node registers under a new id after it has lost its own lease in the
-//! store, or after an essential component has failed. The store's API calls a node's published info its *card*, the
-//! operators' overrides *wishes*, and marking a node as dead *burying* it.
+//! The loop writes the members and owners to the [`Directory`](super::directory::Directory), and
+//! [`placement`](super::placement) decides which partitions to take or give away. A node is dead once its
+//! [lease](crate::node::lease) has expired, and `bury_node` records that in the store. The store's API calls `NodeInfo`
+//! a `card`, and `PlacementOverrides` `wishes`.
 
 use super::directory::Moving;
 use super::member::Member;

@@ -2,9 +2,9 @@
 //!
 //! A subscriber on any node must see the events of all partitions, without polling the store for them.
 //!
-//! The *head* of a partition's log is its latest position. A stream sends the heads when it starts and after any gap. A
-//! subscriber that is behind a head reads the missing entries from the store, so a broken connection or a partition
-//! move loses none.
+//! A stream sends the latest position of each partition's log, its [head](crate::shared::logs), when it starts and
+//! after any gap. A subscriber that is behind a head reads the missing entries from the store, so a broken connection
+//! or a partition move loses none.
 
 use super::forward::Holding;
 use super::member::Member;

@@ -4,8 +4,8 @@
 //! task. When a local worker has credits for a peer's work, the dispatcher deducts them and a claim goes to that peer.
 //! Unused credits are refunded after the response, so two nodes never spend the same credit.
 //!
-//! A claim's *floors* name the least urgent priority that it may take in each lane. Its *position* is its place in the
-//! node's admission queue, which lets more urgent claims ask a quota first. `sink` receives the claimed tasks.
+//! In a `Fetch`, `floors` has the least urgent priority that the claim may take in each lane. `position` is its place
+//! in the node's admission queue, which lets more urgent claims ask a quota first. `sink` receives the claimed tasks.
 
 use super::member::Member;
 use super::peer::Peer;

@@ -1,7 +1,7 @@
 //! Scales the timeouts and the size of partition moves with the store's latency.
 //!
-//! A *move* hands a partition to another node, which takes several calls to the store. With fixed timeouts, every move
-//! would fail on a distant store.
+//! Moving a partition to another node takes several calls to the store. With fixed timeouts, every move would fail on a
+//! distant store.
 
 use super::placement::MOVE_SIZE_MAX;
 use crate::env::Env;

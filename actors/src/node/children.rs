@@ -1,12 +1,8 @@
 //! Restarts the children of the node.
 //!
-//! A duty or a partition restarts alone. If the dispatcher, the inbox or a committer stops, the incarnation ends.
-//! Nothing supervises the node, so it never gives up: after too many failures it keeps restarting, with the longest
-//! pause.
-//!
-//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
-//! has lost its own lease in the store, or after an essential component has failed. The *inbox* here is the actor that
-//! reads the store's inbox table.
+//! A duty or a partition restarts alone. If the dispatcher, the inbox's reader or a committer stops, the
+//! [incarnation](crate::node) ends, and the node registers again under a new id. Nothing supervises the node, so it
+//! never gives up: after too many failures it keeps restarting, with the longest pause.
 
 use super::{NodeMsg, NodeState};
 use crate::supervision::{Child, Job, Restarts, Role};

@@ -4,10 +4,9 @@
 //! renewing once the node's actor has not handled a result for half a lease. A node that hangs therefore loses its
 //! partitions.
 //!
-//! The node's *lease* is its registration in the store, which lets it own partitions. It is unrelated to the leases of
-//! workers. In a cluster, each heartbeat also returns the *roster*, the list of registered nodes. An *incarnation* is
-//! the period in which a node runs under one node id. The node registers under a new id after it has lost its own lease
-//! in the store, or after an essential component has failed.
+//! This [lease](crate::node::lease) lets the node own partitions, and is unrelated to the leases of workers. In a
+//! cluster, each heartbeat also returns the roster of registered nodes. Each [incarnation](crate::node) has its own
+//! heartbeat task.
 
 use super::NodeMsg;
 use crate::env::Env;

@@ -1,8 +1,8 @@
 //! Holds the node's current id, for claims made in its name.
 //!
-//! The id changes with each *incarnation*: the node registers again after it has lost its lease in the store, or after
-//! an essential component has failed. The leases of local workers record the id, so that other nodes can tell when
-//! those workers have died.
+//! The id changes with each [incarnation](crate::node): the node registers again after it has lost its lease in the
+//! store, or after an essential component has failed. The leases of local workers record the id, so that other nodes
+//! can tell when those workers have died.
 
 use leasehold_core::ids::NodeId;
 use parking_lot::RwLock;

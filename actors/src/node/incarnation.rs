@@ -1,11 +1,10 @@
 //! Starts and ends one incarnation of a node: its identity, its lease and its actors.
 //!
-//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
-//! has lost its own lease in the store, or after an essential component has failed. Everything that acts under the old
-//! id stops with it, so that nothing can write under a lease that is gone. That *lease* is the node's registration in
-//! the store. The *nonce* is a random number that the node draws each time it registers, and that the store checks
-//! together with the epoch. *Partition time* is the time that the node uses for its decisions, which follows the
-//! store's clock.
+//! The node begins a new incarnation, under a new node id, after it has lost its own lease in the store or after an
+//! essential component has failed. Everything that acts under the old id stops, so that nothing can write under a lease
+//! that is gone. Each incarnation draws a random `nonce`, which the store checks together with the epoch.
+//!
+//! This file also sets the time that the node uses for its decisions (`env.time`), which follows the store's clock.
 
 use super::heartbeat::Heartbeat;
 use super::{NodeArgs, NodeMsg};
@@ -34,14 +33,14 @@ pub(super) async fn register(env: &Arc<Env>, node: NodeId) -> StoreResult<()> {
     // A failover of the store can lose an upgrade that this node has seen.
     upgrade::switch(&*env.backend, &*env.clock).await?;
     if env.cluster.is_some() {
-        // Node info and forwarded deadlines carry partition time, so it is set before the incarnation begins.
+        // Node info and forwarded deadlines carry `env.time`, so it is set before the incarnation begins.
         let sent = env.clock.monotonic();
         env.time.measured(sent, env.backend.now().await?);
     }
     env.backend.register_node(node, ttl_ms).await
 }
 
-/// Marks the nodes that are gone as dead (*buries* them), and takes those of `partitions` that are free. A cluster has
+/// Marks the nodes that are gone as dead, and takes those of `partitions` that are free. A cluster has
 /// its rebalancer for this instead.
 pub(super) async fn take(
     env: &Arc<Env>,
@@ -73,7 +72,7 @@ pub(super) async fn take(
     Ok(taken)
 }
 
-/// Advances partition time to that of partitions just taken, so that it does not run backwards for them.
+/// Advances `env.time` to the time of partitions just taken, so that it does not run backwards for them.
 ///
 /// The first call also tells retention for how long the store was unused. `last_lease` is the latest expiry among the
 /// leases of other nodes.

@@ -1,12 +1,12 @@
 //! Tracks the node's own lease, which is its registration in the store and lets it own partitions.
 //!
 //! Once the lease has expired, another node may take those partitions. So the node must know, without asking the store,
-//! whether it may still answer from memory. The lease is measured in *uptime*, a clock that keeps running while the
+//! whether it may still answer from memory. The lease is measured in uptime, a clock that keeps running while the
 //! machine sleeps.
 //!
 //! Two cases change that rule:
 //!
-//! * On a store that no other node can open, the lease is *unrivalled*: it does not expire while the store works.
+//! * On a store that no other node can open, the lease has no rival, so it does not expire while the store works.
 //! * Uptime may stand still while a virtual machine is paused, but the wall clock then leaps ahead. In a cluster, the
 //!   lease counts as invalid from such a leap until the next heartbeat succeeds.
 

@@ -2,13 +2,12 @@
 //!
 //! # Model
 //!
-//! An *incarnation* is the period in which the node has one identity and one lease. Heartbeats renew that lease.
-//! The partitions, the dispatcher, the inbox, the committers and the heartbeat end with it. The duties outlast it.
+//! An *incarnation* is the period in which the node has one identity and one lease. Heartbeats renew that lease. The
+//! partitions, the dispatcher, the inbox, the committers and the heartbeat end with it. The duties keep running.
 //!
-//! The lease here is the node's registration in the store, and not a worker's lease. The *nonce* is a random number
-//! that the node draws each time it registers, and that the store checks together with the epoch. To *take* a partition
-//! is to become its owner under a new epoch, and to *serve* it is to run its actor. *Flow* partitions are those that
-//! hold executions.
+//! The lease here is the node's registration in the store, and not a worker's lease. Each time it registers, the node
+//! draws a random `nonce`, which the store checks together with the epoch. The node first takes a partition in the
+//! store under a new epoch, and then starts the partition's actor.
 //!
 //! The actor never awaits the store. A task makes each call and sends the result back as a message: `Begin` leads to
 //! `Begun`, and `Retake` to `Retaken`. Results name their incarnation, so that late ones can be ignored.
@@ -53,9 +52,9 @@ const BEGIN_PAUSE: Duration = Duration::from_millis(200);
 pub struct NodeStatus {
     /// The id of the current incarnation, if there is one.
     pub node: Option<NodeId>,
-    /// The number of flow partitions that the node serves.
+    /// The number of execution partitions whose actors run on this node.
     pub served: u16,
-    /// The total number of flow partitions.
+    /// The total number of execution partitions.
     pub partitions: u16,
     /// True if the node's lease is valid.
     pub lease_holds: bool,

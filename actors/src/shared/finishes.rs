@@ -1,9 +1,8 @@
-//! Lets a poll claim an actor's next message in the commit of a finish from the same batch.
+//! Lets a poll claim an actor's next message in the same commit as a `finish_messages` call from its batch.
 //!
-//! A *finish* is a call of `finish_messages`, which reports the outcome of a durable actor's message. A worker sends it
-//! in one *batch*, a single request, together with a poll for its next task. A poll in a batch does not wait for work,
-//! so it would close before the finish is decided. A busy actor would then cost one more request and one more commit
-//! for each message.
+//! A worker reports the outcome of a durable actor's message with `finish_messages`, and polls for its next task in the
+//! same batch request. A poll in a batch does not wait for work, so it would close before the finish is decided. A busy
+//! actor would then cost one more request and one more commit for each message.
 
 use super::watched::Watched;
 use leasehold_backend::Clock;

@@ -5,8 +5,7 @@
 //! node's partitions, and `cluster/relay.rs` those of other nodes. A subscriber that has missed pushes compares its
 //! position with the heads, and reads the missing entries from the store.
 //!
-//! A *push* is a broadcast to the subscribers on this node. A log's *tip* is its head together with what else the node
-//! knows about its end.
+//! A `Tip` holds a log's head, and what else the node knows about the log's end.
 
 use crate::shared::watched::Watched;
 use leasehold_backend::{LoggedEvent, Part, Taken};

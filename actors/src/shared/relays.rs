@@ -1,6 +1,6 @@
 //! Shares one reader of a durable actor's state among all callers that watch that actor on a node.
 //!
-//! A *relay* is the reader's task together with its latest result. It runs for as long as a watcher holds it.
+//! A `Relay` is the reader's task together with its latest result. It runs for as long as a watcher holds it.
 //!
 //! Without sharing, each change of a popular actor would cost one read of the store for each watcher.
 

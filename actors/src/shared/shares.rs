@@ -1,8 +1,8 @@
 //! Keeps the low-priority waiters of a quota policy from starving.
 //!
-//! A *waiter* is an execution that a quota has blocked, and waiters wake in the order of their *rank*, a sort key that
-//! combines priority and age. After more than [`URGENT_TURNS`] waiters with a priority above 0 have woken, one waiter
-//! of a lower priority gets a *turn*. The lower priorities get these turns in rotation, from the highest down.
+//! Executions that a quota has blocked wake in the order of their `rank`, which combines priority and age. After more
+//! than [`URGENT_TURNS`] waiters with a priority above 0 have woken, one waiter of a lower priority gets a turn. The
+//! lower priorities get these turns in rotation, from the highest down.
 //!
 //! The caller counts each wake-up with [`Shares::earn`]. If a turn is due, it looks up the waiter after the returned
 //! rank, and passes that waiter to [`Shares::serve`].

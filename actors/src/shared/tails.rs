@@ -1,10 +1,10 @@
 //! Pushes committed frames to the tails on this node, and limits the readers of streams.
 //!
-//! A *frame* is one piece of an attempt's output stream. A *tail* is a reader that waits for new frames.
+//! A *tail* is a reader that waits for the next frames of an attempt's output stream.
 //!
 //! All tails of an execution share one small buffer. A partition never waits for a tail: a tail that falls behind the
-//! buffer *catches up* by reading the store. The buffer's *version* grows with each change that frames do not show,
-//! such as a closed stream, and that also sends the tails to the store.
+//! buffer catches up by reading the store. The buffer's `version` grows with each change that frames do not show, such
+//! as a closed stream, and that also sends the tails to the store.
 //!
 //! A watcher of a durable actor's state is a tail too. It gets no frames, only a new version for each new state.
 

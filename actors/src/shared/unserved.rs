@@ -3,7 +3,7 @@
 //! If a lane has waiting work while its polls stay empty, adding workers will not help. The node reports that to
 //! operators as the finding `work_stalled`.
 //!
-//! A *streak* is a series of polls with the same capabilities, during which no poll of their lane has got a task.
+//! A `Streak` is a series of polls with the same capabilities, during which no poll of their lane has got a task.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
@@ -71,7 +71,7 @@ impl Unserved {
         }
     }
 
-    /// Returns the streaks that are still going on.
+    /// Returns the streaks that have not ended.
     pub fn polls(&self, now: Duration) -> BTreeMap<LaneId, Vec<EmptyPolls>> {
         let age = |at: Duration| now.saturating_sub(at).as_millis() as u64;
         let list = |streaks: &Streaks| {

@@ -1,12 +1,11 @@
 //! Holds what a node knows about workers and lanes only in memory, and wakes the duties that maintain them.
 //!
-//! A *poller* is a worker that has recently asked for work. A lane's *order* is a change of its state, such as a pause,
-//! that must be copied to every partition. *Ageing* gives old work of a low priority a turn after [`URGENT_TURNS`]
-//! claims have overtaken it.
+//! It remembers which workers have recently polled each lane. It wakes a duty in four cases:
 //!
-//! In a *fair* lane, keys such as tenants alternate. A lane becomes fair when its first execution with a *fair key*
-//! arrives. A *rank* is an execution's sort key in the queue, which combines priority and age. The *registry* is the
-//! stored list of workers.
+//! * The stored registry of workers may hold one that can expire.
+//! * An order to change a lane's state, such as a pause, must be copied to every partition.
+//! * Old work of a low priority is owed a turn, because [`URGENT_TURNS`] claims have overtaken it.
+//! * A lane gets its first execution with a fair key, such as a tenant. From then on, its keys take turns.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
@@ -26,7 +25,7 @@ const POLLER_KEPT: Duration = Duration::from_mins(2);
 /// Urgent work has this many turns for each one of less urgent work that must not starve.
 pub(crate) const URGENT_TURNS: u32 = 8;
 
-/// Returns a rank between those of a priority and those of the next lower one.
+/// Returns a sort key for the queue between those of a priority and those of the next lower one.
 pub(crate) fn rank_below(now: TimestampMs, priority: i32) -> i64 {
     now.0 - i64::from(priority) * RANK_PER_PRIORITY + RANK_PER_PRIORITY / 2
 }

@@ -12,7 +12,7 @@
 //! only this component restarts, and no call fails.
 //!
 //! `partition/worker/attempt`: Represents an execution that a worker has claimed. A restart here means that a lease
-//! expired. It does not cause a *finding*, which is a problem that is reported to operators.
+//! expired. That is not reported to operators as a problem.
 //!
 //! `partition/worker/live_actor`: One of your live actors. After a failure, the next message starts a new instance.
 //!

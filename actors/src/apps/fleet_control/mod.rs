@@ -1,9 +1,9 @@
 //! Lists and controls the fleets in the processes of all nodes, and decides on which node a single fleet claims.
 //!
 //! A *single* fleet is started on every node, but claims only on the node that owns the partition of the fleet's name.
-//! On the other nodes it is on *standby*.
+//! On the other nodes it is on standby.
 //!
-//! Each call becomes an *order*, which this node applies to its own fleets and sends to every other node.
+//! Each call becomes a `FleetOrder`, which this node applies to its own fleets and sends to every other node.
 
 mod report;
 
@@ -44,7 +44,7 @@ impl FleetControl {
         self.order(None, FleetOrder::List).await
     }
 
-    /// Stops a worker's claims. Its running handlers go on.
+    /// Stops a worker's claims. Its running handlers continue.
     pub async fn pause(&self, worker: &str) -> EngineResult<FleetReport> {
         self.order(Some(worker), FleetOrder::Pause).await
     }

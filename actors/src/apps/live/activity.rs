@@ -1,9 +1,8 @@
 //! Tracks the live actors and the accepted messages of a node, so that a handover or a shutdown can wait for them.
 //!
-//! A *handover* passes a key to another node when its partition moves: the old actor *forwards* its queued messages
-//! there, and then runs its stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A
-//! *late* reply is computed in a separate task after its method has returned. A *singleton* is an actor that must
-//! always run. An *ownership term* is the period in which this node is a partition's only owner.
+//! When a partition moves, each of its actors forwards its queued messages to the next owner, and then runs its stop
+//! hook. The next owner waits until no actor of the old [ownership term](crate::apps::ownership_term) is registered
+//! here. Replies that are still being computed after their method has returned are counted separately, as `LATE`.
 
 use super::mailbox::{Mailbox, Progress};
 use crate::apps::flag::Flag;

@@ -1,8 +1,9 @@
 //! Defines a message in a mailbox, and the ways in which it ends.
 //!
-//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. Every accepted message holds a
-//! permit, so that its kind's messages are bounded and a shutdown can wait for them. A message is *settled* once it has
-//! been handled, forwarded to another node or returned to its sender. One that is dropped before that counts as lost.
+//! An [ask](crate::apps::live) carries a channel for its reply, and a tell has none. Every accepted message holds a
+//! permit, so that its kind's messages are bounded and a shutdown can wait for them. The permit is settled once the
+//! message has been handled, forwarded to another node or returned to its sender. A message that is dropped before that
+//! counts as lost.
 
 use super::activity::Counters;
 use super::errors::full;

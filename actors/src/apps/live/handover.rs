@@ -1,8 +1,8 @@
 //! Makes the new owner of a key wait for the key's earlier actors, on whichever node they still run.
 //!
 //! Otherwise two actors of one key could run at once, and the new one could load its state before the old one has saved
-//! it. An *ownership term* is the period in which this node is a partition's only owner. The *predecessors* of a term
-//! are the nodes that may still run actors of earlier epochs.
+//! it. So each [ownership term](crate::apps::ownership_term) lists its `Predecessors`, the nodes that may still run
+//! actors of earlier epochs.
 //!
 //! ```text
 //! old owner                              new owner
@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The time for which an old actor may go on while the next owner does not wait for it.
+/// The time for which an old actor may keep running while the next owner does not wait for it.
 pub(super) const OVERLAP_MAX: Duration = Duration::from_secs(5);
 /// The time limit of a stop hook, outside a shutdown.
 pub(super) const STOP_HOOK_MAX: Duration = Duration::from_secs(30);

@@ -1,8 +1,7 @@
-//! Holds the timers, streams and topics of one instance, so that they end with it.
+//! Holds the timers, streams and topics of one [`Instance`](crate::apps::live::Instance), so that they end with it.
 //!
-//! An *instance* is the application's value for one key, from its start hook to its stop hook. A live actor can set
-//! named timers and attach streams, both of which produce calls of its methods. It publishes items to *topics*. All of
-//! this is only in memory.
+//! A live actor can set named timers and attach streams, both of which produce calls of its methods. It publishes items
+//! to named topics. All of this is only in memory.
 
 use super::ActorContext;
 use super::payload::{Item, Message};

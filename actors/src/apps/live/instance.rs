@@ -1,7 +1,7 @@
 //! Defines an application's actor without its types, so that the code that runs it is compiled only once.
 //!
-//! The SDK implements these traits for each typed actor. A *kind* is a registered type of live actor. An actor's
-//! *inputs* are its timers and streams.
+//! The SDK implements these traits for each typed actor. A [`Definition`] stands for a registered type of actor, and an
+//! [`Instance`] for the value of one key, from its start hook to its stop hook.
 
 use super::HookError;
 use super::inputs::Inputs;

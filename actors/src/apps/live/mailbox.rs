@@ -4,9 +4,9 @@
 //! closed mailbox accepts nothing, so its senders look for the key's owner again. Unlike the mailbox of a durable
 //! actor, this one exists only in memory.
 //!
-//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. An *instance* is the application's
-//! value for one key, from its start hook to its stop hook. An actor stops when it has been idle for a while, unless a
-//! [`Keeper`] prevents that. A *handover* forwards the queued messages to the key's next owner.
+//! The mailbox outlives each [`Instance`](crate::apps::live::Instance) of its actor. An actor stops when it has been
+//! idle for a while, unless a [`Keeper`] prevents that. When the partition moves, the queued messages are forwarded to
+//! the key's next owner.
 
 use super::envelope::Envelope;
 use super::kind::Kind;

@@ -10,17 +10,17 @@
 //! ```
 //!
 //! A *kind* is a registered type of actor, and an *instance* is the value for one key between its start hook and its
-//! stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A *late* reply is computed
-//! in its own task after the method has returned.
+//! stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A method may also return
+//! first, and compute its reply late, in a separate task.
 //!
 //! The mailbox outlives each instance, so a panic loses only the message that caused it.
 //!
 //! # Authority
 //!
-//! An actor belongs to one *ownership term*, the period in which this node is the only owner of its partition. A call
-//! starts only while that term holds, although the expiry of the node's lease in the store is checked only once for
-//! each short batch of calls. A running call may continue after the term has ended, so the actor passes the term's
-//! epoch to outside systems as a fence.
+//! An actor belongs to one ownership term (`apps/ownership_term.rs`). A call starts only while this node is certain to
+//! be the partition's only owner, although the expiry of the node's lease in the store is checked only once for each
+//! short batch of calls. A running call may continue after the term has ended, so the actor passes the term's epoch to
+//! outside systems as a fence.
 //!
 //! # Failures
 //!

@@ -1,9 +1,9 @@
-//! Shows what a node's live actors are doing: to the metrics, the log, the findings and the test kit.
+//! Shows what a node's live actors are doing: to the metrics, the log, the problems reported to operators, and the test
+//! kit.
 //!
-//! A live actor runs one call at a time, so a call that hangs blocks all its other messages. The *watchdog* is a task
-//! that looks for such calls, and a *finding* is a problem that is reported to operators. The watchdog also *ticks*
-//! once a second, for the timeouts in `ticks.rs`. The test kit needs to know when all actors are idle, so that it can
-//! skip time.
+//! A live actor runs one call at a time, so a call that hangs blocks all its other messages. A watchdog task looks for
+//! such calls and reports them. It also sends a tick once a second, for the timeouts in `ticks.rs`. The test kit needs
+//! to know when all actors are idle, so that it can skip time.
 
 use super::mailbox::{Mailbox, Status};
 use super::ticks::TICK;

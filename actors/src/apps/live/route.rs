@@ -1,8 +1,7 @@
 //! Sends messages to one key. While the key's mailbox is on this node and has room, a message goes straight into it.
 //!
 //! That fast path needs no lookup of the owner and no waiting. In every other case, the message takes the slow path,
-//! `Target::send`, which also produces all errors. The sender of an *ask* waits for a reply, and the sender of a *tell*
-//! does not.
+//! `Target::send`, which also produces all errors. `ask` waits for a reply, and `tell` does not.
 
 use super::delivery::{ASK, Mode, TIMEOUT_MAX, timed_out};
 use super::envelope::{Delivery, Envelope, MessagePermit, Receipt, ReplyChannel};

@@ -1,13 +1,13 @@
-//! Runs the calls of one instance: its messages, timers and stream items, one at a time.
+//! Runs the calls of one [`Instance`](crate::apps::live::Instance): its messages, timers and stream items, one at a
+//! time.
 //!
-//! The instance's timers and streams are its *inputs*. [`Running::serve`] takes messages and inputs in turn, and runs
-//! them in *batches*, between which other tasks get the thread. Every message passes through this file, so it avoids
+//! [`Running::serve`] alternates between the mailbox and the `Inputs`, which hold the timers and streams. It runs the
+//! calls in batches, between which other tasks get the thread. Every message passes through this file, so it avoids
 //! locks, timers and clock reads where it can.
 //!
-//! An *instance* is the application's value for one key, from its start hook to its stop hook. An *ownership term* is
-//! the period in which this node is a partition's only owner. A *receipt* holds a message's reply channel and its
-//! permit. An actor stops when it has been idle for a while, unless something *keeps* it: a subscription, a reply that
-//! is still being computed, a stream or a timer that fires once.
+//! A call starts only while the [ownership term](crate::apps::ownership_term) holds. An actor stops when it has been
+//! idle for a while, unless it has a subscription, a reply that is still being computed, a stream or a timer that fires
+//! once.
 
 use super::HookError;
 use super::delivery::{METHOD_FAILED, Upstream};

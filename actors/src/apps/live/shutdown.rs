@@ -2,7 +2,7 @@
 //!
 //! The phases are `begun`, `closed` (no new messages from outside), `stopping` (actors stop once their mailbox is
 //! empty), `expired` (no message starts) and `aborted`. Their order lets actors finish the accepted messages, and save
-//! their state in their stop hooks. A *late* reply is computed in a separate task after its method has returned.
+//! their state in their stop hooks. Replies that are computed after their method has returned are awaited too.
 
 use super::activity::{Activity, State};
 use super::handover::{self, Until};

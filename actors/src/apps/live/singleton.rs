@@ -1,4 +1,4 @@
-//! Keeps a *singleton*, a live actor that must always run, running on the node that owns its key.
+//! Keeps a singleton, a live actor that must never stop, running on the node that owns its key.
 //!
 //! Every node tries to subscribe to the key locally, which only the owner can do. That subscription starts the actor,
 //! prevents its idle stop, and ends with the instance.

@@ -4,11 +4,11 @@
 //! actor's Topics ──▶ Upstream ──▶ Pump ──▶ one Buffer for each subscriber ──▶ Receiver
 //! ```
 //!
-//! A *feed* is that shared subscription, and its *pump* is the task that renews it and copies its items. A *gap* tells
-//! a subscriber that it may have missed items. Each renewal causes one.
+//! A `Feed` is that shared subscription, and its `Pump` is the task that renews it and copies its items. After each
+//! renewal, subscribers get a `None`, which marks a gap where they may have missed items.
 //!
-//! A live actor publishes items to named *topics*. Sharing means that each item crosses the network only once for each
-//! node. A subscription ends when the actor stops or moves, and renewing it starts the actor again.
+//! Sharing means that each item crosses the network only once for each node. A subscription ends when the actor stops
+//! or moves, and renewing it starts the actor again.
 
 use super::delivery::{Mode, Upstream, timed_out};
 use super::payload::{Item, Message};

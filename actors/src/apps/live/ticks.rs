@@ -1,7 +1,7 @@
 //! Avoids setting a timer for a live actor's call that is answered quickly.
 //!
 //! Setting a Tokio timer often wakes another thread, which costs more than a whole local call. So a long timeout first
-//! waits for the next *tick*, a signal that the task in `observe.rs` sends once a second, and sets its timer only then.
+//! waits for the next tick that the task in `observe.rs` sends once a second, and sets its timer only then.
 
 use leasehold_backend::Clock;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
-//! Passes published items on without ever waiting: from an instance to each node, and from a node to its subscribers.
+//! Passes published items on without ever waiting: from an actor to each node, and from a node to its subscribers.
 //!
-//! A live actor publishes items to named *topics*, and a slow subscriber must not block it. So each reader has a
-//! bounded buffer. A reader that falls too far behind loses its items, and gets a *gap* instead, which tells it so. An
-//! *instance* is the application's value for one key, from its start hook to its stop hook.
+//! A live actor publishes items to named topics, and a slow subscriber must not block it. So each reader has a bounded
+//! buffer. A reader that falls too far behind loses its items, and gets a `None` instead, which marks the gap.
 
 use super::payload::Item;
 use parking_lot::Mutex;

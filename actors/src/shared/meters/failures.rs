@@ -1,6 +1,6 @@
 //! Counts the failures of the last day in groups of similar errors, for `leasehold errors`.
 //!
-//! A *cell* holds the counts of one error group in one lane, in intervals of five minutes. The number of cells is
+//! A cell holds the counts of one error group in one lane, in intervals of five minutes. The number of cells is
 //! bounded, but a new cell always gets room, because a new error matters most. It displaces a cell whose failures are
 //! all older than a day. Failing that, it displaces the least recent cell of the namespace with the most cells, so that
 //! no tenant pushes out another. The counts of a displaced cell remain, as ungrouped failures.
@@ -35,7 +35,7 @@ pub(crate) enum FailureOutcome {
     Final,
     /// Another attempt follows.
     Retried,
-    /// Only a step has failed, and the attempt goes on.
+    /// Only a step has failed, and the attempt continues.
     Try,
 }
 

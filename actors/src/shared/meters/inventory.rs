@@ -3,16 +3,16 @@
 //! Statistics, metrics and findings read these counts, so that they need no query to the store.
 //!
 //! The partition reports each committed change to [`Inventory::change`]. After a takeover, the executions that were
-//! already stored are unknown, so the *census* scans them page by page while the partition keeps changing them. Two
-//! rules count each execution exactly once:
+//! already stored are unknown, so the census (`services/stats/census.rs`) scans them page by page while the partition
+//! keeps changing them. Two rules count each execution exactly once:
 //!
-//! * The *edge* is the position that the scan has reached. A change counts only for the versions of an execution that
-//!   lie at or before the edge. A version beyond it is left to a later page.
+//! * `edge` is the position that the scan has reached. A change counts only for the versions of an execution that lie
+//!   at or before the edge. A version beyond it is left to a later page.
 //! * A page may show an execution before or after a concurrent change. So the inventory records the changes between
 //!   [`Inventory::begin_page`] and [`Inventory::finish_page`], and those versions replace the page's.
 //!
-//! The census scans in one of two orders, which [`CensusCursor`] describes. An *end* is the time at which an execution
-//! finished. An execution is *unreversed* if it keeps a step whose undo has failed.
+//! The census scans in one of two orders, which [`CensusCursor`] describes. The order by time uses the time at which
+//! each execution finished. Executions with a step whose undo has failed are counted as `unreversed`.
 
 use super::histogram::add;
 use super::runs::OpenRuns;

@@ -1,7 +1,7 @@
-//! Keeps the statistics of the last hour by namespace, kind and lane. A *step* here is an interval of five minutes.
+//! Keeps the statistics of the last hour by namespace, kind and lane. Each `Step` covers five minutes.
 //!
-//! They answer `list_kinds` from memory. The number of rows in each step is bounded, because callers choose the
-//! kinds and lanes.
+//! They answer `list_kinds` from memory. The number of rows in each `Step` is bounded, because callers choose the kinds
+//! and lanes.
 
 use super::labels::Labels;
 use leasehold_contract::KindStats;

@@ -4,8 +4,8 @@
 //!
 //! Each partition has a [`Tally`], which its actor updates once per durable commit. A tally has three parts:
 //!
-//! * The *inventory* counts stored executions. A reader sums the inventories of all partitions.
-//! * The *traffic* counts changes. It moves to the node's [`Totals`] for a reader, each minute and when it is large.
+//! * The `Inventory` counts stored executions. A reader sums the inventories of all partitions.
+//! * The `Traffic` counts changes. It moves to the node's [`Totals`] for a reader, each minute and when it is large.
 //! * The partition's newest flows, for listing them.
 //!
 //! Failures go straight to the node's error groups ([`failures`]). To avoid deadlocks, lock a tally before the totals
@@ -16,8 +16,6 @@
 //! A failed commit was never counted, so it needs no repair. A new actor starts with an unknown inventory. Once a
 //! reader wants the counts, the *census*, a duty that scans the partition's executions, rebuilds it. Only the counts of
 //! executions that finished some time ago are stored, so that the census can skip those.
-//!
-//! A *finding* is a problem that is reported to operators. *Flow partitions* are those that hold executions.
 
 pub(crate) mod failures;
 mod histogram;
@@ -93,9 +91,9 @@ pub(crate) struct Meters {
     pub census: Notify,
     /// Wakes the readers that wait for the census.
     pub progress: Notify,
-    /// Wakes the duty that counts the findings, when the metrics are scraped.
+    /// Wakes the duty that counts the problems for operators, when the metrics are scraped.
     pub scraped: Notify,
-    /// The latest counts of the findings, by code, severity, lane and kind.
+    /// The latest counts of the problems reported to operators, by code, severity, lane and kind.
     pub findings: Mutex<BTreeMap<[String; 4], u64>>,
     /// The time at which each listed loss of commits was noticed. Each has a series, and so an alert, of its own.
     pub commit_losses: Mutex<Vec<String>>,
@@ -218,7 +216,7 @@ impl Meters {
         self.census.notify_one();
     }
 
-    /// Returns the number of flow partitions with an exact inventory. Starts the census if one is missing.
+    /// Returns the number of execution partitions with an exact inventory. Starts the census if one is missing.
     pub fn counted_partitions(&self) -> u16 {
         let tallies = self.tallies();
         let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && tally.lock().inventory.is_exact());

@@ -1,7 +1,7 @@
 //! Remembers a partition's newest flows. Stores order flows by id, so only a full scan could find them there.
 //!
-//! A flow's *place* is its position in the order of creation. The partition reports new and removed flows. After a
-//! takeover the older flows are unknown, until a reader has scanned them and passed them to [`NewestFlows::learn`].
+//! A `FlowCursor` orders flows by creation. The partition reports new and removed flows. After a takeover the older
+//! flows are unknown, until a reader has scanned them and passed them to [`NewestFlows::learn`].
 
 use leasehold_core::ids::{FlowId, Namespace};
 use leasehold_core::time::TimestampMs;
@@ -24,7 +24,7 @@ pub(crate) struct Mark {
 #[derive(Clone, Default)]
 pub(crate) struct NewestFlows {
     places: BTreeMap<FlowCursor, Namespace>,
-    /// The newest place that was dropped for lack of room.
+    /// The newest flow that was dropped for lack of room.
     floor: Option<FlowCursor>,
     /// False while it lacks the flows of earlier owners.
     is_known: bool,
@@ -53,7 +53,7 @@ impl NewestFlows {
         self.places.iter()
     }
 
-    /// Returns true if it has every flow after a place. `None` stands for the beginning.
+    /// Returns true if it has every flow after `place`. `None` stands for the beginning.
     pub fn is_whole_after(&self, place: Option<FlowCursor>) -> bool {
         self.is_known && self.floor <= place
     }

@@ -1,8 +1,8 @@
 //! Tracks the runs in progress, and how long the runs of each kind usually take.
 //!
-//! Comparing the two reveals a handler that hangs although its worker keeps renewing the lease. A run is *silent* for
-//! as long as it has neither finished a step nor reported progress. A *healthy* run is one that completed or began to
-//! wait.
+//! Comparing the two reveals a handler that hangs although its worker keeps renewing the lease. `silent_ms` is the time
+//! since a run last finished a step or reported progress. The usual duration counts only the runs that completed or
+//! began to wait.
 
 use super::histogram::{Histogram, WORK};
 use super::labels::Labels;
@@ -89,7 +89,7 @@ impl OpenRuns {
     }
 }
 
-/// The durations of healthy runs since the node started, by kind.
+/// The durations of the runs that have completed or begun to wait since the node started, by kind.
 ///
 /// A sliding window would forget a kind whose handlers all hang, and would never know a nightly one.
 #[derive(Clone, Default)]

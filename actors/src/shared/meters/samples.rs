@@ -1,7 +1,7 @@
 //! Collects the samples of one scrape and writes them as Prometheus text.
 //!
 //! Each part of the node adds its values to a `SampleSet` when the metrics are scraped, so nothing is registered in
-//! advance. The names, types and labels come from the *table* in `table.rs`.
+//! advance. The names, types and labels come from `table.rs`.
 
 use super::histogram::Histogram;
 use super::table::{Kind, Metric, PREFIX, TABLE};

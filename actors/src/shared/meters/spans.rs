@@ -1,7 +1,7 @@
 //! Finds the earliest of many instants in bounded memory.
 //!
 //! The metrics report the longest wait of a lane, which can have millions of waiting executions. So nearby instants are
-//! merged into a *span*, which keeps only its bounds and a count.
+//! merged into a span, which keeps only its bounds and a count.
 
 use leasehold_core::time::TimestampMs;
 use std::collections::VecDeque;

@@ -1,7 +1,7 @@
 //! Sums the traffic of a node since its start, under bounded sets of labels.
 //!
-//! *Traffic* is one partition's counts of changes and answers, which it passes on from time to time. A *series* is the
-//! counters for one combination of lane, kind and namespace.
+//! From time to time, each partition hands over its `Traffic`, the counts of its changes and answers. The totals keep
+//! one `Series` of counters for each combination of lane, kind and namespace.
 //!
 //! To limit cardinality, only the first 200 lanes and 200 kinds that a node sees get their own label, in at most 1,000
 //! combinations. The rest are labelled `other`. So that one tenant cannot use up all the labels, each namespace can

@@ -3,8 +3,8 @@
 //! Nothing reports events such as "an attempt failed" to this module. [`Traffic::change`] derives them by comparing the
 //! old and the new record of an execution, so every command is counted in the same way.
 //!
-//! A *series* is the counts for one lane, kind and namespace. The partition collects them here without contention, and
-//! moves them to the node's totals from time to time.
+//! The partition collects the counts for each lane, kind and namespace here without contention, and moves them to the
+//! node's totals from time to time.
 
 use super::failures::{Failure, FailureOutcome};
 use super::histogram::{CALL, Histogram, WORK, add};

@@ -1,5 +1,4 @@
-//! Counts the waiting executions of a partition that may need an operator, for the *findings*, which are the problems
-//! that a node reports.
+//! Counts the waiting executions of a partition that may need an operator, so that the node can report them.
 //!
 //! Executions that wait for the same cause, with the same lane, kind, capabilities and limits, form a [`Class`]. One
 //! check then covers the whole class, however many executions it has.

@@ -1,10 +1,8 @@
 //! Holds what a node remembers for retention. Partitions report their commits here, so the sweep need not poll.
 //!
-//! The *sweep* is the background scan for finished work to delete (`services/retention`). An *end* is the time at which
-//! an execution finished. A *reminder* here is a `CleanupMarker`, a stored time at which a partition has something to
-//! delete. It is unrelated to the reminders of durable actors.
-//!
-//! The *plan* is the sweep's own state (`plan.rs`), and a *turn* is one bounded step of it.
+//! The sweep (`services/retention`) scans for finished work to delete, in bounded turns between which it keeps a
+//! `Plan`. Partitions report when executions end, and each new `CleanupMarker`, a stored time at which a partition has
+//! something to delete. The code calls those markers `reminders`, but they are unrelated to durable actors.
 
 mod plan;
 

@@ -1,15 +1,14 @@
-//! Plans the retention sweep, which walks the index of executions by their time of completion (their *end*).
+//! Plans the retention sweep, which walks the index of executions by the time at which they ended.
 //!
 //! A *class* is the executions that one retention rule covers. Each class has a *cut*, the position in the index up to
 //! which its executions may be deleted, and a cursor (`progress.judged`), up to which they have been examined.
 //!
-//! A *pass* fixes the cuts, and moves each cursor up to its cut. It consists of *turns*, each of which does a bounded
-//! amount of work, such as one page. A page starts at the lowest cursor, and serves all classes that it reaches.
+//! A *pass* fixes the cuts, and moves each cursor up to its cut. Each turn of the sweep does a bounded part of that,
+//! such as one page. A page starts at the lowest cursor, and serves all classes that it reaches.
 //!
-//! A rule that keeps a number of executions gets its cut from the *tally*, a running count of the ends.
+//! A rule that keeps a number of executions gets its cut from a running tally of the ended executions.
 //!
-//! A *cleanup marker*, called a reminder in the code, is a stored time at which a partition has something else to
-//! delete. A *place* is a position in the index.
+//! `reminders` holds the time of each partition's next `CleanupMarker`, at which it has something else to delete.
 
 use leasehold_core::partition::Partition;
 use leasehold_core::retention::{Cutoffs, RetentionRules, SweepCursor, SweepProgress};

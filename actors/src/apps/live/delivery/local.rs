@@ -1,10 +1,10 @@
 //! Puts a message into a mailbox on this node, after the key's earlier owners have forwarded theirs.
 //!
-//! When a key moves to this node, its previous owner *forwards* the messages that were queued there. New messages wait
+//! When a key moves to this node, its previous owner forwards the messages that were queued there. New messages wait
 //! for those, so that each sender's messages keep their order.
 //!
-//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. An *ownership term* is the period in
-//! which this node is a partition's only owner. A mailbox's *supervisor* is the task that runs its actor.
+//! A mailbox belongs to one [ownership term](crate::apps::ownership_term), and `supervisor.rs` has the task that runs
+//! its actor. An [ask](crate::apps::live) also carries a channel for its reply.
 
 use super::{ASK, Mode, Target, is_inside_actor, supervisor};
 use crate::apps::live::envelope::{Delivery, Envelope, MessagePermit, Receipt};

@@ -3,8 +3,7 @@
 //! This is the slow path, which a sender's `Route` takes if the key has no open mailbox on this node. [`Target::send`]
 //! finds the owner, and retries for as long as the message has certainly not started.
 //!
-//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. When a key moves to another node, its
-//! queued tells are *forwarded* there. A *kind* is a registered type of live actor.
+//! When a key moves to another node, the queued messages that expect no reply (`Mode::Tell`) are forwarded there.
 //!
 //! | File | Job |
 //! |---|---|

@@ -1,11 +1,9 @@
 //! Finds out whether the next owner of a key can run its queued messages, and whether it waits for the old actor.
 //!
 //! When a key moves, this node forwards its queued messages to the next owner. During a rollback, that node may lack
-//! the code to decode them. This node then *keeps* the messages and runs them itself, which is safe only while the next
-//! owner waits and starts no actor for the key.
-//!
-//! An *ownership term* is the period in which this node is a partition's only owner. The *node's lease* is the node's
-//! own registration in the store, which its heartbeat renews.
+//! the code to decode them. This node then keeps the messages and runs them itself, which is safe only while the next
+//! owner waits and starts no actor for the key. That owner waits only while this node has its own
+//! [lease](crate::node::lease) in the store.
 
 use super::Target;
 use crate::apps::live::handover::OVERLAP_MAX;

@@ -1,15 +1,14 @@
-//! The task of one key. It starts and stops the key's instances, and hands the mailbox over after a move.
+//! The task of one key. It starts and stops each [`Instance`](crate::apps::live::Instance) of the key's actor, and
+//! hands the mailbox over after a move.
 //!
 //! The task has up to three stages:
 //!
-//! 1. It serves the mailbox until the key is idle or the ownership term ends (`lifecycle.rs`).
-//! 2. It closes the mailbox, returns the queued asks to their callers, and forwards the tells to the next owner.
-//! 3. If that owner cannot decode the tells, this node *keeps* them. It runs them under an *extended* ownership term,
-//!    while the next actor waits.
-//!
-//! An *instance* is the application's value for one key, from its start hook to its stop hook. An *ownership term* is
-//! the period in which this node is a partition's only owner. The sender of an *ask* waits for a reply, and the sender
-//! of a *tell* does not.
+//! 1. It serves the mailbox until the key is idle or the [ownership term](crate::apps::ownership_term) ends
+//!    (`lifecycle.rs`).
+//! 2. It closes the mailbox. It returns the queued asks, whose callers wait for a reply, to those callers. It forwards
+//!    the tells, which expect no reply, to the next owner.
+//! 3. If that owner cannot decode the tells, this node keeps them. It extends the ownership term for this key and runs
+//!    them, while the next actor waits.
 
 mod lifecycle;
 

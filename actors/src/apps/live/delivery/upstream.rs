@@ -1,8 +1,7 @@
-//! Carries the items of one topic from an instance to one subscribing node.
+//! Carries the items of one topic from a live actor to one subscribing node.
 //!
-//! A live actor publishes items to named *topics*. An *instance* is the application's value for one key, from its start
-//! hook to its stop hook. Each subscribing node has one `Upstream` for each topic, from which it copies the items to
-//! all its subscribers. An *event* is an item, or `None` for a *gap*, which means that items were missed.
+//! Each subscribing node has one `Upstream` for each topic, from which it copies the items to all its subscribers. A
+//! `None` in place of an item marks a gap, where items were missed.
 
 use super::{Mode, Target};
 use crate::apps::live::mailbox::Keeper;

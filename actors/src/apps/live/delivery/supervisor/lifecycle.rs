@@ -1,8 +1,8 @@
-//! Starts an instance for the first message of a mailbox, stops it, and replaces it after a panic.
+//! Starts an [`Instance`](crate::apps::live::Instance) for the first message of a mailbox, stops it, and replaces it
+//! after a panic.
 //!
-//! An *instance* is the application's value for one key, from its start hook to its stop hook. A mailbox outlives its
-//! instances, so a panic loses only the message that caused it. An *ownership term* is the period in which this node is
-//! a partition's only owner. The sender of an *ask* waits for a reply, and the sender of a *tell* does not.
+//! A mailbox outlives its instances, so a panic loses only the message that caused it. Instances run only during the
+//! mailbox's [ownership term](crate::apps::ownership_term).
 
 use super::{Supervisor, when};
 use crate::apps::live::ActorContext;
