@@ -1,10 +1,9 @@
-//! Stores the damage that failovers have caused, so that every node lists the same findings, even after a restart.
+//! Stores the damage that failovers have caused, so that every node lists the same problems, even after a restart.
 //!
-//! A *finding* is a problem that is reported to operators. A failover to a replica can lose commits that the store had
-//! acknowledged, and only the nodes that saw those commits can tell.
+//! A failover to a replica can lose commits that the store had acknowledged, and only the nodes that saw those commits
+//! can tell.
 //!
-//! The list is a *setting* of the store, which is a value outside all partitions. So a node can write it without owning
-//! a partition.
+//! The list is stored as a setting, outside all partitions, so a node can write it without owning a partition.
 
 use leasehold_backend::{Backend, Setting, StoreError, StoreResult};
 use leasehold_core::error::EngineError;

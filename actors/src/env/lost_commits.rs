@@ -3,9 +3,8 @@
 //! A failover to a replica can lose the latest commits, and operators must learn which period that affects. The node
 //! remembers the last commit of each short period (a *span*) for each partition, and asks the store about those.
 //!
-//! A node checks before it registers under a new id (a new *incarnation*), because every failover ends an incarnation.
-//! It also checks when a partition commits under a new epoch, because Valkey keeps the commit count of only one earlier
-//! epoch.
+//! A node checks before it registers under a new id, which every failover forces it to do. It also checks when a
+//! partition commits under a new epoch, because Valkey keeps the commit count of only one earlier epoch.
 
 use super::Env;
 use super::incidents::{Incidents, LostCommits};

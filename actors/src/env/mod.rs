@@ -239,7 +239,7 @@ pub struct Env {
     pub(crate) fired_timers: Arc<()>,
     /// The periods in which the workers' reports could not be stored.
     pub(crate) stalls: stalls::Stalls,
-    /// The ids under which this engine has owned partitions. Its fleets outlast each of them.
+    /// The ids under which this engine has owned partitions. Its fleets keep running when the id changes.
     pub(crate) incarnations: dashmap::DashSet<NodeId>,
     /// The periods in which this node is the only owner of each of its partitions. Live actors run only within them.
     pub(crate) terms: Arc<crate::apps::ownership_term::OwnershipTerms>,

@@ -1,8 +1,8 @@
-//! Shows decisions and the steps of moves to a simulation.
+//! Shows decisions and the steps of a partition's move between nodes to a simulation.
 //!
-//! The simulation uses them to check that only a partition's owner decides, and to inject a fault at a chosen step. A
-//! *move* hands partitions to another node: the previous owner sends an *offer*, stops its partition actors, and then
-//! sends its *consent*, which lets the receiver take them in the store.
+//! The simulation uses them to check that only a partition's owner decides, and to inject a fault at a chosen step. In
+//! a move, the previous owner offers the partitions, stops their actors, and then sends its consent, which lets the
+//! receiver take them in the store.
 
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;

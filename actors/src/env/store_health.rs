@@ -1,9 +1,9 @@
 //! Keeps the cause of an ongoing store failure, and logs it once instead of on every call.
 //!
 //! Failed calls set the cause, and a successful commit or heartbeat clears it. A full store is special: it still
+//! accepts heartbeats and writes that add no work, so those do not clear the cause.
 //!
 //! Many errors for callers carry no text. This cause explains them to operators, for example in the node's health.
-//! accepts heartbeats and writes that add no work, so those do not clear the cause.
 
 use leasehold_backend::{Clock, StoreError};
 use parking_lot::Mutex;

@@ -4,9 +4,9 @@
 //! All nodes must agree on the time although their machines' clocks differ, so the store's clock is the reference. A
 //! *stamp* is a partition time that was stored in a record.
 //!
-//! Each heartbeat compares partition time with the store's clock. A lag of up to 100 ms is ignored. A *lead* of up to 1
-//! s is absorbed by running 10% slower. Any other difference is a *step*, a jump of the clock, which is unrelated to
-//! the steps of workflows. The period between two steps is an *era*.
+//! Each heartbeat compares partition time with the store's clock. A lag of up to 100 ms is ignored. A lead of up to one
+//! second is absorbed by running 10% slower. Any other difference is a *step*, a jump of the clock, which is unrelated
+//! to the steps of workflows. The period between two steps is an *era*.
 //!
 //! Dates follow a step at once. Leases, backoffs and attempt timeouts must keep their duration, so a partition shifts
 //! them by the steps since their execution last changed (`Moment::stepped_since`).

@@ -1,10 +1,8 @@
 //! Queues the loads of records from all partitions, and sizes the calls that carry them.
 //!
-//! A load first *gathers*: it waits for others, so that they can share a call. It becomes *due* when a command needs
-//! it, or when enough loads have gathered. Two limits bound a call: a fixed *weight*, which counts keys and blobs, and
-//! the [`Allowance`], which counts bytes and shrinks on a slow store. `loads.rs` sends the calls.
-//!
-//! A *blob* is an execution's payload or result, which is stored apart from its record.
+//! A load first waits for others, so that they can share a call. It is due once a command needs it, or once enough
+//! loads have gathered. Two limits bound a call: a fixed weight, which counts keys and blobs (payloads and results),
+//! and the [`Allowance`], which counts bytes and shrinks on a slow store. `loads.rs` sends the calls.
 
 use crate::env::allowance::{Allowance, ROW, is_timeout};
 use crate::env::pace::Pace;

@@ -1,4 +1,4 @@
-//! Counts the partitions whose *initial load* is running, which reads the state that they need before they can serve.
+//! Counts the partitions that are still reading the state that they need before they can serve.
 //!
 //! The engine reports this number, and a partition with a fair lane waits briefly for it to reach zero.
 

@@ -1,9 +1,9 @@
 //! Sends the loads of records to the store, and merges those of all partitions into few calls.
 //!
-//! Some stores support *joint reads*, which are single calls for many partitions. There, a call carries the loads that
-//! became due while the limit on concurrent reads was reached, so no timer is needed to fill it. A *read-ahead* loads
-//! executions before their claims. Nobody waits for it, so it stays queued (*gathers*) until enough loads have
-//! gathered, or until another load takes it along. A load's *weight* counts its keys and payloads.
+//! If the store can read many partitions in one call, that call carries the loads that became due while the limit on
+//! concurrent reads was reached, so no timer is needed to fill it. Nobody waits for a load of executions ahead of their
+//! claims, so it stays in the [queue](super::load_queue) until enough loads have gathered, or until another load takes
+//! it along.
 //!
 //! Other stores get each load at once, until they are too slow for that. Then their loads are queued and limited too.
 

@@ -3,13 +3,13 @@
 //!
 //! A partition reads in three stages:
 //!
-//! 1. Its *initial load* reads what it needs before it can serve, such as leases, unfinished flows and lane names.
+//! 1. Its initial load reads what it needs before it can serve, such as leases, unfinished flows and lane names.
 //!    [`loading`] counts the partitions in this stage.
 //! 2. It scans the queue of a lane only once that lane has a worker ([`lanes`]).
 //! 3. It loads single records when its commands need them ([`loads`]).
 //!
-//! If the store supports *joint reads*, the same read of many partitions becomes one call ([`joint`], [`load_queue`]).
-//! The remaining scans wait for a [`ReadLimiter`]. A read is *prioritised* when a caller is waiting for it.
+//! If the store supports it, the same read of many partitions becomes one call ([`joint`], [`load_queue`]). The
+//! remaining scans wait for a [`ReadLimiter`]. Reads for which a caller is waiting go first.
 
 pub(crate) mod joint;
 pub(crate) mod lanes;

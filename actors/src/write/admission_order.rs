@@ -1,13 +1,12 @@
 //! The data structure behind the [admission queue](super::admission_queue): decides which quota requests may be sent.
 //!
-//! Earlier claims of a better (lower) rank can block a request. A blocked request is registered with one entry that
-//! blocks it, and is checked again only when that entry is sent or removed.
+//! Earlier claims of a better (lower) [rank](leasehold_core::record::Execution::rank) can block a request. A blocked
+//! request is registered with one entry that blocks it, and is checked again only when that entry is sent or removed.
 //! This avoids rescanning the whole admission queue.
 //!
-//! A claim enters the queue before it knows which quota policies it needs. It later adds one *request* for each policy,
-//! which asks that policy to let some executions start. An execution's *rank* is its sort key in the queue, which
-//! combines priority and age, and a lower rank runs first. A *band* is the range of ranks of one priority. `R` is the
-//! request, which this file only stores and returns.
+//! A claim enters the queue before it knows which quota policies it needs. It later adds one request for each policy,
+//! which asks that policy to let some executions start. Priorities are compared by
+//! [band](leasehold_core::record::band). `R` is the request, which this file only stores and returns.
 
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::record::band;

@@ -1,16 +1,15 @@
 //! Orders a node's requests to quota policies, so that scarce slots go to the most urgent executions.
 //!
 //! Partitions claim concurrently, so their requests would race for a quota's last slots. Each claim that may need a
-//! quota therefore gets a [`QueuePosition`] in an admission queue when it is dispatched. An execution's *rank* is its
-//! sort key in the queue (lower is better), and a *band* is all ranks of one priority.
-//! A request waits for an earlier claim in two cases:
+//! quota therefore gets a [`QueuePosition`] in an admission queue when it is dispatched. A request waits for an earlier
+//! claim in two cases:
 //!
-//! * That claim has a better rank, and it is not yet known which quotas it needs.
-//! * That claim has a higher priority, and is still waiting for a response from the same policy.
+//! * That claim has a better (lower) [rank](leasehold_core::record::Execution::rank), and it is not yet known which
+//!   quotas it needs.
+//! * That claim has a higher priority (a lower [band](leasehold_core::record::band)), and is still waiting for a
+//!   response from the same policy.
 //!
 //! Requests that are released together are sent as one command. No claim waits for a later one, so none can deadlock.
-//!
-//! A *slot* here is one unit of a quota's concurrency, which an execution needs before it may start.
 
 use super::admission_order::{Entry, Key, Order};
 use leasehold_backend::Clock;

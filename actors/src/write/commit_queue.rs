@@ -1,11 +1,11 @@
 //! Hands the slots with staged changes to the committers of a node.
 //!
-//! A *slot* is the buffer in which a partition stages its changes, and a *committer* is a task that writes the slots of
-//! many partitions to the store as one batch. Sharing a batch saves round trips and disk flushes.
+//! Each partition stages its changes in a [`Slot`](crate::write::slot::Slot), and a committer writes the slots of many
+//! partitions to the store as one batch. Sharing a batch saves round trips and disk flushes.
 //!
-//! A partition *announces* its slot once that contains changes. The slot goes to the lowest-numbered idle committer
-//! that the store allows for its partition, so concurrent changes share a batch. That committer leaves part of a large
-//! batch to the other idle ones. A slot is not tied to one committer, but a partition has at most one commit in flight.
+//! A partition announces its slot once that contains changes. The slot goes to the lowest-numbered idle committer that
+//! the store allows for its partition, so concurrent changes share a batch. That committer leaves part of a large batch
+//! to the other idle ones. A slot is not tied to one committer, but a partition has at most one commit in flight.
 
 use crate::write::slot::Slot;
 use leasehold_core::error::EngineError;

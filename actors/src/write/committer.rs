@@ -10,20 +10,19 @@
 //!
 //! # Authority
 //!
-//! Every part carries the epoch and nonce of its partition. The store checks them and refuses a former owner. The
-//! *nonce* is a random number that the node draws each time it registers, and that the store checks together with the
-//! epoch.
+//! Every part carries its partition's epoch, and the random nonce that the node drew when it registered. The store
+//! checks both and refuses a former owner.
 //!
 //! # Failures
 //!
-//! * *Busy*: retries the same batch a few times with growing pauses, for at most a sixth of the command deadline.
-//!   A batch that was too large for the store's timeout is not sent again.
-//! * *Permanent*: halves the batch until the faulty part is alone. That part fails and the others commit.
-//! * *Full*: fails the parts that add executions. Their partitions refuse the creates and decide the other
-//!   commands again. The remaining parts are sent again, and halved if they still do not fit.
-//! * *Unknown*: takes the partitions under a new epoch, which fences out the late commit. Then reads which
-//!   parts were applied. If that keeps failing, the partition actors stop.
-//! * *Refused*: another owner has the partition, so its actor stops.
+//! * Busy: retries the same batch a few times with growing pauses, for at most a sixth of the command deadline. A batch
+//!   that was too large for the store's timeout is not sent again.
+//! * Permanent: halves the batch until the faulty part is alone. That part fails and the others commit.
+//! * Full: fails the parts that add executions. Their partitions refuse the creates and decide the other commands
+//!   again. The remaining parts are sent again, and halved if they still do not fit.
+//! * Unknown: takes the partitions under a new epoch, which fences out the late commit. Then reads which parts were
+//!   applied. If that keeps failing, the partition actors stop.
+//! * Refused: another owner has the partition, so its actor stops.
 //!
 //! If the store reports an outcome per part, each failed part is handled by its own error.
 

@@ -3,9 +3,9 @@
 //! These functions run in the partition's reconcilers. They change state only by submitting commands, so they can be
 //! cancelled at any point and run again.
 //!
-//! An intent contains a list of *effects* for one target partition: posts, stored commands, orders to stop a lease, and
-//! updates to budgets and quotas. The timers here are stored commands with a due time, and not the timeouts and delays
-//! within an execution's record.
+//! An intent carries effects to one target partition: posts, stored commands, orders to stop a lease, and updates to
+//! budgets and quotas. The timers here are stored commands with a due time, and not the timeouts and delays within an
+//! execution's record.
 
 use super::router::Router;
 use crate::env::store_error::engine_error;

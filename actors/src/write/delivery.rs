@@ -1,12 +1,9 @@
-//! Delivers claimed tasks from a partition to the caller.
+//! Delivers claimed tasks from a partition to the caller, one for each [credit](super::dispatcher) that it has offered.
 //!
-//! The caller may disconnect after the partition has sent a task, which would leave that task leased to nobody. So
-//! tasks arrive in an *inbox*, which here is the receiving end of one poll or claim, and not the store's table of
-//! submits. A dropped inbox returns its tasks to the queue, as if they had not been claimed. Meanwhile the caller may
-//! retry its request and find the same leases. The partition decides that race, so a task is either requeued or
-//! delivered, never both.
-//!
-//! A *credit* is a worker's request for one task.
+//! The caller may disconnect after the partition has sent a task, which would leave that task leased to nobody. So each
+//! poll or claim receives its tasks through a [`PollInbox`] or a [`ClaimInbox`]. Dropping one returns its tasks to the
+//! queue, as if they had not been claimed. Meanwhile the caller may retry its request and find the same leases. The
+//! partition decides that race, so a task is either requeued or delivered, never both.
 
 use crate::env::Env;
 use crate::supervision::Role;

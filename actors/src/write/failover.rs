@@ -1,8 +1,8 @@
 //! Keeps a failover of the store from separating an intent's cause from its effect.
 //! See `docs/design/cluster.md#store-failovers`.
 //!
-//! A failover to a replica can lose the latest commits. The *cause* is the sender's commit that stored an intent, and
-//! the *effect* is the target's commit that applied it. Losing only one of them would repeat or drop work.
+//! A failover to a replica can lose the latest commits. An intent needs two commits: the sender's stores it (the
+//! cause), and the target's applies it (the effect). Losing only one of them would repeat or drop work.
 //!
 //! | danger | protection |
 //! |---|---|

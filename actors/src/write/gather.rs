@@ -1,13 +1,12 @@
 //! Delays a commit briefly, so that a worker's completed task and its next claim are written together.
 //!
 //! A worker requests its next task just before it reports an outcome. That claim passes through the dispatcher and
-//! usually goes to another partition, so it is staged slightly later than the outcome. The committer waits for it. This
-//! needs no timer, because neither the dispatcher nor a partition waits for the store in between.
+//! usually goes to another partition, so it is staged slightly later than the outcome. The committer waits until the
+//! dispatcher's current round of matching has ended and its claims are staged. This needs no timer, because neither the
+//! dispatcher nor a partition waits for the store in between.
 //!
-//! This applies only to *small* workers, those with few slots. For a large worker, pipelining gains more than the saved
+//! This applies only to small workers, which have few slots. For a large worker, pipelining gains more than the saved
 //! commit: the engine decides for one half of its slots while the store commits for the other.
-//!
-//! A *dispatch round* is one pass in which the dispatcher matches workers with work and sends the claims.
 
 use parking_lot::Mutex;
 use std::sync::Arc;

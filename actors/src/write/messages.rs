@@ -1,13 +1,11 @@
 //! Defines the messages to a partition actor and the handle that sends them.
 //!
 //! The actor never awaits the store, so the results of its background reads and commits also arrive as messages. Each
-//! names its *generation*, the period from one load of the partition to the next, so that the actor can ignore results
-//! from before a reload.
+//! has a `generation`, which counts the partition's loads, so that the actor can ignore results from before a reload.
 //!
-//! A *group* is the ready executions of one lane that require the same worker capabilities. An execution's *rank* is
-//! its sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of
-//! ranks of one priority. A *window* holds the first entries of a stored queue in memory. A *blob* is an execution's
-//! payload or result, which is stored apart from its record.
+//! Claims and scans address a [group](leasehold_backend::ReadyGroup) of ready executions. They give positions in its
+//! queue as a [rank](leasehold_core::record::Execution::rank), and priorities as a
+//! [band](leasehold_core::record::band).
 
 use crate::reads::lanes::LaneTicket;
 use crate::write::admission_queue::QueuePosition;

@@ -6,10 +6,9 @@
 //!                        dispatcher┘     └▶ delivery of claimed tasks
 //! ```
 //!
-//! A *permit* bounds the commands in flight. A *slot* here is a partition's buffer of staged changes, and is unrelated
-//! to the slots of workers and quotas. A *committer* writes the slots of many partitions in one call to the store. Each
-//! partition's share of that batch is a *part*, which applies only if the partition's stored *head* (its epoch, nonce
-//! and commit count) is as expected.
+//! [`permits`] bound the commands in flight. Each partition buffers its staged changes in a [`slot`], and a
+//! [`committer`] writes those of many partitions in one call to the store. A partition's changes apply only if its
+//! stored epoch, nonce and commit count are as expected.
 
 mod admission_order;
 pub(crate) mod admission_queue;

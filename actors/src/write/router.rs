@@ -1,8 +1,8 @@
 //! Sends each operation to the actor of its partition and returns the answer.
 //!
-//! The router acquires *permits*, which bound the commands in flight, and sets the deadline. It refuses new work while
-//! the node *drains* before a shutdown, and refuses to create executions while the store is full. A partition without a
-//! *route*, which is a running actor on this node, yields `partition_unavailable`, unless a cluster has another owner
+//! The router acquires [permits](super::permits), which bound the commands in flight, and sets the deadline. It refuses
+//! new work while the node drains before a shutdown, and refuses to create executions while the store is full. A
+//! partition whose actor does not run on this node yields `partition_unavailable`, unless a cluster has another owner
 //! for it. If the actor dies while it holds a command, the caller gets `outcome_unknown`.
 
 use crate::env::Env;

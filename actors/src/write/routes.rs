@@ -1,7 +1,6 @@
 //! Maps each partition to the actor that serves it.
 //!
-//! A partition has a *route* while its actor runs on this node, and is *unserved* otherwise. *Flow partitions* are the
-//! ones that hold executions.
+//! A partition has a route only while its actor runs on this node.
 
 use crate::write::messages::PartitionHandle;
 use leasehold_core::partition::Partition;
@@ -9,7 +8,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 
 /// Handles of the partitions served by this node.
 pub struct Routes {
-    /// Sorted, so flow partitions come first.
+    /// Sorted, so the partitions of executions come first.
     partitions: Vec<Partition>,
     /// One entry for each of `partitions`, in the same order.
     table: RwLock<Vec<Option<PartitionHandle>>>,
@@ -25,7 +24,7 @@ impl Routes {
 
     /// Returns a partition's index in `table`.
     fn position(&self, partition: Partition) -> Option<usize> {
-        // Flow partitions come first, so their index is normally their position and no search is needed.
+        // Partitions of executions come first, so their index is normally their position and no search is needed.
         let at = usize::from(partition.index);
         if self.partitions.get(at) == Some(&partition) {
             Some(at)

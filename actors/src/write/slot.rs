@@ -3,12 +3,12 @@
 //! The partition adds changes while an earlier commit is in flight. The committer takes them all when it is
 //! ready. Group commit thus needs no timer.
 //!
-//! A failed commit *poisons* the slot, because later changes were decided on state that was never stored. The
-//! slot then yields nothing until the partition resets it under a new epoch.
+//! A failed commit poisons the slot, because later changes were decided on state that was never stored. The slot then
+//! yields nothing until the partition resets it under a new epoch.
 //!
-//! The changes that a committer takes are a *part* of its batch. The store applies a part only if the partition's
-//! stored *head*, which consists of its epoch, nonce and commit count, is as the part expects. The *nonce* is a random
-//! number that the node draws each time it registers, and that the store checks together with the epoch.
+//! The changes that a committer takes become one `Part` of its batch. The store applies it only if the partition's
+//! stored head is as the part expects: the same epoch, the same commit count, and the random nonce that the node drew
+//! when it registered.
 
 use crate::env::allowance::ROW;
 use bytes::Bytes;

@@ -1,19 +1,13 @@
 //! Matches the ready work of partitions (summaries) with the free capacity of workers (credits).
 //!
 //! The board only plans claims; the partitions decide them. It exists because a lane's executions are spread over all
-//! partitions, so only a view of all of them shows which should run next. It uses these terms:
+//! partitions, so only a view of all of them shows which should run next. The [dispatcher](super) describes the model.
 //!
-//! - A *credit* is a worker's request for one task. A *slot* is a worker's room for one running task. Credits beyond
-//!   the free slots are for *prefetching*, which claims tasks before a slot is free.
-//! - A *group* is the ready executions of one lane that require the same worker capabilities. A *summary* counts one
-//!   partition's executions in a group, by priority.
-//! - An execution's *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first.
-//!   A *band* is the range of ranks of one priority.
-//! - A claim's *floor* is the least urgent band that it may take, and its *horizon* is the last rank that it may take.
-//!   Both keep it from overtaking work in other partitions.
-//! - A lane gets a *turn* when it is chosen for a worker's next claim.
-//! - In a *fair lane*, keys such as tenants alternate. Its ranks contain a *round* number instead of the age.
-//! - A *fetch* is a claim that goes to another node, and a *guest* is another node's worker that claims here.
+//! For each claim, the board chooses a worker, the lane whose turn it is, and the partition with the lowest
+//! [rank](leasehold_core::record::Execution::rank) in that lane. Two bounds keep the claim from overtaking work in
+//! other partitions: its floor is the least urgent [band](leasehold_core::record::band) that it may take, and its
+//! horizon is the last rank. A worker's credits beyond its free slots are spent by [`prefetch`]. Claims also cross
+//! nodes: a *fetch* is a claim that goes to another node, and a *guest* is another node's worker that claims here.
 
 mod prefetch;
 

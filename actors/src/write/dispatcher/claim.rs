@@ -1,8 +1,8 @@
-//! Turns a match into a claim, and returns to the board what that claim leaves unused.
+//! Turns a planned [`Match`] of a worker and a partition into a claim, and returns to the board what that claim leaves
+//! unused.
 //!
-//! The *board* is the dispatcher's table of ready work and waiting workers. A *match* is its plan to claim some
-//! executions from one partition for one worker. The board deducts the worker's *credits*, one for each requested task,
-//! when it makes that plan. Unless the unused credits are refunded, the worker would have idle slots for ever.
+//! The [board](super::board) deducts the worker's credits, one for each requested task, when it plans the match. Unless
+//! the unused credits are refunded, the worker would have idle slots for ever.
 
 use super::board::Match;
 use super::{DispatcherHandle, WorkerKey};

@@ -1,8 +1,7 @@
-//! Tracks the current dispatcher, which is replaced with each incarnation of the node.
+//! Tracks the current dispatcher, which is replaced whenever the node registers under a new id.
 //!
-//! An *incarnation* is the period in which a node runs under one node id. The node registers under a new id after it
-//! has lost its own lease in the store, or after an essential component has failed. Local workers outlive that restart,
-//! so they find the dispatcher through this type.
+//! That new incarnation begins after the node has lost its own lease in the store, or after an essential component has
+//! failed. Local workers outlive that restart, so they find the dispatcher through this type.
 
 use super::DispatcherHandle;
 use tokio::sync::watch;

@@ -5,20 +5,18 @@
 //!
 //! # Model
 //!
-//! Each node has one dispatcher. Partitions publish a [`QueueSummary`] for each of their queues on a shared *board*,
-//! and workers publish one *credit* for each task that they can accept. To *open* a worker is to register it there, and
-//! a lane is open while it has credits. The actor sends a claim to the partition with the best summary. That partition
-//! sends the tasks to the worker once the claim is durable.
+//! Each node has one dispatcher. Partitions publish a [`QueueSummary`] for each [group](leasehold_backend::ReadyGroup)
+//! of ready executions on a shared board, and workers publish one *credit* for each task that they can accept. Opening
+//! a worker registers it there. The actor sends a claim to the partition with the best summary. That partition sends
+//! the tasks to the worker once the claim is durable.
 //!
-//! A *group* is a lane with a set of required capabilities. Its executions are ordered by *rank*, lowest first, which
-//! combines priority and age. A *band* is the range of ranks of one priority, so a lower band is more urgent. A fair
-//! lane replaces the age with a *round*, in which each key gets its share (`rounds.rs`).
+//! Executions run in the order of their [rank](leasehold_core::record::Execution::rank), which combines priority and
+//! age. A fair lane replaces the age with a numbered round, in which each key gets its share (`rounds.rs`).
 //!
-//! A summary counts one partition's executions in a group, by priority. A claim has a *floor*: it takes no priority
-//! below that of other known work. It also has a *horizon*: it takes only executions that are among the oldest of their
-//! lane.
+//! A claim has a *floor*: it takes no priority below that of other known work. It also has a *horizon*: it takes only
+//! executions that are among the oldest of their lane.
 //!
-//! A worker may offer more credits than it has free slots, to *prefetch* tasks. A prefetch must never overtake other
+//! A worker may offer more credits than it has free slots, to prefetch tasks. A prefetch must never overtake other
 //! work, so those credits are spent only when all of these hold:
 //!
 //! - The free slots of all workers have been matched first.
@@ -37,9 +35,9 @@
 //!
 //! # Failures
 //!
-//! A claim that gets fewer tasks, or is dropped, returns the unused credits. Summaries are absolute values and
-//! are sent again with each heartbeat, so a lost one is soon replaced. If the actor stops, the board is
-//! cleared, and the node registers under a new id and starts another dispatcher (a new *incarnation*).
+//! A claim that gets fewer tasks, or is dropped, returns the unused credits. Summaries are absolute values and are sent
+//! again with each heartbeat, so a lost one is soon replaced. If the actor stops, the board is cleared, and the node
+//! registers under a new id and starts another dispatcher.
 
 mod board;
 mod claim;

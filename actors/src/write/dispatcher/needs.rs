@@ -1,9 +1,8 @@
 //! Defines the messages in which a node advertises its ready work to other nodes.
 //!
-//! A *need* is ready work that still needs a worker. A node learns from its peers' needs where its own idle workers can
-//! claim. A *group* is the ready executions of one lane that require the same worker capabilities. An execution's
-//! *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the
-//! range of ranks of one priority.
+//! Each [`Need`] describes a [group](leasehold_backend::ReadyGroup) of ready executions that still needs workers, and
+//! how urgent they are by [rank](leasehold_core::record::Execution::rank). A node learns from these where its own idle
+//! workers can claim.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;

@@ -1,7 +1,7 @@
 //! Indexes the workers that have credits by lane, so that idle polls add nothing to the cost of a match.
 //!
-//! A *credit* is a worker's request for one task. A lane is *open* while one of its workers has credits. The dispatcher
-//! starts from the lanes that have ready work, and visits only their workers.
+//! A lane is *open* while one of its workers has credits, that is, still asks for tasks. The dispatcher starts from the
+//! lanes that have ready work, and visits only their workers.
 
 use super::WorkerKey;
 use leasehold_core::ids::LaneId;

@@ -3,10 +3,9 @@
 //! A node may take up to 500 ms to notice tasks that become ready on another node, unless they have a higher priority
 //! than those already waiting.
 //!
-//! Each entry that a node advertises is a `Need`. A *credit* is a worker's request for one task. An execution's *rank*
-//! is its sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of
-//! ranks of one priority. In a *fair lane*, where keys such as tenants alternate, a rank contains a *round* number
-//! instead of the age.
+//! Each node advertises a list of [needs](super::needs). They are compared by
+//! [rank](leasehold_core::record::Execution::rank) and priority [band](leasehold_core::record::band), and a [`Fetch`]
+//! spends some of a worker's credits (requests for one task) on one of them.
 
 use super::needs::{Floors, Need, Needs};
 use super::{WorkerKey, WorkerSpec};

@@ -1,12 +1,12 @@
 //! Numbers the rounds of fair lanes, over all partitions of a node.
 //!
-//! In a *fair lane*, each execution has a *fair key*, such as a tenant, and the keys alternate so that one key's
-//! backlog cannot starve the others. An execution's *round* replaces its age in the queue's sort key, the *rank*. A
-//! *queue* here is the executions of one lane and priority that require the same capabilities.
+//! In a *fair lane*, each execution has a fair key, such as a tenant, and the keys alternate so that one key's backlog
+//! cannot starve the others. An execution's *round* replaces its age in its
+//! [rank](leasehold_core::record::Execution::rank). Rounds are counted separately for each queue: the executions of one
+//! lane and priority that require the same capabilities.
 //!
 //! Each fair key puts as many executions into a round as its weight, and claims take the lowest rounds first. A key
-//! with a large backlog thus fills rounds far ahead, while a new key enters the round after the *present* one, which is
-//! the round being claimed.
+//! with a large backlog thus fills rounds far ahead, while a new key enters the round after the `present` one.
 //!
 //! Only each execution's round is stored. A key stays in memory while it has waiting work that got its round here.
 

@@ -1,15 +1,12 @@
-//! Orders the ready work that partitions advertise, best rank first, and lets lanes take turns.
+//! Orders the ready work that partitions advertise, lowest [rank](leasehold_core::record::Execution::rank) first, and
+//! lets lanes take turns.
 //!
-//! The dispatcher uses this order to choose the partition for each claim. The terms are:
+//! The dispatcher uses this order to choose the partition for each claim. Each partition sends one
+//! [summary](super::summary) for each [group](leasehold_backend::ReadyGroup). Priorities are compared by
+//! [band](leasehold_core::record::band), and `offered` is always the set of capabilities that the worker has.
 //!
-//! - A *group* is the ready executions of one lane that require the same worker capabilities. A *summary* counts one
-//!   partition's executions in a group, by priority.
-//! - An execution's *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first.
-//!   A *band* is the range of ranks of one priority.
-//! - A partition holds only the start of each queue in memory. The rest is *unread*, and less urgent work must wait
-//!   until it has been read.
-//! - A lane gets a *turn* when it is chosen for a worker's next claim.
-//! - `offered` is always the set of capabilities that the worker has.
+//! A partition holds only the start of each queue in memory, so less urgent work must wait until the unread rest has
+//! been read.
 
 mod horizon;
 

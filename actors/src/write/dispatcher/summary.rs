@@ -1,12 +1,9 @@
-//! Describes the ready work that one partition has in one group.
+//! Describes the ready work that one partition has in one [group](leasehold_backend::ReadyGroup).
 //!
 //! The dispatcher compares these summaries to choose the partition for each claim, without seeing the executions. A
-//! *group* is the ready executions of one lane that require the same worker capabilities. An execution's *rank* is its
-//! sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of ranks
-//! of one priority.
-//!
-//! To *prefetch* a task is to claim it before its worker has a free slot. A partition's *window* is the start of the
-//! queue, which it holds in memory.
+//! summary counts them by priority [band](leasehold_core::record::band), and lists the first of them by
+//! [rank](leasehold_core::record::Execution::rank). It also says which ones a worker may prefetch, that is, claim
+//! before it has a free slot.
 
 use leasehold_contract::CREDITS_MAX;
 use leasehold_core::record::band;

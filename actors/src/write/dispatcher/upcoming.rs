@@ -1,9 +1,8 @@
 //! Tells partitions that their part of a stored backlog will be claimed soon, so that they can read it in time.
 //!
 //! After a restart, each partition has read only the start of its queues. Once claims begin, the partitions with the
-//! next oldest work should load its records and payloads before a claim has to wait for them. A *group* is the ready
-//! executions of one lane that require the same worker capabilities. A *summary* counts one partition's executions in a
-//! group, by priority.
+//! next oldest work should load its records and payloads before a claim has to wait for them. The
+//! [summaries](super::summary) of each [group](leasehold_backend::ReadyGroup) show which partitions those are.
 
 use super::DispatcherHandle;
 use crate::write::messages::PartitionMsg;

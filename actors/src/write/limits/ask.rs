@@ -1,9 +1,9 @@
-//! Asks budgets and quota policies whether the candidates of a claim may start.
+//! Asks budgets and quota policies whether the executions that a claim has chosen may start.
 //!
 //! Limits live in other partitions than their executions, so a claim must send them commands before it can lease
-//! anything. Their permission is called *admission*. A quota admits an execution by reserving a *slot*, one unit of
-//! concurrency, and returning a numbered *ticket* that the claim can use once. A policy may have a separate quota for
-//! each *key*, such as a customer. An *audit* later frees any slot whose execution is not running.
+//! anything. A quota admits an execution by reserving a slot for it, and returns a ticket that the claim can use once.
+//! An audit later frees any slot whose execution is not running. The [parent module](super) describes the whole
+//! protocol.
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;

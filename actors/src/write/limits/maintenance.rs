@@ -1,15 +1,13 @@
 //! Background maintenance of limits (budgets and quota policies): wakes waiters, frees leaked slots, checks counters.
 //!
-//! A *waiter* is an execution that a limit has refused. An *alarm* is a stored time at which a limit or one of its
-//! records needs attention. A pass reads the limit from the store, sends commands to the partitions of the executions,
-//! and then stores its results with one `TendLimit` command, called `step` here.
+//! Waiters are the executions that a limit has refused. A pass runs when one of the limit's stored [alarms](super) is
+//! due. It reads the limit from the store, sends commands to the partitions of the executions, and then stores its
+//! results with one `TendLimit` command, called `step` here.
 //!
-//! A policy can give each *key*, such as a customer, its own quota. Its *total* is a limit on all keys together.
-//!
-//! A *slot* is one unit of a quota's concurrency. It leaks if its claim never happens, so an *audit* asks the
-//! execution's partition whether the slot is in use. Slots are stored in *pages*, one for each partition of executions.
-//! The slots of keys that are below their limit are *pooled* in the policy's pages, which saves writes. A limit's
-//! *head* holds its version and its count of waiters. A waiter's *rank* is its sort key, lowest first.
+//! A quota's slot leaks if its claim never happens, so an *audit* asks the execution's partition whether the slot is in
+//! use. Slots are stored in pages, one for each partition of executions. If a policy has a quota for each key, such as
+//! a customer, the slots of keys below their limit are pooled in the policy's pages, which saves writes. `total.rs`
+//! maintains the limit across all keys. A limit's version and its count of waiters are in its `Head`.
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;

@@ -8,22 +8,22 @@
 //!
 //! A limit lives in a different partition from its executions, so a claim must ask it for *admission*:
 //!
-//! 1. The partition actor reserves its candidates, so that no other claim takes them, and starts a background task
-//!    (`partition/leases/admission.rs`).
+//! 1. The partition actor reserves the chosen executions, so that no other claim takes them, and starts a background
+//!    task (`partition/leases/admission.rs`).
 //! 2. The task checks the budgets, and sends `TakeSlots` to the quota's partition. The node's `AdmissionQueue` lets
 //!    higher priorities ask first.
-//! 3. That partition commits a result for each candidate: a rejection, or a *slot*, one unit of concurrency, with a
+//! 3. That partition commits a result for each candidate: a rejection, or one of the quota's concurrency slots with a
 //!    numbered *ticket*.
 //! 4. The actor receives an [`AdmissionReply`], and decides the claim inside the command `Admitted`. A ticket is valid
 //!    only if it is above the `turn` counter in the execution's `AdmissionState`, so none is used twice.
-//! 5. A rejected candidate is blocked with `HoldBack`. An intent registers it as a *waiter*, and the limit's *alarm*
-//!    wakes it when there is capacity.
+//! 5. A rejected candidate is blocked with `HoldBack`. An intent registers it as a *waiter*, and the limit's *alarm*, a
+//!    stored due time, wakes it when there is capacity.
 //! 6. When the lease ends, an intent returns the slot. If the claim never happened, an audit invalidates the ticket and
 //!    then frees the slot.
 //!
-//! A policy can apply separately to each *quota key*, such as a customer, with a *total* across all keys (`total.rs`).
-//! Each key has its own quota id. While a key is below its limit, its slots are *pooled* in the policy's records, which
-//! saves writes.
+//! A policy can apply separately to each key, such as a customer, with a total across all keys (`total.rs`). Each key
+//! has its own quota id. While a key is below its limit, its slots are pooled in the policy's records, which saves
+//! writes.
 
 pub(crate) mod ask;
 pub(crate) mod maintenance;

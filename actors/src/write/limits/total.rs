@@ -1,11 +1,11 @@
 //! Maintains a quota policy's *total*, which is its limit across all keys.
 //!
-//! Executions wait at their key, and keys wait in the total's queue. When the total has capacity, the first keys in
-//! that queue each wake some executions. This file also counts the keys' slots, to initialise or verify the total.
+//! Each key, such as a customer, has its own quota under the policy. Refused executions wait at their key, and keys
+//! wait in the total's queue. When the total has capacity, the first keys in that queue each wake some executions. This
+//! file also counts the keys' slots, to initialise or verify the total.
 //!
-//! A *key*, such as a customer, has its own quota under the policy. A *waiter* is an execution that a quota has
-//! refused, and a *slot* is one unit of concurrency. A *place* is a key's entry in the total's queue. Places are
-//! ordered by *rank*, lowest first, and a *band* is the range of ranks of one priority.
+//! A key's place in the total's queue is ordered by [rank](leasehold_core::record::Execution::rank), lowest first, and
+//! so by priority [band](leasehold_core::record::band).
 
 use super::maintenance::LimitMaintenance;
 use futures::future::join_all;

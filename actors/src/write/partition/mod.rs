@@ -14,24 +14,19 @@
 //! | `reconcilers/` | Supervises the linked children that deliver intents, maintain limits and fire stored timers |
 //! | `commit/` | Decides, stages and answers |
 //!
-//! All folders add methods to the same actor, and share these terms:
+//! All folders add methods to the same actor.
 //!
-//! * A *reply channel* carries the response to a caller. Dropping it fails the caller's request.
-//! * To *want* a record or a lane is to request that it be read. The command or claim that needs it is *parked*: it
-//!   waits in memory, and runs again after the read. That is unrelated to a parked workflow.
-//! * A *window* holds the first entries of a stored queue, or of the executions' timers, in memory.
-//! * A *generation* is the state since the last load. A reload replaces it whole, and drops late results from an
-//!   earlier one.
-//! * A commit is *settled* once its outcome is known.
+//! A command or claim that needs an unread record or lane waits in memory, and runs again after the read (`parked.rs`).
+//! Dropping its reply channel fails the caller's request. A reload replaces the in-memory state whole, and late results
+//! from before it are dropped (`lifecycle/generation.rs`).
 //!
 //! Timers fire only with the option `automatic`, which is off only in tests.
 //!
 //! # Authority
 //!
-//! The store accepts commits only under the partition's current epoch and nonce. The *nonce* is a random number that
-//! the node draws each time it registers, and that the store checks together with the epoch. A command that waits for
-//! no commit is answered only while the node's lease is valid. The *node's lease* is the node's own registration in the
-//! store, which its heartbeat renews.
+//! The store accepts commits only under the partition's current epoch, and with the random nonce that the node drew
+//! when it registered. A command that waits for no commit is answered only while the node's own lease in the store,
+//! which its heartbeat renews, is valid.
 //!
 //! # Failures
 //!

@@ -1,8 +1,8 @@
 //! Defines *parked* work, which waits for the partition to load, for missing records, or for room in a commit.
 //!
 //! The partition actor never awaits the store, so such work stays in a queue in memory and runs again later. That is
-//! unrelated to a parked workflow. A claim's *candidates* are the executions that it has chosen, which are *reserved*
-//! so that no other claim takes them.
+//! unrelated to a parked workflow. A parked claim keeps the executions that it has chosen, so that no other claim takes
+//! them.
 
 use crate::write::messages::{ClaimRequest, ClaimSink, Submit, Watcher};
 use leasehold_contract::EngineResult;

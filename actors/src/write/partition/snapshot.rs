@@ -1,7 +1,7 @@
 //! Describes what a partition does and waits for, so that a test's clock can skip idle time.
 //! See `docs/design/tooling.md#the-test-clock`.
 //!
-//! A partition is *busy* while it has any read, commit or background job outstanding.
+//! A partition counts as busy while it has any read, commit or background job outstanding.
 
 use super::state::State;
 use crate::write::messages::PartitionSnapshot;

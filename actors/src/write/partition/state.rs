@@ -3,9 +3,8 @@
 //! A handler only records its message. `make_progress` then starts all work that has become possible, so no handler
 //! needs to know what it has unblocked.
 //!
-//! A *generation* is the partition's in-memory state from one load to the next. To *park* work here means to keep it in
-//! memory until it can run, which is unrelated to a parked workflow. An *offer* tells the dispatcher about the
-//! partition's ready work. A clock *step* is a jump of the wall clock, after which a *sweep* shifts the timers.
+//! The state that a reload discards is in [`Generation`]. Work that cannot run yet is
+//! [parked](crate::write::partition::parked) in memory.
 
 use super::commit::Commit;
 use super::leases::Leases;

@@ -1,9 +1,8 @@
 //! Claims tasks ahead of time for workers whose slots are all busy, so that a freed slot does not wait for a commit.
 //!
-//! A *slot* is a worker's room for one running task. A *credit* is a worker's request for one task. Credits beyond the
-//! free slots are the ones for prefetching. A prefetched task waits in its worker, so prefetching stops whenever that
-//! could let it overtake more urgent work. An execution's *rank* is its sort key in the queue, which combines priority
-//! and age, and a lower rank runs first. A *band* is the range of ranks of one priority.
+//! A worker allows this by offering more credits (requests for one task) than it has free slots. A prefetched task
+//! waits in its worker, so prefetching stops whenever that could let it overtake more urgent work, which has a lower
+//! [rank](leasehold_core::record::Execution::rank) or [band](leasehold_core::record::band).
 
 use super::{Board, Choice, Match, Worker};
 use crate::write::dispatcher::{Demand, WorkerKey};

@@ -1,12 +1,12 @@
 //! Limits how much older work a claim may overtake.
 //!
-//! A claim takes several executions from one partition, because that is cheaper than one from each of several. But
-//! the next execution of a partition may be thousands of places further back in its lane. So a claim stops at the
-//! *horizon*: the last rank that has at most [`PASSED_MAX`] executions before it.
+//! A claim takes several executions from one partition, because that is cheaper than one from each of several. But the
+//! next execution of a partition may be thousands of places further back in its lane. So a claim stops at its
+//! [`Horizon`]: the last [rank](leasehold_core::record::Execution::rank) that has at most [`PASSED_MAX`] executions
+//! before it.
 //!
-//! An execution's *rank* is its sort key in the queue, and a lower rank runs first. A *turn* is the queue and partition
-//! that were chosen for a claim, and a *credit* is a request for one task. A *run* here is a pair of a rank and the
-//! number of executions that have it.
+//! Summaries list their first executions as run-length encoded ranks, so a run here is a pair of a rank and a count.
+//! The horizon is computed after the [summaries](super) have chosen the queue and partition whose turn it is.
 //!
 //! A task can also overtake the tasks that workers have prefetched, up to 512 for each worker. If a worker has a free
 //! slot, a task can also overtake those that the node is still loading from the store.

@@ -1,13 +1,12 @@
 //! Loads the records of a command, decides it and holds the answer until it is durable.
 //!
-//! The actor never awaits the store. So a command whose records are not cached *wants* them, which requests a load, and
-//! is *parked* in memory until the load ends. That is unrelated to a parked workflow. A rule that panics fails only its
-//! own command and stages nothing.
+//! The actor never awaits the store. So a command whose records are not cached requests their load, and is
+//! [parked](crate::write::partition::parked) in memory until the load ends. A rule that panics fails only its own
+//! command and stages nothing.
 //!
 //! Commits are numbered, and `commit.durable` is the last one that the store has confirmed. After a commit has failed
-//! because of one command, its commands are *isolated*: they are retried one at a time, so that only that one fails.
-//! `generation` is the state that a reload discards. A *blob* is an execution's payload or result, which is stored
-//! apart from its record. The *node's lease* is the node's own registration in the store, which its heartbeat renews.
+//! because of one command, its commands are retried [one at a time](super::isolation), so that only that one fails. A
+//! response that waits for no commit is sent only while the node's own lease in the store is valid.
 
 use super::release::{Release, answer};
 use crate::env::store_error;

@@ -1,10 +1,10 @@
-//! Maintains the stored counts of a partition's ended executions, so that a census need not read them all. The record
-//! is exact up to a cutoff time, which advances periodically.
-//! A *census* is the scan that counts the stored executions for the metrics.
+//! Maintains the stored counts of a partition's ended executions, so that the census, the scan that counts stored
+//! executions for the metrics, need not read them all. The record is exact up to a cutoff time, which advances
+//! periodically.
 //! See `docs/design/observability.md#counts`.
 //!
-//! A *tally* holds one partition's metrics, and its *inventory* is the part that counts executions. A *round* is one
-//! occasion on which all partitions of the node store their counts.
+//! The counts come from the `inventory` in the partition's metrics. All partitions of a node store theirs together, in
+//! numbered rounds.
 
 use super::pending_metrics::PendingMetrics;
 use crate::env::Env;

@@ -1,8 +1,7 @@
 //! Decides commands on cached records, stages their changes, and answers once those are durable.
 //!
-//! The changes are staged in the partition's *slot*, a buffer that a committer task empties. The partition numbers its
-//! commits, and each response waits for one of these numbers. A *generation* is the partition's in-memory state from
-//! one load to the next.
+//! The changes are staged in the partition's [`Slot`](crate::write::slot::Slot), which a committer task empties. The
+//! partition numbers its commits, and each response waits for one of these numbers.
 
 mod commands;
 mod history;

@@ -1,8 +1,7 @@
 //! Handles the outcome of a commit: sends the responses that waited for it, or reloads the partition if it failed.
 //!
-//! A failed commit needs a reload because the cache already contains its changes. `generation` is the state that a
-//! reload discards. To *park* work here means to keep it in memory until it can run, which is unrelated to a parked
-//! workflow.
+//! A failed commit needs a reload because the cache already contains its changes. The reload discards the current
+//! [generation](crate::write::partition::lifecycle::generation::Generation).
 
 use super::release::{self, Release, answer};
 use crate::env::failure_log;

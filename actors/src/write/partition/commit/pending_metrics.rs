@@ -1,7 +1,7 @@
 //! Defers the metrics of staged changes and responses until they are durable, so that a failed commit is not counted.
 //!
-//! The counts go into the partition's *tally*. Its `inventory` counts the executions by state, and its `traffic` counts
-//! what has happened in the current minute. The *census* is the scan of the store that initialises the inventory.
+//! The counts go into the partition's `tally` of metrics: executions by state into `inventory`, and the current
+//! minute's events into `traffic`. The census, a scan of the store, initialises the inventory.
 
 use crate::env::Env;
 use crate::shared::meters::table::Metric;

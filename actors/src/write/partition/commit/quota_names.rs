@@ -1,10 +1,9 @@
-//! Tracks which quotas a partition stores, so that looking up a quota key without a record needs no read.
+//! Tracks the ids (record names) of the quotas that a partition stores, so that looking up a quota key without a record
+//! needs no read.
 //!
-//! A quota's *name* here is the name of its record, which is its id.
-//!
-//! A quota policy can have many *keys*, such as customers. While a key is below its limit, its slots (units of
-//! concurrency) are *pooled* in the policy's records, and it has no record of its own. Each request for such a key
-//! would otherwise read the store and find nothing.
+//! A quota policy can have many keys, such as customers. While a key is below its limit, its concurrency slots are
+//! pooled in the policy's records, and it has no record of its own. Each request for such a key would otherwise read
+//! the store and find nothing.
 //!
 //! The ids are listed only after the first change to pooled slots, and once for each load of the partition. Changes are
 //! tracked from that load on, so the set contains every stored quota, and possibly some deleted ones.

@@ -1,11 +1,10 @@
-//! Caches the records on which commands are decided, including staged changes.
+//! Caches the records and blobs (payloads and results) on which commands are decided, including staged changes.
 //!
 //! A record is never evicted before its changes are durable. Other records count against a byte limit for the whole
 //! node. The oldest is evicted first, with a second chance if it changed recently. Executions with a long delay and
-//! records of rarely read (*cold*) kinds are evicted as soon as they are durable.
+//! records of cold (rarely read) kinds are evicted as soon as they are durable.
 //!
-//! Rules are pure and cannot read the store, so the cache also remembers which records do not exist. A *blob* is an
-//! execution's payload or result, which is stored apart from its record.
+//! Rules are pure and cannot read the store, so the cache also remembers which records do not exist.
 
 use super::quota_names::QuotaNames;
 use super::weight;

@@ -1,8 +1,8 @@
-//! Stages changes for the committer, and updates the in-memory state that is derived from records.
+//! Stages changes in the [`Slot`](crate::write::slot::Slot) for the committer, and updates the in-memory state that is
+//! derived from records.
 //!
 //! Every change passes through [`State::stage`], so the cache, the ready queues, the timers and the leases always agree
-//! with the staged records. Each of those has a method named `follow` or `staged` for this. The *slot* is the buffer
-//! from which a committer takes the changes.
+//! with the staged records. Each of those has a method named `follow` or `staged` for this.
 
 use super::release::Release;
 use crate::env::failure_log;

@@ -1,10 +1,9 @@
-//! Asks the limits of a claim's candidates for admission, and resumes the claim with the results. The requests go to
-//! other partitions, so they run in background tasks.
+//! Asks budgets and quotas whether the executions that a claim has chosen may start, and resumes the claim with the
+//! results. The requests go to other partitions, so they run in background tasks.
 //!
-//! *Admission* is the permission of an execution's budgets and quotas to start it. A claim's *candidates* are the
-//! executions that it has chosen. They stay *reserved* while it waits, so that no other claim chooses them. A quota
-//! admits an execution with a numbered *ticket*, which is valid only while it is above the execution's `turn` counter.
-//! A refused execution is *held back*: it leaves the ready queue until its limit wakes it.
+//! These candidates stay reserved while the claim waits, so that no other claim chooses them. A quota admits an
+//! execution with a numbered ticket, which is valid only while it is above the execution's `turn` counter. A refused
+//! execution leaves the ready queue until its limit wakes it.
 //!
 //! [`crate::write::limits`] describes the whole protocol.
 

@@ -1,9 +1,9 @@
-//! Chooses executions from the ready windows, leases them and delivers them once the claim is durable.
+//! Chooses executions from the ready queues, leases them and delivers them once the claim is durable.
 //!
-//! A *window* holds the first entries of a stored queue in memory. The executions that a claim chooses from it are its
-//! *candidates*. A claim may have to wait for their records, or for *admission* by their budgets and quotas. It is then
-//! *parked* in memory, and its candidates are *reserved* so that no other claim chooses them. To *want* a record is to
-//! request its load. A claim's `sink` is the callback that receives its tasks.
+//! A claim chooses its *candidates* from the [window](crate::write::partition::scanners::window) of a queue that is in
+//! memory. It may have to wait for their records, or for [admission](crate::write::limits) by their budgets and quotas.
+//! It is then [parked](crate::write::partition::parked), and its candidates are reserved so that no other claim chooses
+//! them. A claim's `sink` is the callback that receives its tasks.
 
 use crate::write::delivery;
 use crate::write::last_suspension;

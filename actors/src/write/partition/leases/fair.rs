@@ -1,17 +1,14 @@
 //! Assigns fair-queueing rounds to executions as they are staged. The round determines the position in a fair lane.
 //!
-//! In a *fair lane*, keys such as tenants alternate: each key gets a limited number of executions into each numbered
-//! *round*, and lower rounds run first. The dispatcher has the table of rounds for all partitions of the node. A
+//! In a fair lane, keys such as tenants alternate: each key gets a limited number of executions into each numbered
+//! round, and lower rounds run first. The dispatcher has the table of rounds for all partitions of the node. A
 //! command's rule cannot assign a round, because it may run several times and must not change that shared table.
 //!
-//! An *aged* execution has waited so long that it was moved ahead of all priorities, so its round says nothing about
-//! the queue's progress. A *group* is the ready executions of one lane that require the same worker capabilities. An
-//! execution's *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs first. A
-//! *band* is the range of ranks of one priority.
+//! The round is part of an execution's [rank](leasehold_core::record::Execution::rank), and is counted separately for
+//! each [group](leasehold_backend::ReadyGroup) and priority [band](leasehold_core::record::band). An execution that has
+//! aged, by waiting so long that it was moved ahead of all priorities, says nothing about the queue's progress.
 //!
-//! `vector()` is an execution's state. It is *runnable* while it waits to be claimed, *eligible* if nothing delays or
-//! blocks it as well, and *active* once claimed. A lane's *shares* are its fairness settings. `self.generation` is the
-//! partition's in-memory state since it last loaded.
+//! An execution's state is its `vector()`, and a lane's fairness settings are its `shares`.
 //!
 //! In the table of rounds, `take` reserves a position in a round, `enter` and `leave` count the waiting executions,
 //! `advance` moves the queue's current round forward, and `inherit` accounts for a stored backlog.

@@ -1,9 +1,8 @@
 //! Holds back the ready executions of a quota key in bulk, once that key has reached its limit.
 //!
-//! A *quota key*, such as a customer, has its own instance of a quota. To *hold back* or *set aside* an execution is to
-//! take it out of the ready queue until the quota wakes it. A *window* holds the first entries of a stored queue in
-//! memory. An execution's *rank* is its sort key in the queue, which combines priority and age, and a lower rank runs
-//! first. A *band* is the range of ranks of one priority.
+//! A quota can apply separately to each key, such as a customer. This file takes a full key's executions in one
+//! [group](leasehold_backend::ReadyGroup) and priority [band](leasehold_core::record::band) out of the ready queue,
+//! until the quota wakes them.
 //!
 //! A claim asks for at most as many executions as its worker has free slots. A worker with one free slot would
 //! otherwise need a quota request for every execution of the full key before it reached the work of another key.

@@ -1,11 +1,10 @@
 //! Hands work to workers, and tracks the leases and the ownership term under which they run.
 //!
-//! A lease renewal can be confirmed from memory and stored later, so a lease has both a *promised* and a *stored*
-//! expiry (`table.rs`). After an outage, overdue leases get a grace period in which their workers can still report
+//! A lease renewal can be confirmed from memory and stored later, so a lease has both a promised and a stored expiry
+//! (`table.rs`). After an outage, overdue leases get a grace period in which their workers can still report
 //! (`grace.rs`). A claim of executions with a budget or a quota first needs [admission](crate::write::limits).
 //!
-//! An *ownership term* is the period in which this node is a partition's only owner. Live actors run only within one. A
-//! *generation* is the partition's in-memory state from one load to the next.
+//! Live actors run only during an [ownership term](crate::apps::ownership_term), while this node is the only owner.
 
 mod admission;
 pub(super) mod claims;

@@ -1,8 +1,7 @@
 //! Issues the ownership term under which live actors run, and pauses it while the partition is not served.
 //!
-//! An *ownership term* is the period in which this node is a partition's only owner. It ensures that no live actor runs
-//! on two nodes. The partition actor holds a guard for the term in `leases.term`, and dropping that guard pauses the
-//! term.
+//! An [ownership term](crate::apps::ownership_term) ensures that no live actor runs on two nodes. The partition actor
+//! holds a guard for the term in `leases.term`, and dropping that guard pauses the term.
 
 use crate::apps::ownership_term::OwnershipTerm;
 use crate::write::partition::state::State;

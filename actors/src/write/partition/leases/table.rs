@@ -1,7 +1,7 @@
 //! Tracks the stored and the promised expiry of each lease.
 //!
-//! Storing every renewal would cost a commit for each. So a renewal is answered from memory, and a later commit stores
-//! (*flushes*) it. The expiry that the worker is told is the *promised* one. It is at most one stored lease duration
+//! Storing every renewal would cost a commit for each. So a renewal is answered from memory, and a later commit flushes
+//! it to the store. The expiry that the worker is told is the *promised* one. It is at most one stored lease duration
 //! (TTL) later than the stored expiry. A new owner of the partition waits that long, so the promise survives a
 //! takeover.
 

@@ -1,14 +1,12 @@
-//! Performs a partition's *initial load*, which reads the state that it needs before it can serve: leases, ready
-//! groups, first timers, intents and unfinished flows.
+//! Reads the state that a partition needs before it can serve: leases, each [group](leasehold_backend::ReadyGroup) of
+//! ready executions, first timers, intents and unfinished flows.
 //!
-//! A *joint read* is one call to the store for many partitions, which shortens the start of a node. If the store
-//! supports it, many partitions share one call for their epochs and one for their first pages. The remaining pages of
-//! all lists are read concurrently, under the node's limit on scans. Pages are kept when another read fails. That is
-//! safe, because nothing writes to a partition between its new epoch and the end of its load.
+//! If the store supports joint reads, many partitions share one call for their epochs and one for their first pages,
+//! which shortens the start of a node. The remaining pages of all lists are read concurrently, under the node's limit
+//! on scans. Pages are kept when another read fails. That is safe, because nothing writes to a partition between its
+//! new epoch and the end of its load.
 //!
-//! A *kept* record is one that the store keeps under its key and can list by kind. A *group* is the ready executions of
-//! one lane that require the same worker capabilities. The *nonce* is a random number that the node draws each time it
-//! registers, and that the store checks together with the epoch.
+//! [`KEPT`] names the kinds of record that are listed besides executions, and how many of each are read.
 
 use super::phase::TAKEN_BY_ANOTHER;
 use crate::env::Env;

@@ -1,8 +1,8 @@
 //! Defines the phases of a partition actor, which decides commands only while it is `Serving`.
 //!
-//! *Recovery* is the load of the partition's state from the store. In a *move*, the actor consents to another node
-//! taking the partition, by replying with its epoch once all its changes are durable. A *generation* is the partition's
-//! in-memory state from one load to the next.
+//! Before that, it [recovers](super::recovery) the partition's state from the store. Afterwards it may [hand the
+//! partition over](super::handover): it consents to the move by replying with its epoch, once all its changes are
+//! durable.
 
 use tokio::sync::oneshot;
 

@@ -5,9 +5,7 @@
 //!
 //! A busy store, an unknown outcome or a call that panics causes a retry. Any other error stops the actor.
 //!
-//! In a *fair lane*, executions run in the order of numbered *rounds*, which all partitions of a node share. A *sweep*
-//! shifts the timers after the clock has jumped. A *generation* is the partition's in-memory state from one load to the
-//! next.
+//! The loaded state goes into a new [generation](crate::write::partition::lifecycle::generation::Generation).
 
 use super::initial_load::InitialLoad;
 use super::phase::{Phase, Start, TAKEN_BY_ANOTHER};

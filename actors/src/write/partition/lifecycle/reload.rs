@@ -1,8 +1,8 @@
 //! Discards a partition's in-memory state and loads it again, after a failed commit or the repair of an index.
 //!
-//! In both cases, memory no longer matches the store. A *generation* is the partition's in-memory state from one load
-//! to the next. Callers' requests survive the reload: they are *parked*, which means that they wait in memory until the
-//! partition serves again.
+//! In both cases, memory no longer matches the store, so the
+//! [generation](crate::write::partition::lifecycle::generation::Generation) is replaced. Callers' requests survive the
+//! reload: they stay [parked](crate::write::partition::parked) in memory until the partition serves again.
 
 use super::phase::{Phase, Start};
 use crate::supervision::Tasks;

@@ -1,8 +1,8 @@
 //! Stops a partition actor, and fails every caller that still waits for it.
 //!
 //! A caller whose command was staged gets an unknown outcome, because the commit may still land. All other callers get
-//! `partition_unavailable`, and can safely retry. *Poisoning* the slot, which is the buffer of staged changes, keeps
-//! the committer from taking any more of them.
+//! `partition_unavailable`, and can safely retry. The [`Slot`](crate::write::slot::Slot) is poisoned, so that the
+//! committer takes no more staged changes.
 
 use super::phase::Phase;
 use crate::write::partition::commit::release::answer;

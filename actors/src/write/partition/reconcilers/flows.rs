@@ -1,11 +1,8 @@
 //! Continues changes to flows that do not fit in one commit.
 //!
-//! Such a change runs in bounded steps. Each step has its own commit, which also stores the remaining work.
-//! The partition finds unfinished flows in its own commits and, during recovery, in the store. It runs one
-//! step at a time, so that other commands can run in between.
-//!
-//! A *step* here is one `AdvanceFlow` command, and not a step of a workflow. The *node's lease* is the node's own
-//! registration in the store, which its heartbeat renews.
+//! Such a change runs in bounded steps. Each step is one `AdvanceFlow` command with its own commit, which also stores
+//! the remaining work. The partition finds unfinished flows in its own commits and, during recovery, in the store. It
+//! runs one step at a time, so that other commands can run in between.
 
 use crate::env::allowance::ROW;
 use crate::write::partition::PartitionMsg;

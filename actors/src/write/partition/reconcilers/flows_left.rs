@@ -1,9 +1,9 @@
 //! Tracks the flows of a partition that have unfinished work.
 //!
 //! A change to a large flow, such as cancelling it, does not fit into one commit. It leaves a record of the remaining
-//! work, and the partition continues it in *steps*, which are single commands and not steps of a workflow. The records
-//! are a `Continuation` for a change that was cut short, `PendingCancels` for members that are still to be cancelled,
-//! and `Build` for a flow that is still being constructed and has a deadline for that.
+//! work, and the partition continues it in steps of one command each. The records are a `Continuation` for a change
+//! that was cut short, `PendingCancels` for members that are still to be cancelled, and `Build` for a flow that is
+//! still being constructed and has a deadline for that.
 
 use leasehold_core::decision::Change;
 use leasehold_core::ids::FlowId;

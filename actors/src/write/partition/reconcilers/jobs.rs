@@ -1,8 +1,8 @@
 //! Assigns jobs to the reconcilers, handles their reports, and restarts a reconciler that fails.
 //!
 //! The partition decides what is due, and a reconciler only runs the job and reports back. So a reconciler that fails
-//! loses no work. The *outbox* holds the undelivered intents. An *alarm* is a stored time at which a budget or a quota
-//! needs attention.
+//! loses no work. A job delivers intents from the [outbox](super::outbox), fires stored timers, or maintains the
+//! budgets and quotas whose [alarms](crate::write::limits) are due.
 
 use super::Kind;
 use crate::env::Env;

@@ -1,10 +1,9 @@
-//! Runs the background work that commits leave behind: intents, limit alarms, stored timers and unfinished flows.
+//! Runs the background work that commits leave behind: intents, the [alarms](crate::write::limits) of budgets and
+//! quotas, stored timers and unfinished flows.
 //!
-//! The first three each have a linked child actor, which starts with its first job and stops with the generation. The
-//! partition keeps the pending work, so a child that fails loses nothing. The partition advances flows itself.
-//!
-//! An *alarm* is a stored time at which a budget or a quota needs attention. A *generation* is the partition's
-//! in-memory state from one load to the next.
+//! The first three each have a linked child actor, which starts with its first job and stops when the partition reloads
+//! or stops. The partition keeps the pending work, so a child that fails loses nothing. The partition advances flows
+//! itself.
 
 mod due_tracker;
 pub(super) mod flows;

@@ -1,8 +1,8 @@
 //! Keeps the intents of a partition from their commit to their delivery, in order for each target.
 //!
 //! An intent is stored in the same commit as its cause, is delivered once that commit is durable, and is deleted after
-//! the target has stored it. It holds a list of *effects* for one target partition, such as posts or the release of a
-//! quota's slot. An effect's *weight* measures its size, and an intent has a maximum weight.
+//! the target has stored it. It carries effects to one target partition, such as posts or the release of a quota's
+//! slot. Their total size, or `weight`, is limited for each intent.
 
 use crate::write::slot::Slot;
 use leasehold_core::command::Command;

@@ -1,8 +1,7 @@
-//! Tells the retention sweep about ended executions, cleanup markers and new rules, once they are durable.
+//! Tells the retention duty about ended executions, scheduled cleanups and new rules, once they are durable.
 //!
-//! The *sweep* is the duty that deletes old executions. These reports tell it when it next has work, so that it need
-//! not poll the store. A *cleanup marker*, called `Reminder` in the code, is a record that schedules the deletion of
-//! other data.
+//! That duty sweeps the store to delete old executions. These reports tell it when it next has work, so that it need
+//! not poll the store. A cleanup marker (`Reminder`) schedules the deletion of other data.
 
 use crate::env::Env;
 use crate::shared::retention::Retention;

@@ -1,12 +1,12 @@
 //! Buffers ready executions that were read ahead of their claims.
 //! See `docs/design/storage.md#reading-ahead`.
 //!
-//! Without these buffers, each claim from a stored backlog would wait for a load. A *group* is the ready executions of
-//! one lane that require the same worker capabilities. An execution's *rank* is its sort key in the queue, and a lower
-//! rank runs first.
+//! Without these buffers, each claim from a stored backlog would wait for a load.
 //!
-//! Each ready group has a buffer. A scan stores its records there in encoded form, which takes much less memory than
-//! the record cache. Payloads are then read for the first ones. A full buffer drops the executions that run last.
+//! Each [group](leasehold_backend::ReadyGroup) of ready executions has a buffer, ordered by
+//! [rank](leasehold_core::record::Execution::rank). A scan stores its records there in encoded form, which takes much
+//! less memory than the record cache. Payloads are then read for the first ones. A full buffer drops the executions
+//! that run last.
 //!
 //! An item is always the current version: a staged change removes it, and a read only fills items that it marked when
 //! it started. A scan cannot mark items in advance, so it skips executions with changes that were not durable when it

@@ -1,8 +1,7 @@
-//! Tracks the records and blobs that a partition lacks. One load is under way at a time.
+//! Tracks the records and blobs (payloads and results) that a partition lacks. One load is under way at a time.
 //!
-//! A command *wants* the records that it needs and that are not cached. All keys that are wanted during one load share
-//! the next, which batches the reads without a timer. A *blob* is an execution's payload or result, which is stored
-//! apart from its record.
+//! A command asks for the records that it needs and that are not cached. All keys that are wanted during one load share
+//! the next, which batches the reads without a timer.
 
 use crate::env::Env;
 use crate::env::allowance::ROW;

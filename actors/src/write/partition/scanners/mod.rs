@@ -2,7 +2,7 @@
 //!
 //! Only the first entries of each queue and of the timers are in memory, in a [`window`]. The scanners refill the
 //! windows and fire due timers. The [`backlog`] buffers ready executions that were read ahead of their claims. After
-//! the clock has jumped, a *sweep* shifts the timers (`rebase.rs`).
+//! the clock has jumped, [`rebase`] shifts the timers.
 
 pub(super) mod backlog;
 pub(super) mod loads;

@@ -1,12 +1,9 @@
 //! Reads the next ready executions after a claim that has missed the cache, so that later claims wait for no load.
 //!
-//! The results go into `generation.backlog`, which has one buffer for each group and is separate from the record cache.
-//! An execution moves from there into the cache when a claim chooses it.
+//! The results go into `generation.backlog`, which has one buffer for each [group](leasehold_backend::ReadyGroup) and
+//! is separate from the record cache. An execution moves from there into the cache when a claim chooses it.
 //!
-//! A *group* is the ready executions of one lane that require the same worker capabilities. A *window* holds the first
-//! entries of a stored queue in memory. A claim's *candidates* are the executions that it has chosen. To *want* a
-//! record is to request that it be loaded from the store. To *park* work here means to keep it in memory until it can
-//! run, which is unrelated to a parked workflow.
+//! The [window](crate::write::partition::scanners::window) of the group's queue says which executions are next.
 
 use super::backlog::Read;
 use super::ready::group_of;

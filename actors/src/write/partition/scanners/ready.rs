@@ -1,15 +1,13 @@
-//! Holds the ready work of a partition by group, and tracks what the dispatcher knows of it.
+//! Holds the ready work of a partition by [group](leasehold_backend::ReadyGroup), and tracks what the dispatcher knows
+//! of it.
 //!
-//! A *group* is the ready executions of one lane that require the same worker capabilities. Only the start of each
-//! group's queue is in memory, in a *window*. An execution's *rank* is its sort key in the queue, which combines
-//! priority and age, and a lower rank runs first. A *band* is the range of ranks of one priority.
+//! Only the start of each group's queue is in memory, in a [`Window`]. It is ordered by
+//! [rank](leasehold_core::record::Execution::rank), and so by priority [band](leasehold_core::record::band).
 //!
-//! The partition *offers* the dispatcher a [`QueueSummary`] for each group. A group is *dirty* when its summary may
-//! have changed since the last offer.
+//! The partition offers the dispatcher a [`QueueSummary`] for each group, and marks a group as dirty when its summary
+//! may have changed since the last offer.
 //!
-//! A claim's *candidates* are the executions that it has chosen. A *grant* reserves an execution for one named worker.
-//! To *prefetch* a task is to claim it before its worker has a free slot. In a *fair* lane, keys such as tenants
-//! alternate.
+//! An execution with a `grant` is reserved for one named worker, so the window leaves it out.
 
 mod offers;
 

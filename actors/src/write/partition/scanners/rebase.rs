@@ -1,12 +1,11 @@
-//! Preserves the length of leases, backoffs and attempt timeouts when the clock steps.
+//! Preserves the length of leases, backoffs and attempt timeouts when the clock jumps.
 //!
-//! A *step* here is a jump of the wall clock. These timers are stored as points in time, so a step would expire them
+//! These timers are stored as points in time, so a jump of the clock (a [step](crate::env::time)) would expire them
 //! early or late. To *rebase* an execution is to shift them by the size of the step.
 //!
 //! After a step, each execution is rebased before the first decision about it. This covers the timers that a forward
-//! step makes due. A backward step makes none due, so a *sweep* visits every timer, one page at a time. A `Moment` is
-//! the current time together with the steps so far. A *generation* is the partition's in-memory state from one load to
-//! the next.
+//! step makes due. A backward step makes none due, so a [sweep](super::sweep) visits every timer, one page at a time. A
+//! `Moment` is the current time together with the steps so far.
 
 use super::sweep::{PAGE, Scan, Sweep};
 use crate::env::time::{Moment, StepCount};

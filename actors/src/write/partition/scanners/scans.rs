@@ -1,9 +1,9 @@
-//! Fills the windows from the store. Timers are always read; a queue is read once its lane has a worker.
+//! Fills each [window](crate::write::partition::scanners::window) from the store. Timers are always read; a queue is
+//! read once its lane has a worker.
 //!
-//! A *window* holds the first entries of a stored queue, or of the executions' timers, in memory. A *group* is the
-//! ready executions of one lane that require the same worker capabilities. A lane is *wanted* once it has a worker.
-//! That worker waits until every partition has dropped its `LaneTicket`, so that its first claim sees the oldest work.
-//! A claim that waits for a scan is *parked* in memory.
+//! Each [group](leasehold_backend::ReadyGroup) of ready executions has its own queue. The first worker of a
+//! [lane](crate::reads::lanes) waits until every partition has dropped its `LaneTicket`, so that its first claim sees
+//! the oldest work. A claim that waits for a scan is [parked](crate::write::partition::parked) in memory.
 
 use super::ready::Refill;
 use crate::env::Env;

@@ -1,7 +1,7 @@
-//! Tracks the progress of a *sweep*, which adjusts a partition's timers after the clock has jumped (a *step*).
+//! Tracks the progress of a *sweep*, which adjusts a partition's timers after the clock has jumped.
 //!
-//! The sweep *rebases* each execution: it shifts its lease, backoff and attempt timeout by the size of the step, so
-//! that they keep their duration. `rebase.rs` does that work, and this file holds its state.
+//! The sweep shifts each execution's lease, backoff and attempt timeout by the size of that [step](crate::env::time),
+//! so that they keep their duration. `rebase.rs` does that work, and this file holds its state.
 
 use crate::env::time::StepCount;
 use leasehold_backend::{DueEntry, StoreResult};

@@ -3,8 +3,8 @@
 //! `Timers` holds the next timers of executions. The lease table holds those of leases. The actor
 //! sleeps until the earliest one, so an idle partition never queries the store.
 //!
-//! The *alarm* is the task that wakes the actor, with the message `Tick`. To *settle* an execution here means to apply
-//! its due timers, and not to finish it. Timers fire only with the option `automatic`, which is off only in tests.
+//! An alarm task wakes the actor with the message `Tick`, and `settle_all` then applies the executions' due timers.
+//! Timers fire only with the option `automatic`, which is off only in tests.
 
 use crate::supervision::Role;
 use crate::write::partition::PartitionMsg;

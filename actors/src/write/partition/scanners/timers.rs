@@ -3,9 +3,6 @@
 //! An execution's timer is the next time at which it needs a decision, such as the end of a delay or a timeout. The
 //! store indexes the timers of unclaimed executions, and a `Window` holds the first of them. Claimed executions are all
 //! in memory, so their timers are too.
-//!
-//! To *settle* an execution here means to apply its due timers, and not to finish it. A *generation* is the partition's
-//! in-memory state from one load to the next.
 
 use super::window::Window;
 use crate::supervision::Task;

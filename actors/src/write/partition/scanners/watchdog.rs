@@ -1,9 +1,9 @@
 //! Counts stuck executions: those missing from an index, and those with an overdue timer or commit.
 //!
 //! Such an execution would never run or time out, and nothing else would report it. The partition's execution counts
-//! (its *inventory*) come from the records. Its *windows*, which hold the start of each ready queue and of the timers
-//! in memory, come from the store's indexes. If a window holds a whole index but has fewer entries than the counts
-//! predict, the index is missing some.
+//! (`inventory`) come from the records. Its [windows](super::window), which hold the start of each ready queue and of
+//! the timers in memory, come from the store's indexes. If a window holds a whole index but has fewer entries than the
+//! counts predict, the index is missing some.
 //!
 //! After a restart, the watchdog skips partitions whose executions are still being counted. The checks for `not_queued`
 //! and `no_timer` cover only the part of a backlog that the node has loaded into memory. The settings

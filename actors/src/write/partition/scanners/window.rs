@@ -2,10 +2,10 @@
 //!
 //! A partition's ready queues and timers can be far larger than memory, but only their first entries are needed.
 //!
-//! A window holds every key up to its *edge*. A *complete* window holds the whole index. Inserts beyond the
-//! edge are left out. When an incomplete window has room, the caller scans the store beyond the edge.
+//! A window holds every key up to its *edge*. A complete window holds the whole index. Inserts beyond the edge are left
+//! out. When an incomplete window has room, the caller scans the store beyond the edge.
 //!
-//! The first scan can be a short *preview*. The window then reads no further until it loses a key or is told to.
+//! The first scan can be a short preview. The window then reads no further until it loses a key or is told to.
 //!
 //! A scan returns only committed state. The window therefore keeps changes that are not yet durable or are
 //! newer than the scan. It replays them over the result.

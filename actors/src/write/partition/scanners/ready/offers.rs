@@ -1,13 +1,10 @@
-//! Computes what a partition offers to the dispatcher: a summary of the ready work in each group.
+//! Computes what a partition offers to the dispatcher: a summary of the ready work in each
+//! [group](leasehold_backend::ReadyGroup).
 //!
-//! The dispatcher chooses the partition for each claim from these summaries. Only the *dirty* groups, which may have
-//! changed, are computed again. A *group* is the ready executions of one lane that require the same worker
-//! capabilities. A *window* holds the first entries of a stored queue in memory. An execution's *rank* is its sort key
-//! in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of ranks of one
-//! priority.
-//!
-//! An execution is *reserved* while a waiting claim has chosen it. To *prefetch* a task is to claim it before its
-//! worker has a free slot.
+//! The dispatcher chooses the partition for each claim from these summaries. Only those that may have changed are
+//! computed again. A summary counts the executions in the group's [`Window`] by priority
+//! [band](leasehold_core::record::band), and lists the first ones by [rank](leasehold_core::record::Execution::rank).
+//! It leaves out those that a waiting claim has reserved.
 
 use super::{Key, Ready};
 use crate::write::dispatcher::QueueSummary;
