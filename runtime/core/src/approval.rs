@@ -1,7 +1,7 @@
-//! Describes and orders the *approvals* that are pending, so that people can see what they have to decide.
+//! Describes and orders the approvals that are pending, so that people can see what they have to decide.
 //!
-//! An approval is a suspension that waits for people, and a *vote* is a signal that it has received. The list also has
-//! the suspensions that wait for an operator's review. The most urgent comes first.
+//! An *approval* is a suspension that waits for people, who vote by sending signals. The list also has the suspensions
+//! that wait for an operator's review. The most urgent comes first.
 
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{BoundWaitpoint, Execution, Signal, Suspension, SuspensionReason, TimeoutBehavior};

@@ -1,5 +1,5 @@
-//! Defines *capabilities*, which route an execution to the workers that are able to run it. Each is a *token*, a word
-//! that an execution requires and a worker offers.
+//! Defines *capabilities*, which route an execution to the workers that are able to run it. An execution requires a set
+//! of tokens, such as `gpu`, and each worker offers a set.
 //!
 //! A worker may take an execution when it has every required token, compared
 //! byte by byte. An empty requirement fits any worker.

@@ -14,7 +14,7 @@
 //! expects, and a repeated submit is still a duplicate. Replaying an erased execution fails with `invalid_input`.
 //!
 //! An erasure also lists the executions that may hold copies of the values. For that, an actor's message records the
-//! *tells* that it sent: the messages and tasks that it started without waiting for them.
+//! messages and tasks that it started without waiting for them (its [tells](crate::mailbox)).
 
 use crate::access::{AuditDetail, AuditEntry};
 use crate::error::{EngineError, RefusalCause};

@@ -1,7 +1,7 @@
 //! Defines *facts*, the things that happen to an execution and that its partition's event log stores.
 //!
 //! All facts of one decision about one execution share an `Event`, so a completion and the release of its lease cost
-//! one row. Newer kinds of events are in `log::Notice`, which is also the form that subscribers receive.
+//! one row. The other kinds of events are in `log::Notice`, which is also the form that subscribers receive.
 
 use crate::ids::{
     AttemptId, AttemptIndex, ExecutionId, FlowId, LeaseEpoch, LeaseId, SignalId, WaitpointId, WorkerInstanceId,

@@ -1,4 +1,4 @@
-//! Encodes a submit for the *inbox*, the table through which an application submits work in its own transaction.
+//! Encodes a submit for the inbox, so that an application can submit work in its own transaction.
 //!
 //! The partition's owner reads the entry after that transaction has committed, possibly after an upgrade. So the first
 //! byte is a version, and the rest is bincode with a size limit.

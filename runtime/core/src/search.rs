@@ -1,6 +1,7 @@
 //! Defines the filter of searches and bulk jobs, and the order of their results.
 //!
-//! An execution's *place* in that order is the time at which it finished, or else was created, and then its id.
+//! Executions are ordered by the time at which they finished, or else were created, and then by id. That pair is an
+//! execution's place in the results.
 
 mod group;
 mod mask;

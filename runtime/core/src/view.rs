@@ -4,8 +4,8 @@
 //! until the rule has finished, so a rejected or panicking rule leaves no trace.
 //!
 //! A rule often discovers which records it needs only as it reads: a suspension names its waitpoints, and a dependency
-//! names a member. So a record that is not in memory reads as absent, and is noted as *missing*. If anything was
-//! missing, `finish` discards the decision, and the rule runs again after the load.
+//! names a member. So a record that is not in memory reads as absent, and is noted as missing. If anything was missing,
+//! `finish` discards the decision, and the rule runs again after the load.
 
 use crate::decision::{BlobWrite, Change, ChangeSet};
 use crate::error::EngineError;

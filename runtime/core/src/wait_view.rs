@@ -1,8 +1,8 @@
 //! Gives `View`, the overlay through which a rule reads and stages records, typed access to suspensions, waitpoints and
 //! signals.
 //!
-//! An execution's *waits* are the record with its latest suspension and its open waitpoints. `follow_waits` keeps the
-//! data that is derived from that record up to date, so that no rule has to.
+//! The record `Waits` holds an execution's latest suspension and its open waitpoints. `follow_waits` keeps the data
+//! that is derived from that record up to date, so that no rule has to.
 
 use crate::ids::{ExecutionId, WaitpointId};
 use crate::record::{

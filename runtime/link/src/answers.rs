@@ -1,6 +1,6 @@
-//! Reads the answers to a *standing question*: a request to another node that stays open, and may receive many answers.
+//! Reads the answers to a request to another node that stays open and may receive many answers.
 //!
-//! The answers share one HTTP/2 response body. Each is framed as an *item*: one byte for its kind, four bytes for its
+//! The answers share one HTTP/2 response body. Each is framed as an item: one byte for its kind, four bytes for its
 //! length, and its content.
 
 use crate::capacity::Permit;

@@ -1,7 +1,6 @@
-//! Limits the calls, bytes and standing questions that one channel has in flight.
+//! Limits the calls, bytes and open requests ([standing questions](crate)) in flight on one connection to another node.
 //!
-//! A *channel* is one connection to another node. Without limits, requests to a slow or frozen node would pile up in
-//! memory. A *call* has one response, while a *standing question* stays open and may receive many.
+//! Without limits, requests to a slow or frozen node would pile up in memory.
 
 use crate::{CALL_BYTES_MAX, CALLS_MAX, Endpoint, Failure, QUESTIONS_MAX};
 use bytes::Bytes;

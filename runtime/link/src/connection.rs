@@ -1,10 +1,7 @@
-//! Opens the connection of one channel, and replaces it when it ends.
+//! Opens the HTTP/2 connection of one of a [`Link`](crate::Link)'s two channels, and replaces it when it ends.
 //!
-//! Concurrent callers share one *attempt* to connect. A successful attempt stays in use until it is retired. A failed
-//! one gives its error to all callers for [`RETRY_PAUSE`], and is then replaced.
-//!
-//! A *link* connects this node to one other node, its *peer*, and has two *channels* with one HTTP/2 connection each.
-//! An attempt here has nothing to do with an execution's attempt.
+//! Concurrent callers share one attempt to connect. A successful attempt stays in use until it is retired. A failed one
+//! gives its error to all callers for [`RETRY_PAUSE`], and is then replaced.
 
 use crate::proof::{self, Refusal};
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};

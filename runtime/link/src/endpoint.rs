@@ -1,7 +1,7 @@
-//! Holds a node's identity, secret, network and clock, which both ends of a link need.
+//! Holds a node's identity, secret, network and clock, which both ends of a [`Link`](crate::Link) need.
 //!
-//! A *link* carries one node's calls to another. An *incarnation* is the period in which a node has one id. The *proof*
-//! is the exchange at the start of a connection, in which both nodes show that they know the secret.
+//! An endpoint lasts for as long as the node keeps one id. At the start of each connection, both nodes prove that they
+//! know the secret.
 
 use crate::Network;
 use leasehold_core::ids::NodeId;

@@ -12,9 +12,9 @@
 //! Messages are opaque bytes. A call is `POST /internal/v1/<route>` on a stream of its own.
 //! A link never repeats a request that it has sent. [`Failure`] states whether the handler may have seen it.
 //!
-//! A *call* has one response. A *standing question* is a request that stays open, and may receive a stream of
-//! [`Answers`]. An [`Endpoint`] belongs to one *incarnation* of a node: the period in which the node has one id and
-//! one lease.
+//! A call has one response. A *standing question* is a request that stays open, and may receive a stream of
+//! [`Answers`]. An [`Endpoint`] belongs to one *incarnation* of a node: the period in which the node has one id and one
+//! lease.
 //!
 //! Time and randomness come from the [`Endpoint`]. On [`Pipes`] and one thread, a seed repeats a run.
 

@@ -1,7 +1,7 @@
-//! Sends one node's calls to one other node of the cluster, its *peer*.
+//! Sends one node's calls to one other node of the cluster, its peer.
 //!
-//! A *call* has one response, while a *standing question* stays open and may receive many. A link belongs to one
-//! *incarnation* of the peer: the period in which the peer has one node id.
+//! A call has one response, while a [standing question](crate) stays open and may receive many. A link serves only as
+//! long as the peer keeps the same node id.
 
 use crate::capacity::{Capacity, Permit};
 use crate::connection::{Connection, Ends};

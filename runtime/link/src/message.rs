@@ -1,7 +1,7 @@
 //! Defines how the requests and answers between nodes look in HTTP/2.
 //!
 //! A *refusal* is an error that the handler has returned on purpose. A *fault* is any other failure of the answering
-//! node. A request that stays open receives its answers as *items* in one response body.
+//! node. A request that stays open receives its answers as items in one response body.
 //!
 //! | status | body |
 //! |---|---|

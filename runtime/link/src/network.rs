@@ -23,6 +23,6 @@ pub trait Network: Send + Sync + 'static {
     /// Opens a connection. The caller sets the time limit.
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Duplex>>;
 
-    /// Waits for the next connection. It is cancel-safe, so a later [`serve`](crate::serve) goes on accepting.
+    /// Waits for the next connection. It is cancel-safe, so a later [`serve`](crate::serve) keeps accepting.
     async fn accept(&self) -> io::Result<Incoming>;
 }

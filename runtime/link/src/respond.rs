@@ -1,8 +1,7 @@
 //! Passes one request from another node to this node's handler, and sends back what it answers.
 //!
-//! A *call* gets one whole response. A *standing* request stays open, and gets each answer as an *item*: a head with
-//! its kind and length, followed by its content. A *refusal* is an error that the handler returns, and a *fault* is any
-//! other failure.
+//! A call gets one whole response. A [standing question](crate) stays open, and gets each answer as an item with its
+//! kind, length and content. An error that the handler returns is sent as a refusal, and any other failure as a fault.
 
 use crate::MESSAGE_BYTES_MAX;
 use crate::message::{self, ITEMS, Kind, MSGPACK, PATH_PREFIX, TEXT};

@@ -1,9 +1,8 @@
-//! Defines the limits of a *link*, the connections from one node to another, and the HTTP/2 settings that follow from
+//! Defines the limits of a [`Link`](crate::Link) from one node to another, and the HTTP/2 settings that follow from
 //! them.
 //!
-//! The limits keep a slow node from exhausting the caller's memory. A *channel* is one of a link's two connections. A
-//! *call* has one response, while a *standing question* stays open and may receive many. The *proof* is the exchange in
-//! which both nodes show that they know the cluster's secret.
+//! The limits keep a slow node from exhausting the caller's memory. Each of a link's two channels is one connection,
+//! which carries calls and [standing questions](crate) once both nodes have proved that they know the cluster's secret.
 
 use std::time::Duration;
 

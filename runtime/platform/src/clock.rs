@@ -1,7 +1,7 @@
 //! Defines the `Clock` trait, so that tests and simulations can control time.
 //!
-//! There are three kinds of time. *Wall* time is stored in records, and may jump. *Monotonic* time never decreases,
-//! and measures waits. *Uptime* also counts the time that the machine is suspended, and measures the node's lease.
+//! There are three kinds of time. *Wall* time is stored in records, and may jump. *Monotonic* time never decreases, and
+//! measures waits. *Uptime* also counts the time that the machine is suspended, and measures the node's lease.
 
 use leasehold_core::time::TimestampMs;
 use parking_lot::Mutex;

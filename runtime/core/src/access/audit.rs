@@ -112,7 +112,7 @@ pub struct AuditEntry {
     pub call: AuditCall,
     /// The time after the call, with `ok` or the code of an error.
     pub end: Option<(TimestampMs, String)>,
-    /// Optional fields that newer releases have added, such as `AuditDetail`.
+    /// Optional fields, such as `AuditDetail`.
     pub extensions: Extensions,
 }
 

@@ -1,13 +1,12 @@
 //! Defines the records of an API key, and the arguments that describe a new one.
 //!
-//! A key's *scopes* are the classes of operations that it may call. A key can also be *confined* to one namespace. It
-//! can then use the lanes that are private to that namespace, whose names begin with `NAMESPACE:`, and the *shared*
-//! lanes that the key lists.
+//! A key may call the operations in its [scopes](crate::access). A key that is confined to one namespace can use only
+//! that namespace's private lanes, whose names begin with `NAMESPACE:`, and the shared lanes that the key lists.
 //!
-//! A *rotation* replaces the key's secret. The secrets are numbered by *generation*, and the previous one can stay
-//! valid for a while, so that clients can switch without an outage.
+//! Rotating a key replaces its secret and raises its generation number. The previous secret can stay valid for a while,
+//! so that clients can switch without an outage.
 //!
-//! A key's *terms* are the settings that can change after its creation.
+//! The settings that can change after a key's creation are in `KeyTerms`.
 
 use super::secret::PREFIX;
 use super::{ApiKeyId, Role, Scopes, SecretDigest};
@@ -58,7 +57,7 @@ pub struct ApiKey {
     pub expires_at: Option<TimestampMs>,
     /// The start of the last hour in which it was used.
     pub used_at: Option<TimestampMs>,
-    /// Optional fields that newer releases have added, such as `KeyTerms`.
+    /// Optional fields, such as `KeyTerms`.
     pub extensions: Extensions,
 }
 

@@ -1,4 +1,4 @@
-//! Defines the permissions of an API key. Each operation needs a *scope*, such as `read` or `submit`. A *role* names a
+//! Defines the permissions of an API key. Each operation needs a *scope*, such as `read` or `submit`. A role names a
 //! common set of scopes, so that operators need not list them.
 
 use leasehold_operations::Scope;

@@ -1,7 +1,7 @@
-//! Defines the *terms* of an API key, which are the settings that can change after its creation, and validates them.
+//! Defines and validates `KeyTerms`, the settings of an API key that can change after its creation.
 //!
-//! A *confined* key is restricted to one namespace. Only such a key can have shared lanes, limits and ceilings. The
-//! *ceilings* cap the priority and the retention time that the key may give its executions.
+//! Only a key that is confined to one namespace can have shared lanes, limits, and ceilings on the priority and the
+//! retention time that it may give its executions.
 
 use super::key::{can_confine, refuse};
 use super::{ApiKey, CreateApiKey, KEY_LISTS_MAX, lane_owner};

@@ -4,9 +4,9 @@
 //! maps them to instants, because the library's own mapping skips runs of `30 2,14 * * *` when the clocks go forward.
 //!
 //! A search visits one *stretch* after another, each of which lasts from one change of the zone's offset to the next.
-//! Between two stretches, the clocks skip readings (a *gap*) or repeat them (a *fold*):
+//! Between two stretches, the clocks skip readings or repeat them:
 //!
-//! | The expression | A stretch owns the readings | In a gap, it fires | In a fold, it fires |
+//! | The expression | A stretch owns the readings | If they are skipped, it fires | If repeated, it fires |
 //! |---|---|---|---|
 //! | Has fixed times, like `30 2 * * *` | From the end of the previous stretch | Once, at the end | The first time |
 //! | Repeats, like `*/10 * * * *` | That its clock shows | Never | Both times |

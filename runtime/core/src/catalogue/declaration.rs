@@ -2,7 +2,7 @@
 //! it has handlers for. Operators can then list them, and the engine can tell a kind whose worker is away from an
 //! unknown one.
 //!
-//! In this file, a *task* is such a kind with its defaults, and not a claimed execution.
+//! The "tasks" of this call are such kinds with their defaults, and not claimed executions.
 
 use crate::ids::{LaneId, Namespace};
 use crate::policy::ExecutionPolicy;

@@ -1,5 +1,5 @@
-//! Defines the *catalogue*: the kinds of executions for which workers have declared a handler. In this module, a *task*
-//! is such a kind with its defaults.
+//! Defines the *catalogue*: the kinds of executions for which workers have declared a handler. A declared task is such
+//! a kind with its defaults.
 //!
 //! Operators list the catalogue. The engine consults it when a worker has no handler for a claimed execution, to decide
 //! whether the execution waits for another worker or fails.

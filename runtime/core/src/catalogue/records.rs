@@ -1,5 +1,5 @@
-//! Defines the records of the *catalogue*, the kinds of executions for which workers have declared a handler. They are
-//! in the system partition, which holds a store's global records.
+//! Defines the records that say for which kinds of executions workers have declared a handler. They are in the system
+//! partition, which holds a store's global records.
 //!
 //! `DeclaredTask` is a declaration. `DeclaredKind` finds out in one read whether any namespace declares a kind, and
 //! `DeclaredCount` bounds the declarations of a namespace.
@@ -20,7 +20,7 @@ pub struct DeclaredTask {
     pub task: TaskDeclaration,
     /// The time of its last write.
     pub declared_at: TimestampMs,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

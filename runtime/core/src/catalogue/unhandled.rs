@@ -2,7 +2,8 @@
 //! kind.
 //!
 //! During a deployment, another worker may have the handler. So the execution is offered again after a pause, and fails
-//! only if its kind stays unknown for a time, the *patience*. `Unhandled` records that wait on the execution.
+//! only if its kind stays unknown for longer than the engine's patience. `Unhandled` records that wait on the
+//! execution.
 
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, LaneId, LeaseEpoch, LeaseFence};

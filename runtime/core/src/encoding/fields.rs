@@ -1,5 +1,5 @@
-//! Helps serde with two types of fields in the messages between nodes: static strings (*words*), which it cannot
-//! deserialise into owned data, and byte strings, which it would encode wastefully.
+//! Helps serde with two types of fields in the messages between nodes: static strings, which it cannot deserialise into
+//! owned data, and byte strings, which it would encode wastefully.
 
 use serde::{Deserialize, Deserializer, Serializer};
 

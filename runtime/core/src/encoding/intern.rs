@@ -1,10 +1,10 @@
 //! Lets a received error or outcome be deserialised although it has `&'static str` fields, such as the name of an
-//! operation. Each distinct string (*word*) is leaked once, and then reused.
+//! operation. Each distinct string is leaked once, and then reused.
 
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 
-/// The engine has about 150 such words. The limits bound the memory that a faulty server can take.
+/// The engine has about 150 such strings. The limits bound the memory that a faulty server can take.
 const WORDS_MAX: usize = 4096;
 const BYTES_MAX: usize = 128;
 

@@ -1,8 +1,8 @@
 //! Decides whether two payloads are the same value. A repeated submit, a repeated flow and the spawn of an earlier
 //! child need that, to tell a retry from different work.
 //!
-//! An SDK's *codec* may have replaced a payload with an *envelope*, which holds it encrypted or names the place where
-//! it is stored. The engine cannot open an envelope, so it compares the digests that the SDK has written beside it.
+//! An SDK may have encrypted or offloaded a payload, and sent an [envelope](crate::envelope) in its place. The engine
+//! cannot open an envelope, so it compares the digests that the SDK has written beside it.
 
 use super::canonical::canonical;
 use super::members::{digests, parse};

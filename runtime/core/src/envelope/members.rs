@@ -1,7 +1,7 @@
-//! Parses an *envelope*, the JSON object with which an SDK's codec replaces a value that it has encrypted or offloaded.
+//! Parses the JSON object that an SDK sends in place of a value that it has encrypted or offloaded.
 //!
-//! The envelope's own fields are inside `$leasehold`. The fields *beside* it stay readable: a payload's digests, or the
-//! public fields of an actor's state. The parent module specifies the format.
+//! This [envelope](crate::envelope)'s own fields are inside `$leasehold`. The fields beside it stay readable: a
+//! payload's digests, or the public fields of an actor's state. The parent module specifies the format.
 
 use super::canonical::canonical;
 use serde::Deserialize;

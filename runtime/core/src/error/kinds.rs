@@ -1,5 +1,5 @@
 //! Lists every error code with its kind, its class and its message. One table generates all of them, so that they
-//! cannot disagree. The *class* says what a caller can do about an error, such as retrying.
+//! cannot disagree. Callers use the class to decide what to do, such as whether to retry.
 //!
 //! Each group of the table becomes an enum. A row is `"code" Variant(Data) [Class] "message";`, where the data is
 //! optional, and the class defaults to that of the group. The rows under `beyond` are not in `ALL_CODES`, the list of

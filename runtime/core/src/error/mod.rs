@@ -101,7 +101,7 @@ pub enum EngineError {
         /// The time that passed before the call gave up.
         elapsed_ms: u64,
     },
-    /// A subscription ended; it can go on behind the cursor.
+    /// A subscription ended; it can continue after the cursor.
     #[error("stream_disconnected: the subscription ended and can be resumed at its cursor")]
     StreamDisconnected {
         /// The position at which to resume.

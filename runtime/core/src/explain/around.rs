@@ -1,8 +1,8 @@
 //! Finds the reasons outside an execution why it does not run: its lane, its budgets and quota, and the workers.
 //!
 //! Each reason is a `Blocker`, with a sentence for the operator and usually a command that helps. `Facts` holds the
-//! records that the engine has loaded for this. A quota policy can apply separately to each *quota key*, such as a
-//! customer, and its *total* then limits all keys together.
+//! records that the engine has loaded for this. A [quota](crate::record::limits) can block an execution by the limit of
+//! its own key, such as a customer, or by the total across all keys.
 
 use super::{Blocker, Cause, ENGINE, Facts, OPERATOR, Offer, WORKER};
 use crate::capability::CapabilitySet;

@@ -1,7 +1,4 @@
 //! Says what an execution waits for from its record alone, for lists and counts that cannot afford further reads.
-//!
-//! A *codec* is the part of an SDK that encrypts or offloads values. A *predecessor* is an earlier execution with the
-//! same key or schedule, which must settle first.
 
 use super::{Cause, steps};
 use crate::envelope::WAITS;

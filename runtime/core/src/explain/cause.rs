@@ -1,5 +1,5 @@
-//! Lists the causes that `explain` reports when it says why an execution does not run. A *blocker* keeps the execution
-//! from running, and a *warning* describes what it has left behind.
+//! Lists the causes that [`explain`](crate::explain) reports, both for what keeps an execution from running and for
+//! warnings about what it has left behind.
 //!
 //! Each cause has a stable code, a topic that decides which callers may see its details, and the kind of help that it
 //! needs.

@@ -1,8 +1,8 @@
-//! Explains why an execution waits for a mailbox, or for a child in another partition. Each reason is a `Blocker`, with
-//! a sentence for the operator and usually a command that helps.
+//! Explains why an execution waits for a [mailbox](crate::mailbox), or for a child in another partition. Each reason is
+//! a `Blocker`, with a sentence for the operator and usually a command that helps.
 //!
-//! The *front* is the first message of a mailbox. A message that fails permanently can pause its mailbox, and is then
-//! its *poison* message. To *ask* an actor is to send it a message and wait for the result.
+//! Only the message at the front of a mailbox can run, and a message that fails permanently can pause the whole
+//! mailbox.
 
 use super::{Blocker, Cause, ENGINE, Explanation, OPERATOR, Tree, WORKER, command_line};
 use crate::mailbox::{Mailbox, MailboxAddress};

@@ -1,9 +1,8 @@
 //! Answers the question "why does this execution not run?", for `leasehold explain`, the dashboard and the findings.
 //!
 //! The engine loads the `Facts` and the `Tree` of an execution, and the pure function `explain_in` turns them into an
-//! `Explanation`. That lists *blockers*, which keep the execution from running, and *warnings* about what it left
-//! behind. Both have a stable `Cause`, a sentence, and usually a command that helps. The most direct blocker comes
-//! first.
+//! `Explanation`. That lists *blockers*, which keep the execution from running, and warnings about what it left behind.
+//! Both have a stable `Cause`, a sentence, and usually a command that helps. The most direct blocker comes first.
 //!
 //! | File | Looks at |
 //! |---|---|

@@ -1,8 +1,5 @@
 //! Finds the reasons in an execution's own state, its suspension and its flow why it does not run. Each reason is a
 //! `Blocker`, with a sentence for the operator and usually a command that helps.
-//!
-//! A *hold* is an operator's order not to run an execution. A *claim grant* reserves an execution for one worker's
-//! claim. An *upstream* is a flow member on which the execution depends.
 
 use super::{
     APPLICATION, APPROVER, Blocker, Cause, ENGINE, Facts, OPERATOR, Tree, WORKER, brief, mailbox, steps, tree,

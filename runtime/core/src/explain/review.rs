@@ -1,13 +1,13 @@
 //! Summarises a workflow's journal, to find out what a replay would repeat or skip.
 //!
 //! A `Review` reads the entries in order, and tracks the state of each step without keeping its value. Its queries then
-//! find *stale* work: a step that a replay keeps, although it may depend on something that was reversed. For example, a
+//! find stale work: a step that a replay keeps, although it may depend on something that was reversed. For example, a
 //! workflow reserves a room, sends a confirmation and fails, so its undo cancels the reservation. A plain replay
 //! reserves another room, but skips the confirmation. `verdict.rs` refuses such a replay.
 //!
-//! - A step is *forgotten* if a later entry says that it must run again.
-//! - A step is *given up* if the handler continued without waiting for it, for example after a timeout.
-//! - A replay *resumes* a forgotten child, which keeps its own finished steps. So such a child has its own review.
+//! - A later `forget` entry can say that a step must run again. The step is then forgotten.
+//! - A handler can give a step up and continue without waiting for it, for example after a timeout.
+//! - A replay resumes a forgotten child, which keeps its own finished steps. So such a child has its own review.
 //!
 //! Entries are identified by their number, `seq`. In the queries, `from` is the entry from which a replay runs all
 //! steps again, and `None` stands for a plain replay.

@@ -1,5 +1,4 @@
-//! Explains what a *parked* workflow is waiting for. It has released its lease until a time or until its journal grows,
-//! and its state alone would only say `delayed`.
+//! Explains what a parked workflow is waiting for. Its state alone would only say `delayed`.
 //!
 //! The worker lists what it waits for when it parks, so this needs only the execution's record and no journal entry.
 

@@ -1,10 +1,8 @@
-//! Explains what an execution's journal and its relatives (parent, children and predecessor) show, and advises on how
-//! to replay it. A `Review` is the summary of a journal. Each result is a `Blocker`, with a sentence for the operator
-//! and usually a command that helps.
+//! Explains what an execution's journal and its relatives show, and advises on how to replay it. A `Review` is the
+//! summary of a journal. Each result is a `Blocker`, with a sentence for the operator and usually a command that helps.
 //!
-//! A workflow that finishes without success *unwinds*: the engine cancels its children and runs its undos. A
-//! *predecessor* is an earlier execution with the same key or schedule, which must settle before its *successor*
-//! starts.
+//! The relatives are its parent, its children, and an earlier execution with the same key or schedule, which must
+//! settle first. [`crate::steps`] explains how a failed workflow unwinds.
 
 use super::review::{NAMED_MAX, Review, further_undos};
 use super::{APPLICATION, Blocker, Cause, ENGINE, Explanation, OPERATOR, WORKER};

@@ -1,11 +1,8 @@
 //! Holds a whole stored flow in memory, to find out whether it has failed.
 //!
-//! A flow's executions are its *members*. A *downstream* member depends on its *upstreams*, and its *join* decides how
-//! many of them must succeed.
-//!
-//! A member that finished without success is *missing*, and fails the flow, unless the flow no longer *wants* it. That
-//! is the case if everything that depends on it leads to an `any_of` or `quorum` join that other members have
-//! satisfied, as for the loser of a race. An `always` join neither wants nor excuses its upstreams.
+//! A [member](crate::flow) that finished without success is *missing*, and fails the flow, unless the flow no longer
+//! wants it. That is the case if everything that depends on it leads to an `any_of` or `quorum` join that other members
+//! have satisfied, as for the loser of a race. An `always` join neither wants nor excuses its upstreams.
 //!
 //! None of this is stored. It is derived from the members on each read.
 

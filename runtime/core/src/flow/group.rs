@@ -1,13 +1,12 @@
-//! Defines the *join* of a flow member, `EdgeGroup`: the state machine that decides whether the member runs or is
-//! skipped. A member is one of the flow's executions, and its *upstreams* are the members that it depends on.
+//! Defines `EdgeGroup`, the state machine that decides whether a flow's member runs or is skipped, from the outcomes of
+//! the members that it depends on. This is the member's [join](crate::flow).
 //!
-//! Each dependency has a *slot*, its index in the join, and passes through three stages. It is *staged* once the graph
-//! has it, *applied* once the member waits for it, and *resolved* once its upstream has finished. (Here, staged does
-//! not mean uncommitted.)
+//! Each dependency has a numbered slot in the join. It is staged once the graph has it (committed or not), applied
+//! once the member waits for it, and resolved once its upstream has finished.
 //!
-//! The join *fires* at most once, as satisfied or impossible. The verdict does not depend on the order in which
-//! upstreams finish, because every condition is a threshold on counters that only grow. A verdict that a further
-//! dependency could still change waits until all staged dependencies are applied.
+//! The join fires at most once, as satisfied or impossible. The verdict does not depend on the order in which upstreams
+//! finish, because every condition is a threshold on counters that only grow. A verdict that a further dependency could
+//! still change waits until all staged dependencies are applied.
 
 use super::policy::EdgeGroupPolicy;
 use crate::error::EngineError;

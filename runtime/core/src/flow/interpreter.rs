@@ -1,7 +1,7 @@
 //! Computes the expected state of a flow with a simple, slow reference algorithm, for tests and simulations.
 //!
 //! It shares no rule with the engine. After every change, it judges each member again from all its upstreams, until
-//! nothing changes. A member's *standing* is its expected state.
+//! nothing changes.
 //!
 //! A member can be cancelled by a downstream's join at the moment when its own join becomes impossible. Which happens
 //! first affects no other member, so [`ExpectedState::agrees`] accepts either outcome.

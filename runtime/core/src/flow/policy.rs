@@ -1,9 +1,7 @@
-//! Defines the policy of a *join*, which says how many of a flow member's *upstreams* (the members that it depends on)
-//! must succeed before it may run. The join *fires* once that is decided, either way.
+//! Defines the policy that says how many of a flow member's dependencies must succeed before it may run. The member's
+//! [join](crate::flow), which the API calls an edge group, applies it.
 //!
 //! `PolicySpec` is the JSON that callers write, and `EdgeGroupPolicy` is its validated form.
-//!
-//! *Edge group* is the API's name for a join.
 
 use crate::error::EngineError;
 use serde::{Deserialize, Serialize};

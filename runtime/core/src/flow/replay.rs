@@ -1,10 +1,9 @@
 //! Plans the replay of a flow: which members run again, and in which order.
 //!
-//! The replay starts at one named member, or at all *missing* members, whose failure has failed the flow (see
-//! `graph.rs`). It then spreads to the *downstreams*, the members that depend on those and need the new results.
+//! The replay starts at one named member, or at all members whose failure has failed the flow (`graph.rs` calls them
+//! missing). It then spreads to the members that depend on those and need the new results.
 //!
-//! A member is *lost* if it finished without success. Its *join* decides from the outcomes of its *upstreams* whether
-//! it may run.
+//! [`crate::flow`] explains joins and lost members.
 
 use super::EdgeGroupPolicy;
 use super::graph::{Graph, Node, name_list};

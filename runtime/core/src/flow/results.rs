@@ -1,8 +1,7 @@
-//! Builds the payload of a flow member that receives the results of all its *upstreams* (the members that it depends
-//! on), by name.
+//! Builds the payload of a flow member that receives, by name, the results of all the members that it depends on.
 //!
-//! The member is created with its own payload inside a JSON object, and with [`ENCODING`]. Each time enough of its
-//! upstreams have finished for it to run, their results are filled in.
+//! The member is created with its own payload inside a JSON object, and with [`ENCODING`]. Each time enough of those
+//! members have finished for it to run, their results are filled in.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,5 +1,5 @@
-//! Validates the graph of a flow that is submitted as a whole, before any of it is stored. A *node* is one of the
-//! flow's executions, and an *edge* makes a downstream node wait for an upstream node.
+//! Validates the graph of a flow that is submitted as a whole, before any of it is stored. The graph's nodes are the
+//! flow's executions, and its edges are their dependencies.
 
 use super::policy::EdgeGroupPolicy;
 use super::{check_edges, check_nodes, results};

@@ -3,8 +3,8 @@
 //! The parent normally *adopts* its earlier child: it runs that execution again, so that the child's finished steps are
 //! not repeated. But the parent's code may have changed, and now ask for other options.
 //!
-//! A *fixed* option cannot change in a record, so a child without stored steps is replaced by a new one. Any other
-//! option is updated in place, and the child keeps its step keys.
+//! Some options are fixed in a record, so if one changes, a child without stored steps is replaced by a new one. Any
+//! other option is updated in place, and the child keeps its step keys.
 //!
 //! The lane, retry policy, timeout, budgets and quota are fixed. Adoption updates the deadlines, `group`, `fair_key`,
 //! retention, `after_failure` and the mailbox's `on_failure`. A changed `after_failure` also replaces a child without

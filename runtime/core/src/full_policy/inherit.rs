@@ -1,6 +1,6 @@
 //! Decides which options an execution inherits from the one that starts it: a child, an undo, a message to an actor, or
-//! a *hook*, the task that runs after a failure. The work of one request thus stays under the same limits, group and
-//! trace, where that is safe.
+//! the [hook](crate::hook) that runs after a failure. The work of one request thus stays under the same limits, group
+//! and trace, where that is safe.
 //!
 //! The request stays JSON here, because only JSON tells an absent option, which is inherited, from `null`, which opts
 //! out. It also keeps the options that this release does not know.

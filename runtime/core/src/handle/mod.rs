@@ -99,7 +99,7 @@ impl BackendTag {
 pub enum HandleKind {
     /// A new attempt.
     Fresh,
-    /// An interrupted attempt goes on.
+    /// An interrupted attempt continues.
     Resumed,
     /// The lease was given back by a suspension.
     Suspended,
@@ -146,7 +146,7 @@ pub enum HandleCodecError {
     /// They end too early.
     #[error("Truncated in {0}")]
     Truncated(&'static str),
-    /// They go on after the last field.
+    /// They continue after the last field.
     #[error("TrailingBytes, {0} of them")]
     TrailingBytes(usize),
     /// The version is not one this program writes.

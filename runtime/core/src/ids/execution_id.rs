@@ -1,7 +1,7 @@
 //! The identifier of an execution, which carries the partition it lives in.
 //!
 //! The partition is chosen once, when the id is made, and is part of its text: `{fp:N}:uuid`. So a command is routed
-//! without a lookup or a hash. `fp` stands for *flow partition*, the kind of partition that holds all executions,
+//! without a lookup or a hash. `fp` stands for "flow partition", the kind of partition that holds all executions,
 //! whether or not they belong to a flow. A *solo* execution is one that belongs to no flow.
 
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Defines the request ids of *polls*, a worker's requests for tasks.
+//! Defines the request ids of a worker's polls for tasks.
 //!
 //! If the response to a poll is lost, its retry must return the tasks that were already claimed. Looking for those on
 //! every poll would be wasted work, so the id itself says whether the request is a first try or a retry:

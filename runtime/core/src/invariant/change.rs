@@ -4,8 +4,8 @@
 //! These checks run only in tests, after every decision, so that a broken rule is caught at the command that caused the
 //! damage.
 //!
-//! Each private function checks one aspect, and the text passed to `rule` states the invariant. There, to *tell*
-//! something means to log it as a `Fact`, and a change is *dated* if its time is stored.
+//! Each private function checks one aspect, and the text passed to `rule` states the invariant. Those texts say "told"
+//! for logged as a `Fact`, and "dated" for stored with its time.
 
 use super::{Violation, check_execution, ensure, steps};
 use crate::decision::ChangeSet;
@@ -56,7 +56,7 @@ pub fn check_changes(set: &ChangeSet) -> Result<(), Violation> {
 }
 
 /// Checks the step from one version of an execution to the next, made by one
-/// decision that told these facts about it.
+/// decision that logged these facts about it.
 ///
 /// # Errors
 ///

@@ -1,9 +1,8 @@
 //! Checks the invariants of a flow's records, each by itself and from one version to the next. Only tests run these
 //! checks, so that a failure names the command that broke a flow.
 //!
-//! A *member* is one of the flow's executions. Its *join* (`Member::inbound`) tracks its dependencies, and *fires* once
-//! it has decided whether the member runs or is skipped. A flow is *sealed* once it is completely submitted. The text
-//! passed to `rule` states each invariant.
+//! The text passed to `rule` states each invariant. [`crate::flow`] explains members and their joins
+//! (`Member::inbound`), and [`crate::record::flow`] has the records.
 
 use crate::decision::ChangeSet;
 use crate::flow::{FLOW_EDGES_MAX, FLOW_NODES_MAX, GroupState};

@@ -1,8 +1,8 @@
 //! Checks that a workflow's journal is complete, and that a child agrees with its parent. Unlike the other invariants,
 //! these are also compiled into the server, for the operation `check_journals`.
 //!
-//! A journal's *head* is its summary in the execution's record, and a *spawn* is the entry that starts a child. A
-//! *posted* child may be in another partition than its parent, so the two learn about each other with a delay.
+//! A child that is [posted](crate::steps) may be in another partition than its parent, so the two learn about each
+//! other with a delay.
 
 use super::{Violation, ensure, readable};
 use crate::record::Execution;

@@ -1,7 +1,7 @@
-//! Checks the invariants that need only the record of one execution: its fields must agree with its *state vector*, the
-//! six stored dimensions of its state. Only tests run these checks.
+//! Checks the invariants that need only the record of one execution: its fields must agree with its [state
+//! vector](crate::state). Only tests run these checks.
 //!
-//! The text passed to `rule` states each invariant. There, something is *dated* if its time is stored.
+//! The text passed to `rule` states each invariant. Those texts say "dated" for stored with its time.
 
 use super::{Violation, ensure};
 use crate::policy::DEFAULT_MAX_REPLAY_COUNT;

@@ -1,10 +1,8 @@
-//! Checks the invariants of a journal's *head*, its summary in the execution's record. It also recognises the changes
-//! of a workflow that are exceptions to the invariants in `change.rs`. Only tests run these checks.
+//! Checks the invariants of [`Journal`](crate::steps::Journal), the summary of a journal in the execution's record. It
+//! also recognises the changes of a workflow that are exceptions to the invariants in `change.rs`. Only tests run these
+//! checks.
 //!
-//! A workflow that finishes without success (is *lost*) *unwinds*: the engine cancels its children and runs its undos.
-//! A lease *lingers* while a cancelled handler may still be running. A *restart* raises the journal's *floor*, below
-//! which entries are deleted. A *successor* must wait until its *predecessor*, an earlier execution with the same key
-//! or schedule, has settled.
+//! [`crate::steps`] explains restarts, and how a workflow unwinds after it has finished without success.
 
 use super::{Violation, ensure, readable};
 use crate::capability::CapabilitySet;

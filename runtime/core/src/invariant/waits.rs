@@ -1,7 +1,7 @@
 //! Checks the invariants of suspensions, waitpoints and signals, in one record and across one change.
 //!
-//! The text passed to `rule` states each invariant. There, a *satisfier* is a signal that counted toward the condition,
-//! the *closer* is the one that completed it, and to *tell* means to log an event.
+//! The text passed to `rule` states each invariant. Those texts say "satisfier" for a signal that counted toward the
+//! condition, "closer" for the one that completed it, and "told" for logged.
 
 use super::Violation;
 use crate::command::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};

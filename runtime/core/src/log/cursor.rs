@@ -1,8 +1,8 @@
 //! Defines the id of an event, and a subscriber's position in the event logs of all partitions.
 //!
-//! Each partition has its own log, and an *entry* of a log holds all events of one decision about one subject. A
-//! position therefore has a *place* for each partition: an entry, and the index of an event within it. To keep its text
-//! short, adjacent partitions with the same place are encoded as one `Run`.
+//! Each partition has its own log, and an entry of a log holds all events of one decision about one subject. A position
+//! therefore has a *place* for each partition: an entry, and the index of an event within it. To keep its text short,
+//! adjacent partitions with the same place are encoded as one `Run`.
 
 use crate::error::{EngineError, RefusalCause};
 use crate::event::EventId;

@@ -1,7 +1,7 @@
 //! Defines the stored entry of a partition's event log: all that one decision logs about one subject.
 //!
-//! An entry holds *facts* and *notices*, which are the older and the newer kinds of events. It also repeats the
-//! execution's *labels*, such as its lane and tags, so that subscribers can filter events without loading executions.
+//! An entry holds both kinds of events, [facts](crate::event) and notices (`Notice`). It also repeats the execution's
+//! labels, such as its lane and tags, so that subscribers can filter events without loading executions.
 
 use super::notice::Notice;
 use crate::codec::Stored;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// The most bytes of tags that an entry repeats.
 const TAG_BYTES_MAX: usize = 1024;
 
-/// The marker byte between the `Event` and the fields that were added later. Older entries end before it.
+/// The marker byte between the `Event` and the remaining fields. Entries of earlier formats end before it.
 const EXTENDED: u8 = 0xE1;
 
 /// The labels of an execution after the change that an event reports.

@@ -1,6 +1,6 @@
-//! Lists the types of events that subscribers receive, which are called *notices*, and groups them into *families* that
-//! a subscription can select. The oldest types are stored as a `Fact` (see `event.rs`), and are converted into notices
-//! for subscribers.
+//! Lists the types of events that subscribers receive, which are called *notices*, and groups them into families that a
+//! subscription can select. Some types are stored as a `Fact` (see `event.rs`), and are converted into notices for
+//! subscribers.
 
 use crate::access::AuditNotice;
 use crate::event::{Fact, LeaseFact};

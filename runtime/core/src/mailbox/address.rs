@@ -1,7 +1,7 @@
 //! Defines the address of a mailbox, and the policy option `mailbox` that puts an execution into one.
 //!
 //! An address is a namespace, a name and a key. It determines the partition, so all messages of a mailbox are decided
-//! in one place and can be kept in order. An *ask* is a message whose sender waits for the result.
+//! in one place and can be kept in order.
 
 use super::ORDERED;
 use crate::error::EngineError;

@@ -2,9 +2,8 @@
 //! `finish_messages`. That call stores a method's result, the actor's new state and the messages that it sent in one
 //! commit.
 //!
-//! The *front* is the claimed first message of the mailbox, and *followers* are later ones that run under the same
-//! lease. A *tell* is a message whose sender does not wait for a result, and a *reminder* is one that an actor
-//! schedules for itself.
+//! One call can finish several messages: the claimed first message of the mailbox, and the later ones that ran under
+//! the same lease. [`crate::mailbox`] describes the whole exchange.
 
 use crate::ids::{ExecutionId, LeaseFence};
 use crate::steps::{ChildRequest, JsonText};

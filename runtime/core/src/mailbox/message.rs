@@ -1,12 +1,12 @@
-//! Defines what an execution stores, as extensions (optional fields), if it is a *message* in a mailbox.
+//! Defines what an execution stores, as extensions (optional fields), if it is a message in a
+//! [mailbox](crate::mailbox).
 //!
-//! The *front* is the first message of a mailbox, and the only one that can run. The sender of an *ask* waits for its
-//! result. Actors that ask each other can deadlock, which a *probe* detects by following the waits. A front can then
-//! *yield*: it runs its undos, lets the blocked asks go first, and runs again.
+//! Actors that ask each other can deadlock, which the engine detects by sending a probe along the waits. The running
+//! message can then yield: it runs its undos, lets the blocked asks go first, and runs again.
 //!
 //! A message is *brief* if it calls an actor and has no journal. Such messages can be very numerous, so they log fewer
-//! events and are deleted sooner. A *patient* ask has the long retry policy `patient_retries`. It gets a few retries at
-//! the front, and then leaves the mailbox between retries, so that it does not block the actor.
+//! events and are deleted sooner. An ask with the long retry policy `patient_retries` gets a few retries at the front
+//! of the mailbox, and then leaves the mailbox between retries, so that it does not block the actor.
 
 use super::{DEADLOCK, FRONT_RETRIES, MailboxAddress, OnFailure, REJECTED, STATE_CHANGED};
 use crate::error::EngineError;

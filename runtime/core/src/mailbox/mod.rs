@@ -1,8 +1,8 @@
 //! Defines mailboxes and durable actors. Their rules are in `command/mailbox`.
 //!
-//! A *mailbox* runs the executions of one address one at a time, in order. Each is a *message*, and only the first, the
-//! *front*, can be claimed. A durable actor is a mailbox with a state. The sender of an *ask* waits for the result, and
-//! the sender of a *tell* does not. A *reminder* is a message that an actor schedules for itself.
+//! Each message in a mailbox is an execution, and only the first, the *front*, can be claimed. The sender of an *ask*
+//! waits for the result, and the sender of a *tell* does not. A *reminder* is a message that an actor schedules for
+//! itself.
 //!
 //! 1. The task of the front carries the actor's state. If the last methods were *pure*, which means that they used no
 //!    steps and touched nothing outside the actor, it also carries *followers*: later messages that run under the same

@@ -1,9 +1,8 @@
-//! Defines the records of a mailbox: its queue, its pause, its reminders and the actor's state.
+//! Defines the records of a [mailbox](crate::mailbox): its queue, its pause, its reminders and the actor's state.
 //!
-//! The *front* is the first message, and the only one that can run. The start of the queue is in the `Mailbox` record,
-//! and the rest in a linked list of *pages*, so that a change to a long queue rewrites little. A *reminder* is a
-//! message that an actor schedules for itself. A mailbox is *stuck* if it is paused, or if its front has kept other
-//! messages waiting for a long time.
+//! Only the message at the front of the queue can run. The start of the queue is in the `Mailbox` record, and the rest
+//! in a linked list of pages, so that a change to a long queue rewrites little. `StuckMailbox` marks a mailbox that is
+//! paused, or whose first message has kept the others waiting for a long time.
 
 use super::{ActorSnapshot, MailboxAddress};
 use crate::ids::ExecutionId;
@@ -72,7 +71,7 @@ pub struct Mailbox {
     /// Set if the methods in the last `finish_messages` were *pure*, which means that they touched nothing outside the
     /// actor. It holds that call's claimed message, and the number of later messages that the next task may carry.
     pub(crate) batch: Option<(ExecutionId, u8)>,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -151,7 +150,7 @@ pub struct MailboxPage {
     pub next: u64,
     /// The messages, in order.
     pub ids: Vec<ExecutionId>,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -180,7 +179,7 @@ pub struct StuckMailbox {
     pub address: MailboxAddress,
     /// The time since which it is stuck.
     pub since: TimestampMs,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -202,7 +201,7 @@ pub struct ActorState {
     pub schema: u32,
     /// A JSON object.
     pub json: JsonText,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

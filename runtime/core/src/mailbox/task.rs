@@ -1,6 +1,6 @@
-//! Builds the part of a claimed task that an actor's worker needs: the actor's state, and the *followers*, which are
-//! later messages that may run under the same lease. Followers let a busy actor finish many messages in one commit. The
-//! *front* is the claimed first message of the mailbox.
+//! Builds the part of a claimed task that an actor's worker needs: the actor's state, and the later messages that may
+//! run under the same lease as the claimed one. These [followers](crate::mailbox) let a busy actor finish many messages
+//! in one commit.
 
 use super::{ActorSnapshot, ActorState, Mailbox, MessageTime, OnFailure, RepeatOf};
 use crate::error::EngineError;

@@ -1,5 +1,5 @@
-//! Splits the JSON of a policy into its *members* (top-level fields) without parsing their values, so that each reader
-//! parses only the ones that it needs.
+//! Splits the JSON of a policy into its top-level members without parsing their values, so that each reader parses only
+//! the ones that it needs.
 //!
 //! An invalid member then fails only the code that reads it. A create relies on that: it finds a duplicate before it
 //! validates the other options.

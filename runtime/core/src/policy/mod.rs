@@ -25,7 +25,7 @@ const SHORT_BYTES_MAX: usize = POLICY_BYTES_MAX / 16;
 
 /// The default limit of reclaims in a row.
 ///
-/// Ten outlast a few bad restarts and stop a job that kills its workers within minutes.
+/// Ten survive a few bad restarts and stop a job that kills its workers within minutes.
 pub const DEFAULT_MAX_RECLAIM_COUNT: u32 = 10;
 
 /// The default limit on replays of an execution.

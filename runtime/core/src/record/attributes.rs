@@ -1,6 +1,5 @@
-//! Defines the attributes that tell the stores, the cache and retention how to treat each kind of *kept* record, a
-//! record that a store holds as opaque bytes. A new kind thus needs only a line in `any.rs`, and no code in any of
-//! those.
+//! Defines the attributes that tell the stores, the cache and retention how to treat each kind of record that a store
+//! holds as opaque bytes. A new kind thus needs only a line in `any.rs`, and no code in any of those.
 
 use super::Execution;
 

@@ -1,7 +1,7 @@
-//! Defines the records of *bulk jobs*, which cancel, replay or reprioritise all executions that match a filter. The
+//! Defines the records of bulk jobs, which cancel, replay or reprioritise all executions that match a filter. The
 //! records are in the system partition, which holds a store's global records, and let a job continue after a restart.
 //!
-//! A job works in batches, called *turns*. A turn stores its *targets*, the matching executions, before it changes any
+//! A job works in batches, called *turns*. A turn stores the matching executions as its targets before it changes any
 //! of them, and the next turn stores the outcomes. After a crash, the stored targets are sent again. Each execution
 //! carries the id of the last job that changed it, so the repeat changes nothing and is counted once.
 
@@ -139,7 +139,7 @@ pub struct BulkJob {
     pub examples: Vec<BulkRefusal>,
     /// The cause of the state `failed`.
     pub error: Option<String>,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

@@ -1,6 +1,6 @@
-//! Stores a worker's report that its *codec*, the part of an SDK that encrypts or offloads values, cannot read or store
-//! a value. Operators can then see why the execution makes no progress. The next claim removes the report.
-//! A child without steps that waits for a fix reports its bug in the same way, after the prefix `BUG_PREFIX`.
+//! Stores a worker's report that it cannot decrypt, encrypt, fetch or offload a value with its SDK's codec. Operators
+//! can then see why the execution makes no progress. The next claim removes the report. A child without steps that
+//! waits for a fix reports its bug in the same way, after the prefix `BUG_PREFIX`.
 //!
 //! The report is an extension (optional field) of the execution. A record from before format 6 has it in place of the
 //! progress message, after the prefix `WAITS`.

@@ -1,11 +1,11 @@
 //! Defines the record of an execution, and its position in the queue.
 //!
-//! The record holds all that a rule needs for most decisions, including the current attempt and lease. Its *state
-//! vector* is the six stored dimensions of its state. Optional fields that were added later are its *extensions*.
+//! The record holds all that a rule needs for most decisions, including its [state](crate::state) and the current
+//! attempt and lease. Optional fields are in its [`Extensions`](crate::record::Extensions).
 //!
 //! A queue is ordered by *rank*, lowest first. The rank is a time in milliseconds, normally that of the creation, minus
 //! `RANK_PER_PRIORITY` for each level of priority. A *band* is the ranks of one priority. A fair lane replaces the time
-//! with a *round*, in which each fair key gets its share.
+//! with a [round](crate::record::FairRound), in which each fair key gets its share.
 
 use super::attempt::Attempt;
 use super::extensions::{Extension, Tag};

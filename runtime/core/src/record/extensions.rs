@@ -1,8 +1,8 @@
 //! Lets a stored record gain optional fields, so that the records that a store already has need no migration.
 //!
-//! `Extensions` maps a number, the *tag*, to the encoded value of one field. These tags are unrelated to a user's tags
-//! on an execution. A node that does not know a tag keeps its bytes, but does not act on the value. So a new tag needs
-//! a new store format, which locks such nodes out.
+//! `Extensions` maps a numeric tag to the encoded value of one field. These tags are unrelated to a user's tags on an
+//! execution. A node that does not know a tag keeps its bytes, but does not act on the value. So a new tag needs a new
+//! store format, which locks such nodes out.
 
 use crate::encoding;
 use crate::error::EngineError;

@@ -29,6 +29,6 @@ pub struct Extras {
     pub being_removed: bool,
     /// True once an attempt has written to its output stream.
     pub has_stream: bool,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }

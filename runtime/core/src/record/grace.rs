@@ -1,5 +1,5 @@
-//! Stores the *grace period*, the extra time that an overdue lease gets after an outage of the engine, because its
-//! worker could not report meanwhile. See `docs/design/workers.md#grace-after-an-outage`.
+//! Stores the grace period that an overdue lease gets after an outage of the engine, because its worker could not
+//! report meanwhile. See `docs/design/workers.md#grace-after-an-outage`.
 
 use super::{Execution, Extension, Lease, Tag};
 use crate::ids::LeaseEpoch;

@@ -1,8 +1,8 @@
 //! Defines *groups*: work under one name that one call cancels, with all its descendants.
 //! See `docs/design/workflows.md#cancelling-a-group`.
 //!
-//! A *root* names the group in its policy. Its descendants inherit the name and the root's time. A cancel stores a
-//! *cut-off* in every partition, and ends the members whose time is not after it.
+//! The root execution names the group in its policy. Its descendants inherit the name and the root's time. A cancel
+//! stores a cut-off time in every partition, and ends the members whose time is not after it.
 
 use super::{Execution, Extension, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;

@@ -1,10 +1,9 @@
-//! Defines *intents*, the transactional outbox through which one partition changes another.
+//! Defines intents, the transactional outbox through which one partition changes another.
 //!
 //! An intent is committed together with its cause, and delivered at least once, so each `Effect` must be safe to
-//! repeat. Most effects concern budgets and quotas, which are in other partitions than their executions:
+//! repeat. Most effects concern budgets and quotas, which are in other partitions than their executions.
 //!
-//! A *waiter* is an execution that waits for a limit. A *slot* is one unit of a quota's concurrency, and has a numbered
-//! *ticket*. An *audit* frees slots that no lease uses. A *ledger* records what one execution has spent from a budget.
+//! [`crate::record::limits`] explains their waiters, slots, tickets, audits and ledgers.
 
 use super::limits::{LimitId, Slot, Stop, Waiter};
 use super::{Named, Post, RecordKey, RecordKind, StoredCommand};

@@ -1,6 +1,6 @@
-//! Names and encodes *kept* records, which a store holds as opaque bytes.
+//! Names and encodes the records that a store keeps as opaque bytes.
 //!
-//! Data that no query filters on needs no columns. Each such record is one row, whose *name* is the byte of its kind
+//! Data that no query filters on needs no columns. Each such record is one row, whose name is the byte of its kind
 //! followed by the parts of its key. So a store needs one table for all kinds, and lists a kind by scanning a prefix.
 
 use super::flow::{FlowKey, FlowRecord};

@@ -1,11 +1,11 @@
 //! Defines the records that carry a lane's settings to every partition.
 //!
-//! An *order* is an operator's instruction, such as pausing the lane, and not a sort order. The system partition, which
-//! holds the global records, stores the latest one with a version. Each other partition records the version that it has
-//! applied, so that it can ignore an older or repeated order.
+//! A `LaneOrder` holds an operator's instruction, such as pausing the lane. The system partition, which holds the
+//! global records, stores the latest one with a version. Each other partition records the version that it has applied,
+//! so that it can ignore an older or repeated order.
 //!
-//! An order also says whether the lane is *fair*. Such a lane serves its fair keys in turns, by giving each ready
-//! execution a *round*.
+//! An order also says whether the lane is fair, and so serves its keys in turns (see
+//! [`LaneShares`](crate::record::LaneShares)).
 
 use super::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::ids::LaneId;
@@ -27,7 +27,7 @@ pub struct LaneOrder {
     pub version: u64,
     /// True once every partition has stored this version. This is unrelated to a settled execution.
     pub settled: bool,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

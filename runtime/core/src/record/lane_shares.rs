@@ -32,7 +32,7 @@ pub struct LaneShares {
     pub version: u64,
     /// The settings.
     pub fairness: Fairness,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

@@ -1,6 +1,6 @@
 //! Defines the record of accepted work that did not run, and whose failure no caller would see. It is reported among
-//! the *findings*, the problems that the engine lists for operators. One record counts the losses of each cause,
-//! namespace and kind, and keeps the latest as an example.
+//! the problems that the engine lists for operators. One record counts the losses of each cause, namespace and kind,
+//! and keeps the latest as an example.
 
 use super::{Extensions, Named, RecordKey, RecordKind};
 use crate::ids::{ExecutionId, Namespace};
@@ -44,7 +44,7 @@ pub struct Loss {
     pub last: Lost,
     /// Their number. A report that is delivered again after a later one counts twice.
     pub count: u64,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

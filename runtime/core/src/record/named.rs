@@ -1,5 +1,5 @@
-//! Defines the trait of *named* records, whose key is simply a byte string that each record builds from its own
-//! fields. A store keeps them as opaque bytes under that name, so a new kind needs no code in any store.
+//! Defines the trait of the records whose key is simply a byte string that each record builds from its own fields. A
+//! store keeps them as opaque bytes under that name, so a new kind needs no code in any store.
 
 use super::{RecordKey, RecordKind};
 use std::sync::Arc;

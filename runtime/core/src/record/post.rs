@@ -1,8 +1,8 @@
-//! Defines *posts*: intents for one execution that take effect exactly once, in the order in which their partition sent
+//! Defines posts: intents for one execution that take effect exactly once, in the order in which their partition sent
 //! them.
 //!
 //! The receiving partition stores a `PostMark` for each sender, with which it skips repeats. Posts create executions in
-//! other partitions, connect such children with their parents (`command/steps/posted.rs`), and carry the *probes* that
+//! other partitions, connect such children with their parents (`command/steps/posted.rs`), and carry the probes that
 //! look for deadlocks between actors (`command/steps/probe.rs`).
 
 use super::{Extensions, Named, RecordKey, RecordKind};

@@ -1,8 +1,7 @@
-//! Defines the records of schedules, and of the *sets* of schedules that one owner declares in code.
+//! Defines the records of schedules, and of the sets of schedules that one owner declares in code.
 //!
-//! A *time*, or nominal time, is one scheduled instant without jitter. A *run* is the execution or flow that the
-//! schedule creates for it, and the *target* is the template of a run. A schedule *owes* the times between its `cursor`
-//! and now.
+//! A [schedule](crate::schedule) creates one run, an execution or a flow, from its target for each scheduled time. The
+//! times here are nominal: they exclude jitter. A schedule still owes runs for the times between its `cursor` and now.
 
 use super::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;
@@ -214,7 +213,7 @@ pub struct Schedule {
     pub created_at: TimestampMs,
     /// The time of the last change by a caller.
     pub updated_at: TimestampMs,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -339,7 +338,7 @@ pub struct ScheduleSet {
     pub members: BTreeMap<String, u64>,
     /// The sets before it, newest first.
     pub earlier: Vec<EarlierSet>,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

@@ -2,7 +2,7 @@
 //! running late. It has no effect once the execution has started.
 //!
 //! A caller gives a fixed time (`start_by`), or a duration (`start_within_ms`) that counts from when the execution is
-//! *due*: its creation, or the end of its delay or of its wait for dependencies. If it gives both, the earlier applies.
+//! due: its creation, or the end of its delay or of its wait for dependencies. If it gives both, the earlier applies.
 //!
 //! Both values are extensions (optional fields) of the execution. [`StartDeadline`] holds the current deadline.
 //! [`StartOptions`] keeps what the caller asked for, so that the deadline can move when the execution's due time does.

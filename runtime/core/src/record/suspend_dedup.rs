@@ -2,8 +2,6 @@
 //! rejected otherwise, and the worker would never learn the tokens of its waitpoints.
 //!
 //! `suspend_by_triple` is the form of `suspend` that proves the lease with its fence instead of a handle.
-//!
-//! "Given back" below means that the lease is released, and not that the task returns to the queue.
 
 use crate::handle::HandlePayload;
 use crate::ids::{SuspensionId, WaitpointId};
@@ -58,7 +56,7 @@ pub struct SuspendDetails {
 /// Answer of `suspend` and `suspend_by_triple`.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode, serde::Serialize, serde::Deserialize)]
 pub enum SuspendOutcome {
-    /// The lease was given back; the execution waits.
+    /// The lease was released; the execution waits.
     Suspended {
         /// Its waitpoints.
         details: SuspendDetails,

@@ -1,8 +1,8 @@
-//! Defines a *suspension*, in which an execution waits for signals without a lease.
+//! Defines the record of a suspension, in which an execution waits for signals without a lease.
 //!
-//! Signals arrive at *waitpoints*, each of which is protected by a token. A suspension binds one or more waitpoints,
-//! and has a condition over their signals. `Waits` is the record that holds an execution's latest suspension and lists
-//! its open waitpoints.
+//! Signals arrive at waitpoints, each of which is protected by a token. A suspension binds one or more waitpoints, and
+//! has a condition over their signals. `Waits` is the record that holds an execution's latest suspension and lists its
+//! open waitpoints.
 
 use super::signal::SignalKey;
 use crate::ids::{AttemptIndex, ExecutionId, SignalId, SuspensionId, WaitpointId};
@@ -120,7 +120,7 @@ wire_enum!(
         Cancel = "cancel",
         /// It expires.
         Expire = "expire",
-        /// It goes on, with a signal that says so.
+        /// It continues, with a signal that says so.
         AutoResumeWithTimeoutSignal = "auto_resume_with_timeout_signal",
         /// It stays suspended without a timeout, and is listed as the finding `needs_review`, which raises no alert.
         /// Votes and signals still count. `leasehold resume` ends the wait without them, so it is not approved.
@@ -158,7 +158,7 @@ wire_enum!(
 wire_enum!(
     /// Why a suspension or a waitpoint was closed.
     CloseReason {
-        /// The execution goes on.
+        /// The execution continues.
         Resumed = "resumed",
         /// The deadline failed it.
         TimedOutFail = "timed_out_fail",
@@ -373,7 +373,7 @@ impl Waits {
         }
     }
 
-    /// The suspension, while it goes on.
+    /// The suspension, while it lasts.
     pub fn open(&self) -> Option<&Suspension> {
         self.current.as_ref().filter(|suspension| suspension.is_open())
     }

@@ -3,7 +3,7 @@
 //!
 //! A timer cannot tell a hung handler from a dead worker, whose task should run again instead of timing out. A renewal
 //! after the time limit proves that the worker is alive and the handler has not finished. A lease that works this way
-//! is *marked* with the extension `TimeoutOnCall`.
+//! is marked with the extension `TimeoutOnCall`.
 //!
 //! Each attempt also has an *allowance* of 30 s. When a run ends in a wait or a delay, the time that it took is added
 //! back to the attempt's timeout, until the allowance is used up. The engine cannot tell the handler's own time from

@@ -1,5 +1,5 @@
-//! Defines a *timer*: a stored command that its partition decides at a set time. A rule sets one to act later, or to
-//! continue a large job in another commit. Being a record, it survives a restart.
+//! Defines the record of a timer, a command that its partition decides at a set time. A rule sets one to act later, or
+//! to continue a large job in another commit. Being a record, it survives a restart.
 
 use super::{Named, RecordKey, RecordKind, StoredCommand, ordered};
 use crate::time::TimestampMs;

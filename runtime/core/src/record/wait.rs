@@ -1,5 +1,6 @@
 //! Lists the kinds of records about suspensions, waitpoints and signals, and the keys that name them. `RecordKey` and
-//! `Record` each include them as one variant. The *key ring* holds the secrets that sign the tokens of waitpoints.
+//! `Record` each include them as one variant. The [key ring](crate::token) that signs the tokens of waitpoints is among
+//! them.
 
 use super::signal::{Signal, SignalBytes, SignalDedup, SignalDedupKey, SignalKey};
 use super::suspend_dedup::{SuspendDedup, SuspendDedupKey};

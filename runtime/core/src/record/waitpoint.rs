@@ -1,7 +1,7 @@
-//! Defines the record of a *waitpoint*, the address at which an execution receives signals. A sender must present the
+//! Defines the record of a waitpoint, the address at which an execution receives signals. A sender must present the
 //! waitpoint's token.
 //!
-//! A waitpoint can be created before its suspension, as *pending*, and then buffers signals. A fast reply is thus not
+//! A waitpoint can be created before its suspension. It is then pending, and buffers signals. A fast reply is thus not
 //! lost if it arrives before the worker has suspended.
 
 use super::suspension::CloseReason;

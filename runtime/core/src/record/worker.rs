@@ -1,5 +1,5 @@
 //! Defines the registration of a worker's process, from which the engine lists the live workers and what they serve.
-//! Each process is an *instance* of a worker, whose name stays the same across restarts.
+//! Each process is an instance of a worker, whose name stays the same across restarts.
 
 use super::{Named, RecordKey, RecordKind};
 use crate::capability::CapabilitySet;

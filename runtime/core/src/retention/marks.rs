@@ -1,7 +1,7 @@
 //! Defines what retention stores in a partition of executions: cleanup markers, and what remains of deleted work.
 //!
-//! Retention's *sweep* walks the executions by completion time, and applies the rule of each lane. A *cleanup marker*
-//! makes it check something at another time, such as an execution with its own retention period.
+//! The [sweep](crate::retention) walks the executions by completion time, and applies the rule of each lane. A
+//! `CleanupMarker` makes it check something at another time, such as an execution with its own retention period.
 //!
 //! `Reminded` and `RecordKind::Reminder` refer to cleanup markers, and are unrelated to the reminders of durable
 //! actors.

@@ -1,5 +1,5 @@
-//! Turns the retention rules into positions in the store's index by completion time. The *sweep*, the duty that deletes
-//! finished executions, walks that index and may delete up to those positions.
+//! Turns the retention rules into positions in the store's index by completion time. The [sweep](crate::retention) that
+//! deletes finished executions walks that index and may delete up to those positions.
 //!
 //! A *class* is the executions that one rule applies to, numbered as in `RetentionRules::classes`. For a limit by age,
 //! the cut-off is simply a time. For a limit by count, a `Tally` counts the executions as they finish, and remembers

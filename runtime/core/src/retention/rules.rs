@@ -109,7 +109,7 @@ pub struct RetentionRules {
     pub lanes: BTreeMap<LaneId, Keep>,
     /// The rule of the event log.
     pub events: Keep,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

@@ -1,9 +1,8 @@
-//! Validates a schedule's definition before anything is stored, so that its author sees a mistake at once and not when
-//! a run is due.
+//! Validates a [schedule](crate::schedule)'s definition before anything is stored, so that its author sees a mistake at
+//! once and not when a run is due.
 //!
-//! A definition has a *timing* (cron or interval), the rules for overlap and catching up, and a *target*, the execution
-//! or flow to create. A *run* is what the schedule creates for one time. A *set* is all schedules that one *owner*
-//! declares in code.
+//! A definition has a cron expression or an interval, the rules for overlap and catching up, and the execution or flow
+//! to create at each time. An owner can declare a whole set of schedules in code.
 
 use super::target::Target;
 use super::{SCHEDULE_SET_BYTES_MAX, SCHEDULE_SET_MAX, SCHEDULE_TARGET_BYTES_MAX, digest};
@@ -27,7 +26,7 @@ pub struct Definition {
     pub(crate) conduct: RunPolicy,
     /// The JSON of a [`Target`].
     pub(crate) target: String,
-    /// The newer options, which the schedule stores as extensions. The encoding requires this to be the last field.
+    /// The options that the schedule stores as extensions. The encoding requires this to be the last field.
     pub(crate) extensions: Extensions,
 }
 

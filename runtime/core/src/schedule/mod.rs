@@ -1,8 +1,8 @@
 //! Defines and checks schedules, and computes their times. Their rules are in `command/schedules`.
 //!
 //! A schedule creates an execution or a flow, a *run*, at each time of a cron expression or an interval. Its *target*
-//! is the template of those runs, and its *cursor* is the last time that it has dealt with. A *set* is all schedules
-//! that one owner declares in code.
+//! is the template of those runs, and its cursor is the last time that it has dealt with. A `ScheduleSet` holds all
+//! schedules that one owner declares in code.
 //!
 //! ```text
 //! ScheduleSet ── intents ──▶ Schedule ── Timer ──▶ FireSchedule ──▶ runs, cursor and next Timer in one commit

@@ -1,4 +1,4 @@
-//! Defines the *target* of a schedule, the template of its runs, and turns it into the command that creates one run.
+//! Defines the target of a schedule, the template of its runs, and turns it into the command that creates one run.
 //!
 //! A target is validated by building a sample run, so that a schedule cannot be stored if its runs would be rejected.
 //! These types are both the JSON of the API and the stored form, so their field names must never change.

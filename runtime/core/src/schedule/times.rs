@@ -1,7 +1,7 @@
 //! Computes the times at which a schedule runs.
 //!
 //! A *nominal* time is a time of its calendar between its start and end, and outside its *holes*, the ranges that it
-//! skips because it was paused or had another timing. A nominal time becomes *due* after its jitter.
+//! skips because it was paused or had another timing. A nominal time becomes due after its jitter.
 
 use super::digest;
 use crate::calendar::Calendar;

@@ -1,4 +1,4 @@
-//! Sorts failures into *groups* of similar ones, so that `leasehold errors` can count them and a search can find all
+//! Sorts failures into groups of similar ones, so that `leasehold errors` can count them and a search can find all
 //! executions of one group. Both use this rule, so they agree. It is unrelated to the policy option `group`.
 
 use super::mask::pattern;

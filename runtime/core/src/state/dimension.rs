@@ -1,6 +1,6 @@
 //! Defines the enums that make up an execution's state, and their names in JSON.
 //!
-//! The *state vector* stores six of them, its *dimensions*: the lifecycle phase, the ownership, the eligibility, the
+//! The [state vector](crate::state) stores six of them: the lifecycle phase, the ownership, the eligibility, the
 //! blocking reason, the outcome and the attempt's state. `PublicState` is the single label that is computed from those.
 //! The states of attempts and lanes are here too.
 
@@ -144,7 +144,7 @@ wire_enum!(
         None = "none",
         /// Completed.
         Success = "success",
-        /// Failed for good.
+        /// Failed permanently.
         Failed = "failed",
         /// Cancelled.
         Cancelled = "cancelled",
@@ -164,7 +164,7 @@ wire_enum!(
         PendingFirstAttempt = "pending_first_attempt",
         /// An attempt runs.
         RunningAttempt = "running_attempt",
-        /// The attempt lost or gave back its lease and may go on.
+        /// The attempt lost or gave back its lease and may continue.
         AttemptInterrupted = "attempt_interrupted",
         /// The next claim starts a retry.
         PendingRetryAttempt = "pending_retry_attempt",
@@ -219,7 +219,7 @@ wire_enum!(
         Created = "created",
         /// Runs under a lease.
         Started = "started",
-        /// Gave its lease back and may go on.
+        /// Gave its lease back and may continue.
         Suspended = "suspended",
         /// Ended well.
         EndedSuccess = "ended_success",

@@ -189,12 +189,12 @@ impl StateVector {
         }
     }
 
-    /// The attempt gave its lease back and goes on later.
+    /// The attempt gave its lease back and continues later.
     pub const fn interrupted(self, park: Park) -> Self {
         Self::runnable(park, AttemptState::AttemptInterrupted)
     }
 
-    /// The attempt gave its lease back and waits for signals, or goes on
+    /// The attempt gave its lease back and waits for signals, or continues
     /// waiting for another reason.
     pub const fn suspended(self, by: SuspendedFor) -> Self {
         Self {

@@ -1,8 +1,8 @@
-//! Defines the arguments and the outcomes of the operations on a journal: writing and listing steps, sending a message
-//! to a workflow, and replaying from a step.
+//! Defines the arguments and the outcomes of the operations on a [journal](crate::steps): writing and listing steps,
+//! sending a message to a workflow, and replaying from a step.
 //!
-//! Each entry has a number, its `seq`. A *spawn* is an entry that starts a child. A *restart* begins the workflow again
-//! and raises the journal's *floor*, below which entries no longer count.
+//! Entries are identified by their number, `seq`. When a workflow restarts, the entries below the journal's new `floor`
+//! no longer count.
 
 use super::value::{Binary, JsonText, either, present, spell};
 use super::{EntryKind, NewEntry, StepEntry};

@@ -2,8 +2,8 @@
 //! returns it.
 //!
 //! Entries are only appended, and each has a number, its `seq`. So an earlier step is invalidated by a later `forget`
-//! entry, and then runs again. A *restart* is a `forget` that also raises the *floor*, below which entries are deleted.
-//! A `spawn` starts a child, or *adopts* one that an earlier, forgotten spawn started.
+//! entry, and then runs again. To restart the workflow, a `forget` also raises the journal's `floor`, below which
+//! entries are deleted. A `spawn` starts a child, or adopts one that an earlier, forgotten spawn started.
 
 use super::ChildRequest;
 use super::value::{Binary, JsonText, either, present, spell};
@@ -44,7 +44,7 @@ pub enum EntryKind {
     Close,
     /// An undo did not complete, so its step keeps its result.
     Kept,
-    /// Stands for a kind of a newer server.
+    /// Stands for a kind that this version does not know.
     #[serde(other)]
     Unknown,
 }

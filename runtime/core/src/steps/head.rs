@@ -1,9 +1,7 @@
 //! Defines the two extensions (optional fields) that tie an execution to its journal and to its parent.
 //!
-//! The *head* of a journal is its summary in the execution's record, which lets rules decide without reading entries.
-//! An entry's number is its `seq`, and a *spawn* is an entry that starts a child. A `forget` entry makes earlier steps
-//! run again. A *restart* raises the *floor*, below which entries no longer count and are deleted. A workflow that
-//! finishes without success *unwinds*: the engine cancels its children and runs its undos.
+//! `Journal` is the journal's *head*: its summary in the execution's record, which lets rules decide without reading
+//! entries. [`crate::steps`] explains the entries, the floor that a restart raises, and how a failed workflow unwinds.
 
 use super::{EntryKind, StepEntry, StepPark};
 use crate::error::{EngineError, RefusalCause, StateKind};

@@ -2,7 +2,7 @@
 //! worker a separate read.
 //!
 //! It uses only entries that are already in memory, so that no claim waits for a load. The worker fetches the rest with
-//! `list_steps`. The *floor* is the first entry that still counts.
+//! `list_steps`.
 
 use super::{Journal, StepEntry, StoredStep, TaskSteps};
 use crate::error::EngineError;

@@ -1,12 +1,10 @@
 //! Defines the extensions (optional fields) that track what is left to do after an execution has finished, and says
 //! when it has settled.
 //!
-//! An execution that finishes without success *unwinds*: the engine cancels its children and runs its undos. If an undo
-//! fails, its step is *kept*. The lease of a cancelled handler *lingers* while that handler may still be running. A
-//! *successor* is an execution that must wait until its *predecessor*, an earlier one with the same key or schedule,
-//! has settled.
+//! A finished execution may still have to [unwind](crate::steps): cancel its children, wait for a cancelled handler to
+//! stop, and run its undos, which can fail. A later execution with the same key or schedule waits for all that.
 //!
-//! `Marks` extends the journal's *head*, its summary in the execution's record, which is stored and cannot gain fields.
+//! `Marks` adds to [`Journal`](crate::steps::Journal), the journal's summary in the execution's record.
 
 use super::{EntryKind, Journal, KEPT_MAX, StepEntry};
 use crate::error::EngineError;

@@ -3,7 +3,7 @@
 //! A workflow runs from its first line after every wait or crash, and skips the steps that its journal already has. The
 //! engine numbers each entry with a `seq` and checks the writer's fence. The worker matches entries to steps by name.
 //!
-//! - To wait, a workflow *parks*: it releases its lease until a given time, or until the journal grows.
+//! - To wait, a workflow parks: it releases its lease until a given time, or until the journal grows.
 //! - *News* are the entries that can arrive without the worker: a child's result, a message or a wake-up.
 //! - A *forget* entry invalidates earlier steps, by name or from a position on, so that they run again.
 //! - A *restart* raises the journal's *floor*, below which entries no longer count and are deleted.

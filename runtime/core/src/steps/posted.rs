@@ -1,8 +1,8 @@
-//! Defines what a parent and a *posted* child store about each other.
+//! Defines what a parent and a child store about each other if the child may be in another partition.
 //!
-//! Such a child may be in another partition, so the two never share a commit and communicate only by posts. The parent
-//! keeps a `PostedSpawn` with the *spawn*, the journal entry that started the child. From that it decides, without
-//! asking the child, whether to cancel it, and whether a replay can *adopt* it: run it again with its finished steps.
+//! The two never share a commit, and communicate only by posts. The parent keeps a `PostedSpawn` with the `spawn` entry
+//! that started the child. From that it decides, without asking the child, whether to cancel it, and whether a replay
+//! can adopt it and so run it again with its finished steps.
 
 use super::{ChildRole, Parent};
 use crate::error::EngineError;

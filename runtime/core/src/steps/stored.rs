@@ -1,7 +1,7 @@
 //! Defines the records of a journal. Their keys begin with the execution's uuid, so retention finds them by a prefix.
 //!
 //! Each entry is one `StoredStep`, so an append rewrites no earlier entry. Records have a size limit, so a value over
-//! 64 KiB continues in `StepBytes` records, its further *parts*.
+//! 64 KiB is split into parts, and continues in `StepBytes` records.
 
 use super::head::Sums;
 use super::{Binary, EntryKind, JsonText, PostedSpawn, StepEntry};

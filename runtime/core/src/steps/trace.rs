@@ -1,7 +1,7 @@
-//! Decides whether a run's span belongs to the distributed trace of its submit, or starts a new trace. Work that can go
-//! on for ever must start new ones, or a single trace would grow without bound.
+//! Decides whether a run's span belongs to the distributed trace of its submit, or starts a new trace. Work that can
+//! run for ever must start new ones, or a single trace would grow without bound.
 //!
-//! A *tell* to an actor, whose sender does not wait for the result, starts a new trace. It is recognised by its
+//! A message to an actor whose sender does not wait for the result starts a new trace. It is recognised by its
 //! `on_failure` option. So a client's `ask` also starts a new trace if you set that option to pause the mailbox.
 //! Messages that an actor handles in one batch share the span of the first message.
 
@@ -13,7 +13,7 @@ use crate::record::Execution;
 impl Execution {
     /// Returns true if a run belongs to the trace of the submit.
     ///
-    /// Detached work and restarted workflows can go on for ever, so each of their runs starts a new trace.
+    /// Detached work and restarted workflows can continue for ever, so each of their runs starts a new trace.
     #[doc(hidden)]
     pub fn continues_trace(&self) -> Result<bool, EngineError> {
         let Some(trace) = self.extras.get().and_then(|extras| extras.trace_context.as_ref()) else { return Ok(false) };

@@ -1,6 +1,5 @@
 //! Decides whether an attempt's output stream is closed, and why, so that a reader knows when to stop waiting for more
-//! *frames* (pieces of output). This is derived from the attempt's record, so no rule has to remember to close a
-//! stream.
+//! output. This is derived from the attempt's record, so no rule has to remember to close a stream.
 
 use crate::backoff::FailureClass;
 use crate::record::{Attempt, Execution};
@@ -43,7 +42,7 @@ pub struct Closure {
 }
 
 impl Closure {
-    /// Returns the marker of an execution's last attempt, or `None` while that may go on.
+    /// Returns the marker of an execution's last attempt, or `None` while that may continue.
     pub fn of_current(execution: &Execution) -> Option<Self> {
         let lost = |at: Option<TimestampMs>, reason| at.map(|at| Self { at, reason });
         Self::of_ended(execution.attempt.as_ref()?)

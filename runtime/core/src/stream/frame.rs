@@ -1,8 +1,8 @@
-//! Defines a *frame*, one piece of an attempt's output stream: as a worker sends it, as a store keeps it and as a
+//! Defines a frame of an attempt's [output stream](crate::stream): as a worker sends it, as a store keeps it and as a
 //! reader sees it.
 //!
-//! A frame's *mode* says how long it is kept. One mode makes it a patch of the *summary*, a JSON object that holds the
-//! attempt's accumulated output. A frame's *place* is its number among the frames of its mode.
+//! A frame's mode says how long it is kept, and each mode numbers its own frames. One mode makes the frame a patch of
+//! the attempt's summary, a JSON object that holds its accumulated output.
 
 use super::cursor::FrameId;
 use crate::error::EngineError;

@@ -1,9 +1,8 @@
-//! Counts the *frames* (pieces of output) of an attempt's stream, and decides which are kept, so that a stream cannot
-//! grow without bound.
+//! Counts the frames of an attempt's [output stream](crate::stream), and decides which are kept, so that a stream
+//! cannot grow without bound.
 //!
-//! The *head* is the record with those counters, and lets an append proceed without reading any frame. Each *mode* of
-//! frames (durable, summary patch or best effort) has its own `Track`. A frame's *place* is its number among the frames
-//! of its mode.
+//! `StreamHead` is the record with those counters, and lets an append proceed without reading any frame. Each mode of
+//! frames (durable, summary patch or best effort) has its own `Track`, which gives each frame a numbered place.
 
 use super::cursor::FrameId;
 use super::frame::{Frame, StoredFrame, StreamId, StreamMode};

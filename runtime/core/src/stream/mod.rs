@@ -1,9 +1,9 @@
 //! Defines the output stream of an attempt.
 //!
 //! A *frame* is one piece of output. Its *mode* says how long it is kept: durably, as a patch of the attempt's summary,
-//! or only briefly (best effort). A stream has one record for each frame, and a *head* with its counters. Each mode
-//! numbers and trims its own frames, so that no mode evicts another. Whether a stream is closed is derived from its
-//! attempt, and is never stored.
+//! or only briefly (best effort). A stream has one record for each frame, and a `StreamHead` with its counters. Each
+//! mode numbers and trims its own frames, so that no mode evicts another. Whether a stream is closed is derived from
+//! its attempt, and is never stored.
 
 mod closure;
 mod cursor;

@@ -1,8 +1,8 @@
 //! Evaluates resume conditions against signals.
 //!
 //! `satisfied` defines the meaning of a condition over all signals so far. `Progress` computes the same result one
-//! signal at a time, and is what a suspension stores. It has one entry for each *listening* node of the condition tree,
-//! which is a `Single` or a `Count`.
+//! signal at a time, and is what a suspension stores. It has one entry for each node of the condition tree that listens
+//! for signals, a `Single` or a `Count`.
 
 use super::condition::{CompositeBody, CountKind, ResumeCondition};
 use crate::ids::SignalId;

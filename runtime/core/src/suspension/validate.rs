@@ -1,8 +1,8 @@
 //! Validates the arguments of a suspension before any record is read, so that an execution cannot be left waiting for a
 //! condition that no signal can satisfy.
 //!
-//! A *binding* names one of the suspension's waitpoints. A *fresh* one is created with the suspension, and a *pending*
-//! one was created earlier. The condition refers to waitpoints by their keys.
+//! The arguments bind waitpoints to the suspension: fresh ones, which are created with it, and pending ones, which were
+//! created earlier. The condition refers to waitpoints by their keys.
 
 use super::condition::{CompositeBody, CountKind, MAX_COMPOSITE_DEPTH, ResumeCondition};
 use crate::error::{EngineError, RefusalCause};

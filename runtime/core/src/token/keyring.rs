@@ -1,7 +1,7 @@
 //! Defines the key ring, which signs and verifies waitpoint tokens.
 //!
-//! The current key signs (*mints*) new tokens. After a rotation, the previous key still verifies tokens during a grace
-//! period. Each key has an id, its *kid*, whose secret never changes.
+//! The current key signs new tokens. After a rotation, the previous key still verifies tokens during a grace period.
+//! Each key has an id, `kid`, whose secret never changes.
 
 use super::{Bound, Secret, WaitpointToken};
 use crate::error::{ConflictKind, EngineError, ValidationKind};

@@ -1,6 +1,5 @@
-//! Lets a rule stage the work that it cannot do in its own commit: a *timer*, which is a command for a later time, and
-//! an intent or a post for another partition. They are committed together with the rule's other changes, so a crash
-//! cannot lose them.
+//! Lets a rule stage the work that it cannot do in its own commit: a timer for a later time, and an intent or a post
+//! for another partition. They are committed together with the rule's other changes, so a crash cannot lose them.
 
 use super::View;
 use crate::ids::ExecutionId;

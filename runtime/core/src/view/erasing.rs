@@ -1,5 +1,5 @@
-//! Keeps new values out of an *erased* execution, whose personal data has been removed. It checks what every rule has
-//! staged, so that no rule can bring such data back.
+//! Keeps new values out of an execution whose personal data has been [erased](crate::erasure). It checks what every
+//! rule has staged, so that no rule can bring such data back.
 //!
 //! For example, a detached child may finish after its parent was erased, and a replayed upstream passes its result on
 //! again.

@@ -1,5 +1,5 @@
 //! Lets a rule stage entries for its partition's event log, which are committed together with the changes that they
-//! report. *Facts* and *notices* are the older and the newer kinds of events.
+//! report. An event is either a [fact](crate::event) or a [notice](crate::log).
 
 use super::View;
 use crate::event::{Event, EventId, Fact};

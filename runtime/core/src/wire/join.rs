@@ -1,4 +1,4 @@
-//! Encodes the policy of a flow's *join*, which says how many dependencies must succeed, for a command between nodes.
+//! Encodes the policy that says how many of a flow member's dependencies must succeed, for a command between nodes.
 //!
 //! The type's own deserialiser rejects an invalid quorum, which would fail the whole request. This form checks nothing,
 //! so that the rule on the partition's owner rejects only that command.

@@ -1,8 +1,8 @@
 //! Reads and writes one end of a connection in memory.
 //!
 //! A connection consists of two *wires*, one for each direction, whose numbers differ only in the lowest bit. A wire
-//! queues each write as a *chunk* with the time at which it was sent. The *world* holds all wires and the injected
-//! faults, which decide when a chunk arrives.
+//! queues each write as a chunk with the time at which it was sent. `World` holds all wires and the injected faults,
+//! which decide when a chunk arrives.
 
 use super::Pipes;
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Connects and accepts at one address of a network in memory.
 //!
-//! This is one node's view of the simulated network that tests use. A *wire* is one direction of a connection, and the
-//! *world* holds all wires, listeners and faults.
+//! This is one node's view of the simulated network that tests use. `World` holds all connections, listeners and
+//! faults.
 
 use super::Pipes;
 use super::end::End;

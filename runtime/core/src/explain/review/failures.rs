@@ -1,7 +1,7 @@
 //! Finds what a handler did after one of its steps had failed, because a replay of that step may depend on it.
 //!
-//! A replay repeats failed steps and *keeps* the finished ones, which do not run again. Journal entries are identified
-//! by their number, `seq`, and `from` is the entry from which a replay runs all steps again.
+//! A replay repeats failed steps and keeps the finished ones, which do not run again. Journal entries are identified by
+//! their number, `seq`, and `from` is the entry from which a replay runs all steps again.
 //!
 //! A handler may catch the failure of `ship`, and refund the earlier step `charge`. A replay would then ship again
 //! without charging again. If the refund declares `undoes`, `reversed_after_failure` knows which step to replay from.

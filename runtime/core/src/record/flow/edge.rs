@@ -1,10 +1,9 @@
-//! Defines the records of a flow's dependencies (*edges*). Each makes a *downstream* execution wait for an *upstream*
-//! one.
+//! Defines the records of a flow's dependencies, or edges. Each makes a downstream execution wait for an upstream one.
 //!
 //! An `Edge` is the full record. Both of its ends also list it, as an `OutEdge` and an `InEdge`, so that a rule can go
 //! from a member to its neighbours without a scan. A member lists its first few dependencies in its own record, and the
-//! rest in *pages*. A dependency's *slot* is its index among those of its downstream. Here, a dependency is *staged*
-//! when it is added to the graph.
+//! rest in pages. [`EdgeGroup`](crate::flow::EdgeGroup) tracks each dependency in a numbered slot, from when it is
+//! staged (added to the graph) until its upstream has finished.
 
 use crate::flow::SUCCESS_ONLY;
 use crate::ids::{EdgeId, ExecutionId, FlowId};

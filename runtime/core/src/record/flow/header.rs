@@ -1,8 +1,8 @@
 //! Defines the two records that describe a flow as a whole: its header, and the summary that counts its members
 //! (executions) by state.
 //!
-//! A large flow is *built* from its *declaration* in several parts, one commit each. It is *sealed* after the last
-//! part, and only then may its members run.
+//! A large flow is built from its declaration in several parts, one commit each. It is *sealed* after the last part,
+//! and only then may its members run.
 
 use crate::error::EngineError;
 use crate::flow::{PublicFlowState, StateCounts};

@@ -1,7 +1,6 @@
-//! Defines the record of a flow's *member*, which links an execution to its flow and to its dependencies.
+//! Defines the record that makes an execution a member of a flow, and links it to its dependencies.
 //!
-//! It also defines `Beneath`, which saves a delay or a *hold* (an operator's order not to run the execution) while the
-//! execution waits for something else.
+//! It also defines `Beneath`, which saves a delay or an operator's hold while the execution waits for something else.
 
 use super::{FlowKey, InEdge, Listed, OutEdge};
 use crate::error::EngineError;

@@ -1,12 +1,10 @@
 //! Defines the records of flow work that one commit leaves for later commits.
 //!
 //! A change of one member (an execution of the flow) can affect all others, but the size of a commit is bounded. So the
-//! same commit stores whatever does not fit as the flow's *continuation*, which later commits work through. A crash in
-//! between thus loses nothing.
+//! same commit stores whatever does not fit for later commits to work through. A crash in between thus loses nothing.
 //!
-//! A member's *join* tracks its dependencies on its *upstreams*, and *fires* once it has decided whether the member
-//! runs. To *resolve* a dependency is to count its upstream's outcome in that join. A member's *ordinal* is its number
-//! in the order of joining the flow.
+//! Most of that work resolves dependencies: it counts a finished member's outcome in the [joins](crate::flow) of those
+//! that wait for it. Members are identified by their ordinal, which numbers them in the order in which they were added.
 
 use crate::ids::{ExecutionId, FlowId};
 use crate::state::TerminalOutcome;

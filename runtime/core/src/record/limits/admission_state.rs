@@ -1,8 +1,9 @@
-//! Defines the id of a limit, and what an execution stores about its *admission*: the permission from its budgets and
-//! its quota that each claim needs.
+//! Defines the id of a limit, and what an execution stores about the permission that each claim needs from its budgets
+//! and its quota.
 //!
-//! A quota admits an execution by storing a *slot*, one unit of concurrency, with a numbered *ticket*. The quota is in
-//! another partition and commits separately, so the execution keeps its own record of which tickets are used up.
+//! A quota [admits](crate::record::limits) an execution by giving it a concurrency slot with a numbered ticket. The
+//! quota is in another partition and commits separately, so the execution keeps its own record of which tickets are
+//! used up.
 
 use crate::ids::{BudgetId, LeaseEpoch, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig, PartitionFamily};

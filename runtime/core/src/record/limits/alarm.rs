@@ -1,9 +1,7 @@
-//! Defines what budgets and quotas have in common: the executions that wait for them (*waiters*), and their timers
-//! (*alarms*).
+//! Defines what budgets and quotas have in common: `Waiter`, an execution that waits for one, and `Alarm`, a timer.
 //!
-//! An alarm wakes waiters, resets a budget or deletes an expired record. Besides the limit itself, a budget's
-//! *receipts* (which make a report idempotent), *reservations* and *ledgers* (one execution's spending) have alarms. To
-//! *call* a waiter means to wake it.
+//! An alarm wakes ("calls") waiters, resets a budget or deletes an expired record. Besides the limit itself, a budget's
+//! [receipts, reservations and ledgers](crate::record::limits) have alarms.
 
 use super::admission_state::LimitId;
 use crate::ids::ExecutionId;

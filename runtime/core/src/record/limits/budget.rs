@@ -1,12 +1,11 @@
-//! Defines a budget, which caps the amounts that executions spend in named *dimensions* such as tokens, and the records
+//! Defines a budget, which caps the amounts that executions spend in named dimensions such as tokens, and the records
 //! that depend on it.
 //!
-//! A *receipt* makes a report of usage idempotent. A *reservation* sets amounts aside before they are spent. A *ledger*
-//! records what one execution has spent, so that it can be refunded. A *waiter* is an execution that waits for the
-//! budget, and the budget's *alarm* is its timer.
+//! A `Receipt` makes a report of usage idempotent. A `Reservation` sets amounts aside before they are spent. A `Ledger`
+//! records what one execution has spent, so that it can be refunded.
 //!
 //! `closure.rs` has the methods that block new work after an overspend, and `queue.rs` those that decide how many
-//! waiters to wake.
+//! waiting executions to wake.
 
 use super::admission_state::LimitId;
 use super::alarm::{About, Alarm, Head, Timed};
@@ -62,7 +61,7 @@ impl Extension for ResetCalendar {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum StopWork {
-    /// It goes on. Its handler decides.
+    /// It continues. Its handler decides.
     #[default]
     None,
     /// The execution loses its lease and waits as `rate_limited`, or fails if the amount exceeds the whole limit.
@@ -156,7 +155,7 @@ pub struct Budget {
     pub next_reset_at: Option<TimestampMs>,
     /// The time until which a budget without a definition is kept. No dependent record lasts longer.
     pub kept_until: TimestampMs,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -319,14 +318,14 @@ dependents! {
     Reservation(String) {
         /// The amounts.
         amounts: Amounts,
-        /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+        /// Optional fields. The encoding requires this to be the last field.
         extensions: Extensions,
     }
     /// The recorded spending of one execution.
     Ledger(ExecutionId) {
         /// The amounts.
         amounts: Amounts,
-        /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+        /// Optional fields. The encoding requires this to be the last field.
         extensions: Extensions,
     }
 }

@@ -1,8 +1,8 @@
 //! Decides whether a budget admits new work, so that executions wait instead of starting work that they cannot pay for.
 //!
-//! A budget's usage never exceeds its hard limit, so spending that does not fit is recorded separately as *refused*.
-//! The usage alone might then never reach the limit. So the budget is also *closed* to new starts until that amount
-//! would fit. Independently, an operator can *stop* a budget or a quota policy.
+//! A budget's usage never exceeds its hard limit, so spending that does not fit is recorded separately as refused. The
+//! usage alone might then never reach the limit. So the budget is also *closed* to new starts until that amount would
+//! fit. Independently, an operator can stop a budget or a quota policy.
 
 use super::budget::{Amounts, Budget, DIMENSIONS_MAX, StopWork, add};
 use super::quota::Quota;
@@ -69,7 +69,7 @@ impl Budget {
         self.spent().is_none() && !self.is_stopped()
     }
 
-    /// Returns true if executions that have started go on while it is spent.
+    /// Returns true if executions that have started continue while it is spent.
     pub fn finishes_started(&self) -> bool {
         self.extensions.contains::<FinishStarted>()
     }

@@ -1,8 +1,7 @@
-//! Counts the executions that compete for a quota by priority, so that none overtakes a more urgent one. A *waiter* is
-//! an execution that waits for the quota, and a *slot* is one unit of the quota's concurrency.
+//! Counts the executions that compete for a quota by priority, so that none overtakes a more urgent one.
 //!
-//! These *contenders* are the waiters, and the woken waiters that have not asked for their slot yet. A *band* is the
-//! ranks of one priority, and a lower band is more urgent.
+//! It counts those that wait for the quota, and those that were woken but have not asked for their concurrency slot
+//! yet. There is one count for each priority's band of queue ranks, and a lower band is more urgent.
 
 use super::quota::Quota;
 use crate::error::EngineError;

@@ -1,8 +1,8 @@
 //! Derives intents from staged changes: what an execution's change means for its limits, and what a budget's breach
 //! means for an execution.
 //!
-//! Deriving them means that no rule has to remember to free a *slot* (one unit of a quota's concurrency) or to register
-//! a *waiter* (an execution that waits for a limit). A budget's *ledger* records what one execution has spent.
+//! Deriving them means that no rule has to remember to free a quota's concurrency slot, or to register an execution as
+//! waiting for a [limit](crate::record::limits).
 
 use super::admission_state::{AdmissionState, LimitId, Lingering};
 use super::alarm::Waiter;

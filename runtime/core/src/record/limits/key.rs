@@ -1,13 +1,13 @@
-//! Gives each *quota key*, such as a customer, its own `Quota` record under an id derived from the policy and the key.
-//! A policy's limits then apply to each key separately.
+//! Gives each key of a quota policy, such as a customer, its own `Quota` record under an id derived from the policy and
+//! the key. A policy's limits then apply to each key separately.
 //!
 //! ```text
 //! 6 bytes of SHA-1(policy) │ 8 bytes of SHA-1(policy, key) │ 2 bytes that give it the policy's CRC
 //! ```
 //!
 //! The first part makes a policy's keys adjacent in the store, and the last puts them in the policy's partition.
-//! *Slots* (units of concurrency), *waiters* (executions that wait for the quota) and *alarms* (its timers) know only
-//! this id, so they work as for any quota. The *total* is the policy's limit across all its keys.
+//! [Slots, waiters and alarms](crate::record::limits) know only this id, so they work as for any quota. `total.rs` has
+//! the policy's limit across all its keys.
 //!
 //! A key's record has a copy of the policy's limits, which `Quota::follow` refreshes on each change. The record is
 //! deleted when the key is idle.

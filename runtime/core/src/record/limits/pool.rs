@@ -1,8 +1,7 @@
-//! Stores *pooled* slots. A *slot* is one unit of a quota's concurrency, and a policy can apply its limits separately
-//! to each *quota key*, such as a customer.
+//! Stores the concurrency slots of a quota policy's keys, such as customers, in a pool that the keys share.
 //!
 //! A record for each key would cost a write for each key in a claim. So keys that are below their limit have no record,
-//! and their slots share *pages* that belong to the policy. See `docs/design/limits.md#pooled-slots`.
+//! and their slots share pages that belong to the policy. See `docs/design/limits.md#pooled-slots`.
 
 use super::key::{KeyRange, QuotaKey};
 use super::quota::{Quota, Slot};

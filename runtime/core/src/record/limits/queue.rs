@@ -1,5 +1,4 @@
-//! Decides how many *waiters* (executions that wait for it) a budget wakes after it has rejected *reservations*, which
-//! are requests to set an amount aside.
+//! Decides how many waiting executions a budget wakes after it has rejected their requests to reserve an amount.
 //!
 //! A rejected reservation does not close the budget, so its waiters would all wake at once and be rejected again.
 //! Instead, the budget remembers the smallest rejected amount, and wakes as many waiters as that amount fits into its

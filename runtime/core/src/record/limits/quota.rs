@@ -1,11 +1,10 @@
-//! Defines a quota: its concurrency slots, its sliding window for the rate, and how many waiters it wakes.
+//! Defines a quota: its concurrency slots, its sliding window for the rate, and how many waiting executions it wakes.
 //!
-//! A *slot* is one unit of concurrency, and a *waiter* is an execution that waits for the quota. A woken waiter holds
-//! no slot until a worker claims it. So the quota counts it as *expected* and keeps capacity for it, but only for
-//! `PATIENCE_MS`. After that it is *absent*, and more waiters are woken in its place.
+//! A woken waiter holds no slot until a worker claims it. So the quota counts it in `called` and keeps capacity for it,
+//! but only for `PATIENCE_MS`. After that it counts as absent, and more waiters are woken in its place.
 //!
-//! In this file, to *call* a waiter means to wake it. An *admission* is the start of one execution under the quota, and
-//! an *audit* frees the slots that no lease uses.
+//! [`crate::record::limits`] explains how a quota admits an execution, and how an audit frees the slots that no lease
+//! uses.
 
 use super::admission_state::LimitId;
 use super::alarm::{About, Alarm, CALLS_MAX, Head, Timed};
@@ -65,7 +64,7 @@ pub struct Quota {
     /// Counts the requests for an *audit*, which frees slots that no lease uses. A request that arrives during an audit
     /// changes the count, and so is not lost.
     pub doubts: u64,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

@@ -1,14 +1,12 @@
-//! Defines the *total* of a quota policy: a concurrency and a rate limit across all its *quota keys*, such as
-//! customers, each of which also has its own limits.
-//! See `docs/design/limits.md#a-total-across-keys`.
+//! Defines the *total* of a quota policy: a concurrency and a rate limit across all its keys, such as customers, each
+//! of which also has its own limits. See `docs/design/limits.md#a-total-across-keys`.
 //!
 //! ```text
 //! execution ── Waiter ──▶ quota of its key ── WaitingKey ──▶ total
 //! ```
 //!
-//! An execution that cannot start always waits at its key, as a *waiter*. A key that has waiters and capacity for them
-//! waits in the queue of the total. The executions without a key count as one key, whose record is the policy. A *slot*
-//! is one unit of concurrency.
+//! An execution that cannot start always waits at its key. A key that has waiters and capacity for them waits in the
+//! queue of the total. The executions without a key count as one key, whose record is the policy.
 
 use super::closure::StopOrder;
 use super::contenders::Contenders;
