@@ -5,9 +5,7 @@
 //! a part whose head does not match, so a former owner cannot write. If a response is lost, [`Commits::landed`] finds
 //! out which parts were applied.
 //!
-//! A *nonce* is a random number that a node draws each time it registers. *Partition time* is the clock by which a
-//! partition's rules decide. A *sharded* store, such as a Valkey Cluster, keeps its partitions on several servers,
-//! which fail over independently.
+//! The *nonce* is a random number that a node draws each time it registers.
 
 use crate::error::{StoreError, StoreResult};
 use crate::inspect::Capacity;
@@ -150,7 +148,7 @@ pub struct Expected {
 pub struct Part {
     /// The precondition for applying the part.
     pub expected: Expected,
-    /// Partition time of the commit; never decreases.
+    /// The time of the commit on the clock by which the partition's rules decide. It never decreases.
     pub time: TimestampMs,
     /// The number of the part's first event. Later events are numbered consecutively.
     pub first_event: u64,

@@ -76,8 +76,7 @@ const UNSENT: &str = " (not sent)";
 /// The message prefix for a read that was refused because of overload.
 const SURPLUS: &str = "more reads arrive than the store answers";
 
-/// The causes of [`StoreError::Busy`]. They are encoded in the message, because a new field would break the released
-/// API.
+/// The causes of [`StoreError::Busy`], which are encoded in its message.
 #[doc(hidden)]
 impl StoreError {
     /// Marks a busy error as that of a call which never left the node.

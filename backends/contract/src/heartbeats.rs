@@ -5,8 +5,7 @@
 //! lease from before the first request. The second request starts after a third of the lease, or up to half of it on a
 //! slow store.
 //!
-//! The *lease* here is the node's own: the time for which it may keep its partitions without another heartbeat. Waiting
-//! for one dead connection could therefore cost the node all its partitions.
+//! A node that misses its lease loses all its partitions, so it cannot afford to wait for one dead connection.
 
 use crate::{Clock, StoreResult, SystemClock};
 use std::sync::Arc;

@@ -1,11 +1,10 @@
-//! The inbox: a table into which applications insert creates as part of their own database transactions.
+//! Defines the inbox, a table into which applications insert submits as part of their own database transactions.
 //!
 //! An application only inserts, so its row exists exactly if its transaction commits. The row does not reference the
 //! engine's tables, so neither side waits for the other's locks. The partition's owner creates the execution and
 //! deletes the row in one commit ([`ChangeSet::inbox`](leasehold_core::decision::ChangeSet::inbox)).
 //!
-//! A *create* is the command that submits one execution, and an *outside writer* is an application that inserts one. A
-//! node polls the inbox. A *hint* is a notification that makes it read the inbox at once.
+//! A node polls the inbox. A *hint* is a notification that makes it read the inbox at once.
 
 use leasehold_core::ids::ExecutionId;
 use tokio::sync::watch;

@@ -1,9 +1,7 @@
 //! Defines the reads that cover many partitions in one round trip.
 //!
-//! A node that takes hundreds of partitions must read the start of each one's indexes. On a distant server, separate
-//! reads would take minutes. In this module, a *head* is those first pages, and not the ownership state that a commit
-//! checks. A *ready group* is the queue of one lane and one set of required capabilities. *Kept* records are those that
-//! a store holds as opaque bytes under a name, and a *blob* is a payload or a result.
+//! A node that takes hundreds of partitions must read the first pages of each one's indexes ([`HeadPages`]). On a
+//! distant server, separate reads would take minutes.
 
 use crate::{DueEntry, Loaded, ReadyGroup, StoreResult};
 use async_trait::async_trait;

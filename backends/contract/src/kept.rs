@@ -1,5 +1,4 @@
-//! Helpers for *kept* records: those that a store holds as opaque bytes under a binary name, without columns of their
-//! own.
+//! Converts [kept records](crate#terms) to and from the binary name and the opaque bytes that a store holds.
 //!
 //! The core defines both the name and the bytes. All stores use these helpers, which also verify that a record that
 //! is read back belongs under its name.

@@ -7,19 +7,22 @@
 //!
 //! # Authority
 //!
-//! Exactly one node owns a partition. Ownership is the pair *(epoch, nonce)* stored with the partition. Every commit
-//! carries the pair that its node expects, and the store rejects each part whose pair differs. This check alone
-//! protects the data from a delayed write, a process that resumes after a pause, or a second node.
-//!
-//! The *nonce* is a random number that a node draws each time it registers. A *part* is one partition's share of a
-//! commit.
+//! Exactly one node owns a partition. The partition stores its epoch and its owner's random nonce. Every commit carries
+//! the values that its node expects ([`Expected`]), and the store rejects the changes of each partition whose values
+//! differ. This check alone protects the data from a delayed write, a process that resumes after a pause, or a second
+//! node.
 //!
 //! # Terms
 //!
-//! A node has a *lease* of its own, which its heartbeats renew. To *bury* a node is to mark it as dead, which frees its
-//! partitions. A *blob* is a payload or a result. *Kept* records are those that a store holds as opaque bytes under a
-//! name, which is all but executions, attempts, lanes and idempotency keys. A ready execution's *rank* is its position
-//! in its queue, lowest first. The *checker* is the consistency check that compares indexes with records.
+//! All stores use these words:
+//!
+//! * A *node lease* is the time for which a node may keep its partitions without another heartbeat.
+//! * To *bury* a node is to mark it as dead, which frees its partitions.
+//! * A *blob* is a payload or a result, which is stored apart from its execution.
+//! * A *kept* record is held as opaque bytes under a name. Those are all records but executions, attempts, lanes and
+//!   idempotency keys.
+//! * A ready execution's *rank* is its position in its queue, lowest first.
+//! * The *checker* compares a store's indexes with its records.
 
 mod audit;
 mod batch;
@@ -357,7 +360,7 @@ pub trait Lists {
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
 }
 
-/// Compares derived data with the records, while commits go on.
+/// Compares derived data with the records, while commits continue.
 #[async_trait]
 pub trait Audits {
     /// Checks one page of the store. A full audit starts at the default [`AuditCursor`].

@@ -1,5 +1,5 @@
-//! Packs the rows of a partition's event log, for the SQL stores. It also removes reasons from those rows for an
-//! *erasure*, the deletion of an execution's personal data, which the code calls *blanking* an event.
+//! Packs the rows of a partition's event log, for the SQL stores. It also *blanks* an event, that is, removes its
+//! reasons, when an execution's personal data is erased.
 //!
 //! The events of a commit share a row, because the cost per row is higher than the cost of its bytes. A row's key is
 //! the number of its last event, so the first row with a key above `n` contains event `n + 1`.

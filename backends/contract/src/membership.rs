@@ -1,8 +1,7 @@
 //! Defines the calls that a store adds so that several nodes can share it as a cluster.
 //!
-//! A cluster has no leader, so its nodes learn of each other only through the store. Each node publishes its *node
-//! info*, or *card*, with its address and versions. The *roster* lists all nodes that are not marked as dead. A *lease*
-//! here is a node's own, which its heartbeats renew.
+//! A cluster has no leader, so its nodes learn of each other only through the store. Each node publishes its *card*, or
+//! node info, with its address and versions. The [`Roster`] lists all nodes that are not marked as dead.
 
 use crate::{NodeRow, StoreResult, Taken};
 use async_trait::async_trait;

@@ -1,7 +1,6 @@
 //! Limits concurrent reads of a store, so that a flood of API reads cannot starve the engine.
 //!
-//! A read is *urgent* if the node cannot work without it, *needed* if a command or running work waits for it, and
-//! otherwise *ordinary*. It acquires up to three permits, depending on that [priority](crate::urgency):
+//! A read acquires up to three permits, depending on its [priority](crate::urgency):
 //!
 //! ```text
 //! ordinary ─▶ queue_permits ─▶ caller_permits ─▶ permits ─▶ store

@@ -1,8 +1,7 @@
 //! Defines the results of scans, loads and ownership calls.
 //!
-//! All stores return these types, so the engine does not depend on any store's layout. A *blob* is a payload or a
-//! result. An expired lease is a worker's, while the lease in a [`NodeRow`] is the node's own, which its heartbeats
-//! renew.
+//! All stores return these types, so the engine does not depend on any store's layout. An [`ExpiredLease`] is a
+//! worker's, while the lease in a [`NodeRow`] is the node's own, which its heartbeats renew.
 
 use crate::error::{StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;

@@ -1,12 +1,9 @@
 //! Defines [`Transfer`], the calls with which `leasehold migrate --to` copies all data to another store. Such a
 //! migration is called a *move* here, and is unrelated to moving a partition between nodes.
 //!
-//! Both stores of a move carry a [`Mark`]. A marked store rejects inbox rows, fails
-//! [`prepare`](crate::Lifecycle::prepare), and registers no node except the one that the mark names.
+//! Both stores of a move carry a [`Mark`], so that unfinished work never runs from both copies. A marked store rejects
+//! inbox rows, fails [`prepare`](crate::Lifecycle::prepare), and registers no node except the one that the mark names.
 //! Only stores of format 7 or later are marked, so programs that do not know about marks reject them too.
-//!
-//! The mark ensures that unfinished work never runs from both copies. *Kept* records are those that a store holds as
-//! opaque bytes under a name. A partition's *head* is its epoch, its owner's nonce and its commit count.
 
 use crate::upgrade::UpgradeBatch;
 use crate::{Backend, Expected, Obstacle, StoreError, StoreIdentity, StoreResult};
@@ -61,7 +58,7 @@ pub trait Transfer: Backend {
 /// The progress of a replica, in bytes of its primary's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
-    /// Describes it to an operator. The name outlasts a reconnect, but need not be unique.
+    /// Describes it to an operator. The name survives a reconnect, but need not be unique.
     pub name: String,
     /// The position that it has confirmed.
     pub position: u64,

@@ -1,7 +1,7 @@
 //! Sets the priority that a task's reads have at the store's [read limiter](crate::ReadGate).
 //!
-//! A read is *urgent* if the node cannot work without it, and *needed* if a command or running work waits for it.
-//! The priority is task-local, so that no store call needs an argument for it.
+//! A read is *urgent* if the node cannot work without it, *needed* if a command or running work waits for it, and
+//! otherwise ordinary. The priority is task-local, so that no store call needs an argument for it.
 
 tokio::task_local! {
     static IS_URGENT: bool;

@@ -1,7 +1,7 @@
 //! Compares the index entries with the records, one partition at a time.
 //!
-//! This is the memory store's part of `leasehold doctor --deep`. An *orphan* is an index entry, attempt, payload or
-//! result whose execution no longer exists.
+//! This is the memory store's part of `leasehold doctor --deep`. It also finds the index entries, attempts, payloads
+//! and results whose execution no longer exists.
 
 use crate::backend::MemoryBackend;
 use leasehold_backend::{AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};

@@ -2,9 +2,6 @@
 //!
 //! Each trait method passes a closure to `read`, `ownership` or another helper in `call`. The helper injects any
 //! planned fault, and runs the closure under the store's lock.
-//!
-//! A node's *lease* here is its own, which its heartbeats renew, and to *bury* a node is to mark it as dead. *Kept*
-//! records are those that real stores hold as bytes under a name.
 
 use crate::connection::Wire;
 use crate::data::{Data, MemoryStore};

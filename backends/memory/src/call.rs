@@ -3,8 +3,7 @@
 //! A call passes through up to three layers: `send` adds the simulated network, `call` injects a fault, and `visit`
 //! runs it on the data.
 //!
-//! A *late* commit is one whose sender has got an unknown outcome while it is still on its way. A *part* is one
-//! partition's share of a commit.
+//! A fault can [delay a commit](crate#faults), so that it arrives after its sender has got an unknown outcome.
 
 use crate::backend::MemoryBackend;
 use crate::connection::Pool;

@@ -122,7 +122,7 @@ impl Wire {
         self.state.lock().costs = costs;
     }
 
-    /// Holds back all requests, answers and logins for a time. Their timeouts go on.
+    /// Holds back all requests, answers and logins for a time. Their timeouts keep running.
     pub fn stall(&self, length: Duration) {
         self.state.lock().silent_until = self.clock.monotonic() + length;
     }

@@ -1,8 +1,7 @@
 //! Holds the stored data, which outlives every node.
 //!
 //! Tests also use this module to make the store resemble one of the real ones, and to simulate restores and failovers.
-//! A commit has one *part* for each partition. A part is applied only if it matches the partition's *head*: its epoch,
-//! its owner's nonce and its commit count.
+//! A commit changes a partition only if that partition has the [expected head](leasehold_backend::Expected).
 
 use crate::fault::LateAfter;
 use crate::inbox::InboxRows;

@@ -3,8 +3,8 @@
 //! Each entry is stored twice: in scan order, and under its execution for inspection.
 //!
 //! Scans read only these entries, as they read only the indexes of a real store. So a change with a wrong old record
-//! corrupts them here too, where a simulation can find it. A *group* is the queue of one lane and one set of required
-//! capabilities, and a *rank* is an execution's position in it, lowest first.
+//! corrupts them here too, where a simulation can find it. Ready executions have one
+//! [queue](leasehold_backend::ReadyGroup) for each lane and set of required capabilities, lowest rank first.
 
 use leasehold_backend::{DueEntry, ReadyGroup, StoredIndex};
 use leasehold_core::ids::{LaneId, WorkerInstanceId};

@@ -1,8 +1,8 @@
 //! Defines the faults that each kind of call can have.
 //!
-//! Simulations inject them to check that the engine survives what a real store can do to it. A commit has one *part*
-//! for each partition, which is applied only if it matches the partition's *head*: its epoch, its owner's nonce and its
-//! commit count. An *unknown outcome* means that the caller cannot tell whether its call took effect.
+//! Simulations inject them to check that the engine survives what a real store can do to it. Some leave the caller
+//! unable to tell whether its call took effect. A commit can also fail in only some of its
+//! [parts](leasehold_backend::Part).
 
 use leasehold_backend::StoreError;
 use leasehold_core::ids::NodeId;

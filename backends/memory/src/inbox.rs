@@ -1,7 +1,7 @@
-//! Simulates the *inbox*, the table into which applications insert executions inside their own transactions.
+//! Simulates the inbox, the table into which applications insert submits inside their own transactions.
 //!
-//! An *outside writer* is such an application, and a *create* is the command that submits one execution. A *hint* tells
-//! a node to read the inbox now, instead of at its next poll.
+//! A test acts as such an application. It can also [notify](leasehold_backend::Hints) a node, which then reads the
+//! inbox before its next poll.
 
 use crate::data::MemoryStore;
 use leasehold_backend::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};

@@ -7,8 +7,7 @@
 //!
 //! # How it resembles the real stores
 //!
-//! * Each part of a commit is checked against its partition's *head* (epoch, nonce and commit count), and then written
-//!   atomically.
+//! * Each partition's changes are checked against its [head](leasehold_backend::Expected), and then written atomically.
 //! * Index entries are updated from the difference between a change's old and new record, and scans read only the
 //!   indexes. So a change with a wrong old record corrupts the indexes as it would on Redis, and the checker finds it.
 //!

@@ -1,5 +1,5 @@
-//! Implements the calls that a cluster needs: the list of live nodes (the *roster*), the description that each node
-//! publishes (its *card*), partition handovers and shared settings. `wishes` are the operators' placement overrides.
+//! Implements the [calls that a cluster needs](leasehold_backend::Membership): listing live nodes, publishing their
+//! addresses, handing partitions over and sharing settings, such as the operators' placement overrides (`wishes`).
 
 use crate::backend::{MemoryBackend, take};
 use crate::data::Data;

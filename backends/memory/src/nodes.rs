@@ -1,8 +1,6 @@
-//! Holds the table of nodes. To *bury* a node is to mark it as dead, and its *card* is the description that it
-//! publishes.
+//! Holds the table of nodes: when each one's lease expires, whether it is marked as dead, and what it has published.
 //!
-//! The lease here is the node's own, which its heartbeats renew. An *older program* is an earlier release, whose nodes
-//! must stop before the store's format is upgraded.
+//! Tests can add nodes of an earlier release, which must stop before the store's format is upgraded.
 
 use leasehold_backend::{Member, NodeRow};
 use leasehold_core::ids::NodeId;

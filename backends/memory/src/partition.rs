@@ -1,7 +1,6 @@
 //! Holds one partition of the memory store, and applies commits to it.
 //!
-//! A *part* is one partition's share of a commit. It is applied only if it matches the partition's [`Head`], which
-//! keeps a former owner from writing. A *blob* is a payload or a result.
+//! A commit's changes are applied only if they match the partition's [`Head`], which keeps a former owner from writing.
 
 use crate::entries::Entries;
 use bytes::Bytes;

@@ -1,8 +1,8 @@
 //! Parses the URL of a PostgreSQL store into connection options for each of its hosts.
 //!
 //! People bring URLs that were written for libpq, PostgreSQL's own client. This module adds the forms that sqlx lacks,
-//! such as lists of hosts, and the store's own parameters. An unknown parameter is refused, because it may be meant to
-//! choose the store or to protect the connection. An [`Obstacle`] is a problem together with its remedy.
+//! such as lists of hosts, and the store's own parameters. An unknown parameter is refused with an [`Obstacle`],
+//! because it may be meant to choose the store or to protect the connection.
 
 use leasehold_backend::Obstacle;
 use leasehold_backend::credentials::{Credentials, read_pem};

@@ -4,8 +4,8 @@
 //! that is set to read only still serves reads. The store sends session settings when it connects. If they are refused
 //! or dropped, a connection pooler such as `PgBouncer` must be in front of the server.
 //!
-//! Connections belong to a generation. A new one begins when the primary may
-//! have changed, and all pools then discard their older connections.
+//! Connections belong to a *generation*. A new one begins when the primary may have changed, and all pools then discard
+//! their older connections.
 
 use crate::address::Address;
 use crate::connection::{Connection, ConnectionSettings, Purpose, within};

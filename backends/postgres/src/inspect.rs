@@ -1,11 +1,10 @@
 //! Inspects a server and the store's schema.
 //!
 //! `look` gives `prepare` the facts that decide whether a node may start. [`inspect`] gathers the same facts and more
-//! into a [`Report`] for operators, in a read-only transaction. An *obstacle* is a problem together with its remedy.
+//! into a [`Report`] for operators, in a read-only transaction.
 //!
-//! A *move* copies a store to another one with `leasehold migrate --to`, and its `Mark` keeps nodes away meanwhile.
-//! That is unrelated to `MARK`, the schema's comment that identifies it as a store. The *switch* is the upgrade from
-//! format 3 or later, which only locks out older releases. In SQL texts, `@name` is a table in the store's schema.
+//! `Mark` keeps nodes away while `leasehold migrate --to` copies a store. It is unrelated to `MARK`, the schema's
+//! comment that identifies it as a store. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::address::without_password;
 use crate::binds::Binds;

@@ -8,9 +8,9 @@
 //! The first heartbeat opens the connection, so the runtime that sends heartbeats also drives it. While its login
 //! fails or is slow, heartbeats borrow the connection over which the node has registered.
 //!
-//! To *bury* a node is to mark it as dead, which frees its partitions. A heartbeat updates the node's row in `leases`,
-//! and a burial deletes it. The later one waits for the earlier one and then checks the row again. So a buried node is
-//! never renewed, and a renewed one is not buried.
+//! A heartbeat updates the node's row in `leases`, and marking the node as dead (`bury_node`) deletes that row. The
+//! later one waits for the earlier one and then checks the row again. So a dead node is never renewed, and a renewed
+//! one is not marked as dead.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

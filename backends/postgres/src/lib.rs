@@ -5,8 +5,8 @@
 //! # Model
 //!
 //! One schema holds all tables, which `docs/internals/stores/postgres.md` lists. Open and finished executions are in
-//! separate tables. A *batch* is the changes of many partitions that one committer writes together. A batch of any size
-//! is one statement of data-modifying `WITH` queries (`write`), and each read is one statement too (`read`).
+//! separate tables. A commit of any size, for any number of partitions, is one statement of data-modifying `WITH`
+//! queries (`write`), and each read is one statement too (`read`).
 //!
 //! # Round trips
 //!
@@ -25,9 +25,9 @@
 //!
 //! # Authority
 //!
-//! A partition's epoch and nonce decide who may write to it. Each committer of a node has a *head*, a row that every
-//! commit locks and advances. A takeover locks all heads of the nodes that lose a partition, so it never overlaps with
-//! their commits. `write` explains how a former owner's commit is detected.
+//! A partition's epoch and nonce decide who may write to it. Each committer of a node has a row in `heads`, which every
+//! commit locks and advances. A takeover locks all those rows of the nodes that lose a partition, so it never overlaps
+//! with their commits. `write` explains how a former owner's commit is detected.
 //!
 //! # Failures
 //!

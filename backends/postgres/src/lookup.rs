@@ -8,9 +8,8 @@
 //!   walk the whole index for a join.
 //! * `executions_done` has a second index with the key's columns. Only [`row_of`] avoids it.
 //!
-//! Several of these macros read *packs*. A pack is one row of the table `claims` that holds a partition's recent
-//! claims. Its entries override the rows of those executions, which still look ready. In SQL texts, `@name` is a table
-//! in the store's schema.
+//! Several of these macros also read the [packs of recent claims](crate::write::packs), which override the rows of
+//! executions that still look ready. In SQL texts, `@name` is a table in the store's schema.
 
 /// Selects a value of one execution's row `o`. The `ORDER BY` makes the planner choose the primary key. With `=` in
 /// place of `BETWEEN`, the planner would drop that order.

@@ -1,5 +1,6 @@
-//! Reads and writes the *mark*, which records the stage of a *move*, in which `leasehold migrate --to` copies all data
-//! to another store. The mark blocks other writers, so that no work runs from both copies.
+//! Marks a store while `leasehold migrate --to` copies all data to another one. The
+//! [mark](leasehold_backend::transfer::Mark) records the stage of that move and blocks other writers, so that no work
+//! runs from both copies.
 //!
 //! The mark is the comment on the function `reject_during_move`, which exists only while the store is marked. Every
 //! role can read a comment without a grant. Triggers on `inbox` and `nodes` call the function, so they also stop

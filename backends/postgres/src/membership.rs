@@ -1,9 +1,8 @@
-//! Implements the calls that a cluster needs: the list of nodes (the *roster*), the description that each node
-//! publishes (its *card*), partition handovers and shared settings. The setting `wishes` holds the operators' placement
-//! overrides.
+//! Implements the [calls that a cluster needs](leasehold_backend::Membership): listing live nodes, publishing their
+//! addresses, handing partitions over and sharing settings, such as the operators' placement overrides (`wishes`).
 //!
-//! A cluster has no leader, so its nodes learn of each other only through these calls. A *lease* here is a node's own,
-//! which its heartbeats renew. In SQL texts, `@name` is a table in the store's schema.
+//! A cluster has no leader, so its nodes learn of each other only through these calls. In SQL texts, `@name` is a table
+//! in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

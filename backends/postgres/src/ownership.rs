@@ -1,10 +1,10 @@
 //! Registers and lists nodes, and implements [`Ownership`].
 //!
 //! Times come from the server, unless the store was opened with a clock. A node has a row in `leases` until it is
-//! *buried*, that is, marked as dead. `lease` renews and buries, and `takeover` assigns partitions.
+//! marked as dead. `lease` renews and deletes that row, and `takeover` assigns partitions.
 //!
-//! This lease is the node's own, which its heartbeats renew. A node's `program` is the number of migrations that its
-//! release knows. In SQL texts, `@name` is a table in the store's schema.
+//! The column `program` holds the number of migrations that a node's release knows. In SQL texts, `@name` is a table in
+//! the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

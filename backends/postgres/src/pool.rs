@@ -4,9 +4,8 @@
 //! a complete response. An idle connection may have died unnoticed, so reads and idempotent writes retry on a fresh
 //! one. Other writes never retry here, because they may have taken effect.
 //!
-//! A *pooler* is an external connection pooler, such as `PgBouncer`. A connection's *generation* is outdated once the
-//! primary may have changed. While the server is at its connection limit, a pool can borrow another pool's idle
-//! connection.
+//! Once the primary may have changed, the pool discards the connections of earlier [generations](crate::dialer). While
+//! the server is at its connection limit, a pool can borrow another pool's idle connection.
 
 use crate::binds::Binds;
 use crate::connection::Connection;
@@ -144,7 +143,7 @@ impl Pool {
         }
     }
 
-    /// Connects if no connection is idle. The attempt goes on when the caller gives up, so a slow login still ends.
+    /// Connects if no connection is idle. The attempt continues if the caller gives up, so a slow login still ends.
     pub(crate) async fn connect_in_task(self: &Arc<Self>) -> StoreResult<()> {
         let generation = self.dialer.generation();
         if self.idle.own().iter().any(|connection| connection.generation == generation) {

@@ -1,7 +1,7 @@
 //! Creates or upgrades the schema when a node starts, and checks the store's partition counts.
 //!
-//! The checks come before any write, so a wrong URL or an old binary cannot damage data. A *move* copies a store to
-//! another one with `leasehold migrate --to`. In SQL texts, `@name` is a table in the store's schema.
+//! The checks come before any write, so a wrong URL or an old binary cannot damage data. In SQL texts, `@name` is a
+//! table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

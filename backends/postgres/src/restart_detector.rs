@@ -1,9 +1,9 @@
 //! Detects that the server was restarted or restored, after which cached records must not be trusted.
 //!
 //! After a restart, the server may be a restored backup, or a standby that had not received every commit. Commits can
-//! also vanish without a restart, as when tables are restored from a dump. A committer notices that when its *head*,
-//! the row that counts its commits, has an unexpected number. In both cases the next heartbeat ends the node's own
-//! lease, so that the node reloads everything.
+//! also vanish without a restart, as when tables are restored from a dump. A committer notices that when its row in
+//! `heads` has an unexpected commit count. In both cases the next heartbeat ends the node's own lease, so that the node
+//! reloads everything.
 //!
 //! The start time stays the same when the server recovers from the crash of one of its processes. That recovery
 //! replays the server's own log, so it keeps every commit that waited for the disk.

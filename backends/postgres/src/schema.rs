@@ -1,7 +1,6 @@
 //! Lists the migrations of a PostgreSQL store, and the schema versions at which its layout changed.
 //!
-//! A schema's *version* counts migrations, while its *format* is the version of the data, which all stores share.
-//! *Kept* records are those that are stored as bytes under a name.
+//! Each migration raises the schema's version. The format is a separate number, which all stores share.
 
 /// The migrations in order. A schema's version is the number of them that it has applied.
 pub(crate) const MIGRATIONS: &[&str] = &[

@@ -1,4 +1,4 @@
-//! Upgrades a store to the newest format, which the code calls the *switch*.
+//! Switches a store of format 3 or later to the newest format.
 //!
 //! An older release would not understand the data of the new format. So one transaction locks `nodes` against writers,
 //! checks that no node of an older release still runs, and applies the migrations that lock those releases out. A

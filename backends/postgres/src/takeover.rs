@@ -1,8 +1,9 @@
 //! Gives partitions to a node, and blocks all further commits of their previous owners.
 //!
-//! A node's *fence* is a counter in its row, and not the fence of a worker's lease. Each committer has a copy of it in
-//! its *head*, a row that every commit checks. Raising the fence therefore fails the node's next commit. A *pack* is
-//! one row that holds many recent claims of a partition. In SQL texts, `@name` is a table in the store's schema.
+//! A takeover raises the counter `fence` in a node's row, and its copies in `heads`. Every commit
+//! [checks one of those copies](crate::write#authority), so the node's next commit fails. The takeover also writes the
+//! partitions' [packed claims](crate::write::packs) to their rows. In SQL texts, `@name` is a table in the store's
+//! schema.
 //!
 //! One message takes the locks, does the work and commits. So the server holds no lock while it waits for the node: a
 //! frozen node blocks nobody, and a slow one has no deadline to miss. A message with several statements cannot have

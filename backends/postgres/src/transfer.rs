@@ -1,8 +1,7 @@
-//! Implements the PostgreSQL steps of a *move*, in which `leasehold migrate --to` copies all data from one store to
-//! another.
+//! Implements the PostgreSQL steps of `leasehold migrate --to`, which moves all data from one store to another.
 //!
-//! Both stores carry a *mark* with the move's stage, so that no node runs work from both copies. The module `mark`
-//! explains how it is stored. In SQL texts, `@name` is a table in the store's schema.
+//! Both stores are [marked](crate::mark) with the move's stage, so that no node runs work from both copies. In SQL
+//! texts, `@name` is a table in the store's schema.
 
 use crate::binds::Binds;
 use crate::mark::{UNMARK, current_mark, read_mark, write_mark};

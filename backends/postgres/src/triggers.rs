@@ -4,8 +4,8 @@
 //! `keep_heads`, nothing would block the writes of a node that has lost its partitions. So a node refuses to start
 //! while a trigger is missing, disabled or outdated, and `leasehold migrate` restores it.
 //!
-//! Each committer of a node has a row in `heads`, which its commits check. The node's *fence* is a counter that a
-//! takeover raises, so that those checks fail.
+//! Each committer of a node has a row in `heads`, which its commits check. A takeover raises the node's counter
+//! `fence`, so that [those checks](crate::write#authority) fail.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

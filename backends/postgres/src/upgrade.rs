@@ -3,9 +3,9 @@
 //! The steps lock out older nodes, convert the records of format 1, and apply the remaining migrations. Later formats
 //! are reached through `switch`.
 //!
-//! *Kept* records are stored as bytes under a name, whose first byte gives their kind. A *move* replaces one of them by
-//! one or more *successors* under new names. `gone` lists the nodes that are known to have stopped, and an *unburied*
-//! node is one that is not marked as dead. In SQL texts, `@name` is a table in the store's schema.
+//! The conversion replaces a row of `kept` by one or more rows under new names. The first byte of a name gives the
+//! record's kind. `gone` lists the nodes that are known to have stopped. In SQL texts, `@name` is a table in the
+//! store's schema.
 
 use crate::binds::Binds;
 use crate::pool::Transaction;

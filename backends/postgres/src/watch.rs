@@ -8,9 +8,9 @@
 //!  announce ──▶ this connection ──NOTIFY──▶ other nodes
 //! ```
 //!
-//! A *hint* tells the node to read the inbox now. The channel is named after the store's schema, and notifications have
-//! no payload. The node ignores its own. Announcements within [`MERGE_FOR`] are sent as one. The engine's commits never
-//! notify, because `NOTIFY` takes a server-wide lock during the commit.
+//! A [hint](leasehold_backend::Hints) makes the node read the inbox now. The channel is named after the store's schema,
+//! and notifications have no payload. The node ignores its own. Announcements within [`MERGE_FOR`] are sent as one. The
+//! engine's commits never notify, because `NOTIFY` takes a server-wide lock during the commit.
 //!
 //! The connection opens when hints are first requested, so a store that is only read or migrated does not need it.
 //!

@@ -1,8 +1,8 @@
 //! Parses the URLs of a Redis or Valkey store into the servers to connect to, with their logins and certificates.
 //!
 //! The listed servers are called *seeds*, because the search for the primaries starts from them. A parameter of any URL
-//! applies to all servers. An unknown one is refused, because it may be meant to choose the store or to protect the
-//! connection. An [`Obstacle`] is a problem together with its remedy.
+//! applies to all servers. An unknown one is refused with an [`Obstacle`], because it may be meant to choose the store
+//! or to protect the connection.
 
 use crate::tls::Certificates;
 use leasehold_backend::Obstacle;

@@ -1,12 +1,10 @@
 //! Inspects the servers and the store on them.
 //!
-//! `prepare` uses these checks to decide whether a node may start, and [`inspect`] combines them into
-//! a [`Report`] for operators. They only read, and call no Lua function, so they never load the library. An *obstacle*
-//! is a problem together with its remedy.
+//! `prepare` uses these checks to decide whether a node may start, and [`inspect`] combines them into a [`Report`] for
+//! operators. They only read, and call no Lua function, so they never load the library.
 //!
-//! A *move* copies a store to another one with `leasehold migrate --to`, and its *mark* keeps nodes away meanwhile. The
-//! *switch* is the upgrade from format 3 or later, which only locks out older releases. The *conversion* from formats 1
-//! and 2 rewrites records.
+//! They also find a store that `leasehold migrate --to` has marked to keep nodes away, and one that needs an upgrade.
+//! Formats 1 and 2 need their records converted, while the switch from a later format only locks out older releases.
 
 use crate::connection::{Call, Channel, Primary, Role, SendOptions, error_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};

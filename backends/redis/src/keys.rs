@@ -4,8 +4,7 @@
 //! have the score 0, and are ordered by their bytes, because a score is a double and cannot hold every `i64`. A number
 //! in a member is 8 big-endian bytes with the sign bit flipped, which preserves its order.
 //!
-//! Ready executions form a queue for each *group*: a lane with a set of required capabilities. Their *rank* is their
-//! order in that queue.
+//! Ready executions form a queue for each lane and set of required capabilities, lowest rank first.
 //!
 //! The first letter of a member of `{pN}:index` gives its type:
 //!
@@ -23,9 +22,9 @@
 //! A page of search results costs two commands for each combination of partition, lane, capabilities and priority in
 //! use. It also reads all active executions.
 //!
-//! A *kept* record is one that is stored as opaque bytes under a name, and it is *listed* if its kind supports scans.
-//! An *erasure* deletes an execution's personal data. It *blanks* events by moving their entries from the stream to a
-//! sorted set, because a stream's entries cannot be changed.
+//! The names of [kept records](leasehold_backend#terms) are also listed in a sorted set, if their kind supports scans.
+//! A stream's entries cannot be changed, so erasing personal data from events moves their entries to another sorted
+//! set.
 
 use leasehold_backend::{ReadyGroup, StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;

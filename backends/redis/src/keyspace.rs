@@ -1,8 +1,8 @@
 //! Counts the keys of a store by kind and describes their contents.
 //!
 //! This is `leasehold doctor --keys`. It walks each primary with `SCAN`, which never blocks the server for long, for at
-//! most [`STEPS_MAX`] steps. Each key's length is read when the key is found, so the totals are not a snapshot. A
-//! *stray* is a key that has the store's prefix, but an unknown name or the wrong type.
+//! most [`STEPS_MAX`] steps. Each key's length is read when the key is found, so the totals are not a snapshot. It also
+//! reports stray keys, which have the store's prefix, but an unknown name or the wrong type.
 
 use crate::RedisBackend;
 use crate::connection::{Channel, Primary, error_of};

@@ -1,8 +1,8 @@
-//! Implements the calls that a cluster needs: the list of nodes (the *roster*), the description that each node
-//! publishes (its *card*), partition handovers and shared settings. `wishes` are the operators' placement overrides.
+//! Implements the [calls that a cluster needs](leasehold_backend::Membership): listing live nodes, publishing their
+//! addresses, handing partitions over and sharing settings, such as the operators' placement overrides (`wishes`).
 //!
-//! A cluster has no leader, so its nodes learn of each other only through these calls. To *bury* a node is to mark it
-//! as dead. A partition's *head* is the hash with its owner and epoch.
+//! A cluster has no leader, so its nodes learn of each other only through these calls. Each partition's owner and epoch
+//! are read from its hash `head`.
 
 use crate::connection::SendOptions;
 use crate::library::Function;

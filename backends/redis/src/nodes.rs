@@ -1,16 +1,15 @@
-//! Registers and lists nodes, and assigns partitions to them. To *bury* a node is to mark it as dead.
+//! Registers and lists nodes, and assigns partitions to them.
 //!
-//! A partition's *head* is the hash with its owner and epoch. In a Cluster, the nodes and a partition's head are on
-//! different servers, so a takeover is not atomic. It reads the nodes first, and then takes each partition by
-//! compare-and-set on the owner that it saw. A dead node never returns, so that owner is still dead by then. Afterwards
-//! the taker checks its own entry again. If it was buried meanwhile, it returns nothing, and any node may take those
-//! partitions from it.
+//! In a Cluster, the list of nodes and a partition's hash `head`, which names its owner, are on different servers. So a
+//! takeover is not atomic. It reads the nodes first, and then takes each partition by compare-and-set on the owner that
+//! it saw. A dead node never returns, so that owner is still dead by then. Afterwards the taker checks its own entry
+//! again. If it was marked as dead meanwhile, it returns nothing, and any node may take those partitions from it.
 //!
 //! Each format lists its nodes in a different hash: `{s}:members` for format 3, `{s}:leases` for 4, and `{s}:leases5`
 //! to `{s}:leases8` for 5 to 8. A node also leaves a marker in the hash of each later format that it supports.
 //!
-//! The upgrade is one function call, which uses these markers to detect older nodes. It moves all entries to
-//! `{s}:leases8`, and replaces the older hashes with sorted sets, so that an older server's commands fail. The `format`
+//! The upgrade is one function call, which uses these markers to detect nodes of earlier formats. It moves all entries
+//! to `{s}:leases8`, and replaces the other hashes with sorted sets, so that such a node's commands fail. The `format`
 //! field in each partition's head stays at 3.
 
 use crate::connection::{Call, Channel, SendOptions, Wait};

@@ -2,9 +2,6 @@
 //! and converts an old one.
 //!
 //! All checks come before the first write, so an unsuitable server or a store with other settings is left untouched.
-//!
-//! A *move* copies a store to another one with `leasehold migrate --to`. An *obstacle* is a problem together with its
-//! remedy.
 
 use crate::RedisBackend;
 use crate::connection::{Call, Channel, SendOptions};

@@ -1,7 +1,7 @@
 //! Reads the properties of the servers and checks that the engine can run on them.
 //!
 //! A server that is too old, evicts keys or cannot give the configured durability would fail later or lose data. So a
-//! node checks each primary before it starts. An *obstacle* is such a problem together with its remedy.
+//! node checks each primary before it starts, and reports each problem with its remedy.
 
 use crate::connection::{Channel, PipelineError, Primary, error_of};
 use crate::options::Durability;

@@ -1,8 +1,7 @@
-//! Implements the Redis and Valkey steps of a *move*, in which `leasehold migrate --to` copies all data from one store
-//! to another.
+//! Implements the Redis and Valkey steps of `leasehold migrate --to`, which moves all data from one store to another.
 //!
-//! The *mark* records the stage of the move, so that no node runs work from both copies. It is a field of the store's
-//! metadata, where `register.lua` checks it.
+//! A [mark](leasehold_backend::transfer::Mark) records the stage of the move, so that no node runs work from both
+//! copies. It is a field of the store's metadata, where `register.lua` checks it.
 
 use crate::connection::{Call, Channel, SendOptions, slot_of};
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};

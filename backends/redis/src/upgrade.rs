@@ -2,14 +2,12 @@
 //! releases, renaming records, and building the sorted sets that those formats lacked. Later formats change no record,
 //! and only need [`bar`] to lock out older releases.
 //!
-//! A partition is converted in *turns*, each of which writes one batch of records. Its *head* is the hash with its
-//! owner, epoch and nonce. The head's field `format` is set to 3 last, on the same server as the records. A failover
-//! that loses a turn therefore loses that field too, and the partition is converted again. The field stays at 3 in all
-//! later formats.
+//! A partition is converted one batch of records at a time, whose commands [`Groups`] collects. The field `format` of
+//! the partition's hash `head` is set to 3 last, on the same server as the records. A failover that loses a batch
+//! therefore loses that field too, and the partition is converted again. The field stays at 3 in all later formats.
 //!
-//! A [`Kind`] names one of a partition's keys. `Kept` is the hash of the records that are stored as bytes under a name,
-//! and `Listed` is the sorted set of those names that can be scanned. `Ended` and `Index` are the sorted sets of
-//! finished and of open executions. [`Groups`] collects the Redis commands of one turn.
+//! The conversion writes these [`Kind`]s of key: the hash `Kept` with the records, the sorted set `Listed` with the
+//! names that can be scanned, and the sorted sets `Ended` and `Index` of finished and of open executions.
 
 use crate::commit::groups::{Groups, Verb};
 use crate::connection::{Call, Channel, SendOptions};
@@ -27,7 +25,7 @@ use leasehold_macros::async_impl;
 use redis::{Cmd, Value};
 use std::ops::RangeInclusive;
 
-/// The keys that a turn may write, the head first.
+/// The keys that a batch may write, the head first.
 const WRITTEN: [Kind; 5] = [Kind::Head, Kind::Kept, Kind::Listed, Kind::Ended, Kind::Index];
 
 /// Returns the partitions that an older release has owned and that are not converted. It writes nothing.
@@ -82,7 +80,7 @@ impl Upgrade for RedisBackend {
     async fn unconverted(&self, config: &PartitionConfig) -> StoreResult<Vec<Partition>> {
         let partitions = unconverted(self, config).await?;
         // A commit checks only its head. Changing the nonce fences off a frozen node that resumes during the upgrade.
-        self.write_turn(&partitions, &head_field(b"nonce", b"0")).await?;
+        self.write_batch(&partitions, &head_field(b"nonce", b"0")).await?;
         Ok(partitions)
     }
 
@@ -113,7 +111,7 @@ impl Upgrade for RedisBackend {
                 push_pair(&mut groups, Kind::Listed, Verb::ZAdd, b"0", name);
             }
         }
-        self.write_turn(&[partition], &groups).await
+        self.write_batch(&[partition], &groups).await
     }
 
     async fn finish_partition(&self, partition: Partition) -> StoreResult<()> {
@@ -143,7 +141,7 @@ impl Upgrade for RedisBackend {
         };
         self.fill_set(partition, Kind::Execution, b"*", place).await?;
 
-        self.write_turn(&[partition], &head_field(b"format", b"3")).await
+        self.write_batch(&[partition], &head_field(b"format", b"3")).await
     }
 
     /// No index spans partitions.
@@ -169,7 +167,7 @@ impl RedisBackend {
             for (set, member) in batch.rows.into_iter().filter_map(&member) {
                 push_pair(&mut groups, set, Verb::ZAdd, b"0", &member);
             }
-            self.write_turn(&[partition], &groups).await?;
+            self.write_batch(&[partition], &groups).await?;
             cursor = batch.next;
             if cursor.is_none() {
                 return Ok(());
@@ -178,7 +176,7 @@ impl RedisBackend {
     }
 
     /// Applies the same writes to each of the partitions.
-    async fn write_turn(&self, partitions: &[Partition], groups: &Groups) -> StoreResult<()> {
+    async fn write_batch(&self, partitions: &[Partition], groups: &Groups) -> StoreResult<()> {
         if groups.kinds().next().is_none() {
             return Ok(());
         }

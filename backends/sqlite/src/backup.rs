@@ -1,4 +1,4 @@
-//! Makes a backup of a SQLite store while the server keeps running. The *log* in this module is the write-ahead log.
+//! Makes a backup of a SQLite store while the server keeps running.
 //!
 //! `VACUUM INTO` writes one compact snapshot while commits continue. It runs every `CREATE` again, so it fails if an
 //! application's table needs the application's collation or function. Such a file is copied by [`pages`] instead. That

@@ -1,8 +1,7 @@
 //! Finds out whether a write failed for lack of space, and explains the cause.
 //!
 //! SQLite reports only `ENOSPC` as "full". A disk quota or a limit on file sizes arrives as an I/O error without its
-//! number. The engine must recognise those too, so that it can reject new work and tell the operator what to do. The
-//! *log* is the write-ahead log, and a *frame* is one page in it.
+//! number. The engine must recognise those too, so that it can reject new work and tell the operator what to do.
 
 use crate::errors;
 use crate::paths::{beside, folder_of};

@@ -1,7 +1,7 @@
 //! Converts failed statements to store errors.
 //!
 //! The engine must know whether a failed call can be retried, and whether a write may have taken effect. A commit takes
-//! effect when its last *frame*, one page in the write-ahead log, has been written.
+//! effect when its last page has been written to the write-ahead log.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;

@@ -1,7 +1,7 @@
-//! Recognizes file systems on which SQLite is unsafe.
+//! Recognizes file systems on which SQLite is unsafe, and reports them as an [`Obstacle`].
 //!
 //! SQLite relies on file locks and shared memory, which network file systems do not provide reliably. It can then lose
-//! commits or damage the file. An [`Obstacle`] is a problem together with its remedy.
+//! commits or damage the file.
 
 use crate::paths::folder_of;
 use leasehold_backend::Obstacle;

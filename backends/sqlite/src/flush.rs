@@ -1,8 +1,8 @@
 //! Syncs the database file in pieces, so that a checkpoint does not stall commits.
 //!
-//! A *checkpoint* copies the write-ahead log into the database file, and changes pages all over that file. Syncing them
-//! at once would fill the disk's queue, and a commit's own sync would wait behind all of it. A pause after each piece
-//! lets commits through.
+//! Copying the write-ahead log into the database file changes pages all over that file. Syncing them at once would fill
+//! the disk's queue, and a commit's own sync would wait behind all of it. A pause after each piece lets commits
+//! through.
 //!
 //! Durability does not depend on this. SQLite syncs the file itself before it restarts the log, and then finds little
 //! left to write. It has its own descriptors, so it also sees any disk error that is reported here.

@@ -1,8 +1,7 @@
 //! Runs a checkpoint when the store becomes quiet, so that the database file alone is at most seconds out of date.
 //!
-//! A *checkpoint* copies the write-ahead log into the database file. Otherwise one starts only when the log is long, so
-//! somebody who copies only the database file could miss many commits. A commit wakes the task, so an idle store has no
-//! timer.
+//! Otherwise the write-ahead log is copied into the database file only when the log is long, so somebody who copies
+//! only that file could miss many commits. A commit wakes the task, so an idle store has no timer.
 
 use crate::wal::Wal;
 use crate::writer::Writer;

@@ -1,4 +1,4 @@
-//! Creates executions inside an application's own transaction, by inserting them into the store's *inbox* table.
+//! Creates executions inside an application's own transaction, by inserting them into the store's inbox table.
 //!
 //! ```no_run
 //! # async fn example(create: &leasehold_core::command::CreateExecution) -> Result<(), Box<dyn std::error::Error>> {

@@ -4,9 +4,8 @@
 //! are still in the write-ahead log. If the log is empty, it opens the file as immutable, so that it creates no `-wal`
 //! or `-shm` file.
 //!
-//! A wrong path or an old binary must not damage data, so these checks come before any write. An [`Obstacle`] is a
-//! problem together with its remedy. A *move* copies a store to another one with `leasehold migrate --to`, and its
-//! *mark* keeps nodes away meanwhile.
+//! A wrong path or an old binary must not damage data, so these checks come before any write. Each problem is an
+//! [`Obstacle`], such as the mark that keeps nodes away while `leasehold migrate --to` copies the store.
 
 use crate::descriptor::Descriptor;
 use crate::lock::Owner;

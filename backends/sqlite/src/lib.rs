@@ -4,10 +4,10 @@
 //!
 //! # Model
 //!
-//! One connection writes (`writer`), and a few read. A *batch*, the changes of many partitions, is one transaction of a
-//! few multi-row statements (`write`). It advances a counter in the committing node's row, called the *head*, and
-//! checks the partitions' rows. Each read is one statement, and sees every acknowledged commit. `wal` checkpoints the
-//! write-ahead log, which this crate calls the *log*. `docs/internals/stores/sqlite.md` lists the tables.
+//! One connection writes (`writer`), and a few read. A commit for many partitions is one transaction of a few multi-row
+//! statements (`write`). It advances a counter in the committing node's row, and checks the partitions' rows. Each read
+//! is one statement, and sees every acknowledged commit. `wal` checkpoints the write-ahead log.
+//! `docs/internals/stores/sqlite.md` lists the tables.
 //!
 //! # Authority
 //!
@@ -156,7 +156,7 @@ impl SqliteBackend {
         }
     }
 
-    /// Writes a verified copy of the store to a new file, while commits go on.
+    /// Writes a verified copy of the store to a new file, while commits continue.
     /// It holds everything acknowledged before the call, even if the store's
     /// file was deleted.
     ///

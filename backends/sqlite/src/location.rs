@@ -1,7 +1,7 @@
 //! Checks a database's folder, permissions and file system, both for opening and for inspecting it.
 //!
-//! SQLite's own errors for a missing folder or an unwritable file do not say what to fix. An *obstacle* is a problem
-//! together with its remedy. A database's *owner* is the process that has it open as a store.
+//! SQLite's own errors for a missing folder or an unwritable file do not say what to fix, so these checks report each
+//! problem with its remedy.
 
 use crate::disk_space;
 use crate::file_system::FileSystem;

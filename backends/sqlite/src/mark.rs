@@ -1,5 +1,6 @@
-//! Reads and writes the *mark*, which records the stage of a *move*, in which `leasehold migrate --to` copies all data
-//! to another store. The mark blocks other writers, so that no work runs from both copies.
+//! Marks a store while `leasehold migrate --to` copies all data to another one. The
+//! [mark](leasehold_backend::transfer::Mark) records the stage of that move and blocks other writers, so that no work
+//! runs from both copies.
 //!
 //! The mark is the only row of the table `leasehold_move`, which exists only while the store is marked. The file lock
 //! keeps other nodes and other runs of the command away, so only the inbox needs a trigger.

@@ -1,7 +1,7 @@
 //! Opens the file: checks its location, takes the locks, and creates the connections.
 //!
-//! The *log* is the write-ahead log, and a *checkpoint* copies it into the database file. Besides the writer and the
-//! readers, a store has one connection for backups and one for background checkpoints.
+//! Besides the writer and the readers, a store has one connection for backups, and one that checkpoints the write-ahead
+//! log in the background.
 
 use crate::backup::Files;
 use crate::inspect::{self, FileKind};

@@ -1,10 +1,9 @@
-//! Registers and lists nodes, renews their leases, and assigns partitions. To *bury* a node is to mark it as dead.
+//! Registers and lists nodes, renews their leases, marks them as dead, and assigns partitions.
 //!
 //! Each change is its own transaction on the writing connection, so it never overlaps with a batch.
 //!
-//! This lease is the node's own, which its heartbeats renew. Only one process can open the file, but each restart
-//! registers a new node, which takes the partitions of the previous one under a new epoch. A `Shape` is a statement
-//! that takes many rows, and a `Trip` is one message to the connection's thread.
+//! Only one process can open the file, but each restart registers a new node, which takes the partitions of the
+//! previous one under a new epoch.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;

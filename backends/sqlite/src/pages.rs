@@ -2,8 +2,8 @@
 //! cannot recreate one of the application's tables.
 //!
 //! SQLite's backup API needs unsafe code, so this reads the database file and its write-ahead log, as "The Write-Ahead
-//! Log" in SQLite's file format describes them. A *frame* is one page in that log, and a *checkpoint* copies frames
-//! into the database file. The caller holds a read transaction throughout. Then one of two things is true:
+//! Log" in SQLite's file format describes them. That log holds one page in each *frame*. The caller holds a read
+//! transaction throughout. Then one of two things is true:
 //!
 //! * The reader uses the log. The log then cannot restart, and has each page that a checkpoint writes meanwhile.
 //! * The log was fully checkpointed before. No checkpoint can then write to the database, and the log restarts at most

@@ -1,7 +1,6 @@
 //! Creates or upgrades the schema when a node starts, and checks the store's partition counts.
 //!
-//! The counts are part of every id, so a store must never be used with other ones. A *move* copies a store to another
-//! one with `leasehold migrate --to`.
+//! The counts are part of every id, so a store must never be used with other ones.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;

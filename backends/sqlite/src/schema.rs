@@ -1,7 +1,6 @@
 //! Lists the migrations, and reads the version and the partition counts of a file.
 //!
-//! A schema's *version* counts migrations, while its *format* is the version of the data, which all stores share.
-//! *Kept* records are those that are stored as bytes under a name.
+//! Each migration raises the schema's version. The format is a separate number, which all stores share.
 
 use leasehold_backend::StoreResult;
 use leasehold_backend::sql::Column;

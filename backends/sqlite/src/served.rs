@@ -1,9 +1,8 @@
 //! Notices that the files at the store's path are no longer the open ones.
 //!
-//! Writes to a deleted file succeed, and are gone after a restart. So every write is preceded by a check: two `statx`
-//! and a read of the header. The check never opens a file, because closing it again would drop SQLite's locks (see
-//! `descriptor`). Its messages hold no path, because callers without a token may see them. The *log* is the write-ahead
-//! log, the `-wal` file.
+//! Writes to a deleted database or write-ahead log succeed, and are gone after a restart. So every write is preceded by
+//! a check: two `statx` and a read of the header. The check never opens a file, because closing it again would drop
+//! SQLite's locks (see `descriptor`). Its messages hold no path, because callers without a token may see them.
 
 use crate::descriptor::Descriptor;
 use crate::paths::beside;

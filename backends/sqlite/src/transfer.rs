@@ -1,7 +1,6 @@
-//! Implements the SQLite steps of a *move*, in which `leasehold migrate --to` copies all data from one store to
-//! another.
+//! Implements the SQLite steps of `leasehold migrate --to`, which moves all data from one store to another.
 //!
-//! Both stores carry a *mark* with the move's stage, so that no node runs work from both copies.
+//! Both stores are [marked](crate::mark) with the move's stage, so that no node runs work from both copies.
 
 use crate::binds::Binds;
 use crate::mark::{UNMARK, read_mark, write_mark};

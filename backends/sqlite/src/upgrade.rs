@@ -1,8 +1,8 @@
 //! Implements the steps of an [`Upgrade`]: locks out older releases, converts the records of format 1, and applies the
 //! remaining migrations.
 //!
-//! *Kept* records are stored as bytes under a name, whose first byte gives their kind. A *move* replaces one of them by
-//! one or more *successors* under new names.
+//! The conversion replaces a row of `kept` by one or more rows under new names. The first byte of a name gives the
+//! record's kind.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;

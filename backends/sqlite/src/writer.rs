@@ -322,7 +322,7 @@ impl Writer {
         }
     }
 
-    /// Closes the connection for good.
+    /// Closes the connection permanently.
     pub(crate) async fn close(&mut self) {
         self.closed = true;
         if let Some(connection) = self.connection.take()

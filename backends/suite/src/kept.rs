@@ -238,7 +238,7 @@ pub async fn a_listed_kind_comes_in_order_and_page_by_page<P: TestStore>() {
     assert_eq!(list(&engine, RecordKind::Suspended, Some(&sorted[4].key()), 2).await, []);
     assert_eq!(list(&engine, RecordKind::Suspended, None, 0).await, []);
 
-    // The place goes on naming where a page ended when its record is gone.
+    // The cursor still marks the end of a page after its record is deleted.
     write(&mut engine, 1, vec![ended(sorted[1].clone()), ended(sorted[3].clone())]).await;
     assert_eq!(
         list(&engine, RecordKind::Suspended, Some(&sorted[1].key()), 10).await,

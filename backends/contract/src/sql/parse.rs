@@ -3,7 +3,7 @@
 //! Those that decode a record are generic, so that the large decoders are compiled with the stores and not here.
 //!
 //! SQLite and PostgreSQL share these parsers. The third argument of `Column::of` only names the row in errors, and is
-//! `"?"` while the row's key is not known yet. *Kept* records are those that are stored as opaque bytes under a name.
+//! `"?"` while the row's key is not known yet.
 
 use super::column::{Cells, Column};
 use crate::upgrade::UpgradeBatch;

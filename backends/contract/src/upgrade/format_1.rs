@@ -1,8 +1,7 @@
 //! Converts the waitpoints and signals of format 1. They were stored under the waitpoint's id, and later formats store
 //! them under their execution, so that retention can find everything that an execution has left.
 //!
-//! A *row* is the name and the bytes of one stored record. A *move* replaces such a row by one under a new name. A
-//! waitpoint's *owner* is the execution that it belongs to.
+//! The conversion replaces each such record by records under new names, beneath the execution that owns the waitpoint.
 
 use super::{Move, Row};
 use crate::{Backend, StoreResult, kept_name, kept_row};

@@ -13,11 +13,6 @@
 //! Each batch is atomic and idempotent, and the remaining work is derived from the store's contents. An interrupted
 //! upgrade therefore continues at the next start, and several may run at once without a lock. An unreadable record is
 //! logged and left in place.
-//!
-//! # Terms
-//!
-//! *Kept* records are those that a store holds as opaque bytes under a name, whose first byte gives the record's kind.
-//! A store is *prepared* once `Lifecycle::prepare` has succeeded. A *turn* is another word for one batch.
 
 mod format_1;
 mod older_nodes;

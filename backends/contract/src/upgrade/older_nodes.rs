@@ -20,7 +20,7 @@ pub(super) struct OlderNodes {
     pub gone: Vec<NodeRow>,
     /// The live nodes for which a warning has been logged.
     warned: Vec<NodeId>,
-    /// Detects stopped nodes whose lease seems to go on only because the store's clock has jumped back.
+    /// Detects stopped nodes whose lease seems to last only because the store's clock has jumped back.
     stretched_leases: StretchedLeases,
 }
 

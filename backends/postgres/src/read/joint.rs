@@ -1,9 +1,8 @@
 //! Reads the first pages of many partitions in one statement. Each page is an index scan of its own.
 //!
-//! A node that takes hundreds of partitions would otherwise need minutes on a distant server. A partition's *head* here
-//! means those first pages. A *group* is the queue of one lane and one set of required capabilities, ordered by *rank*.
-//! *Kept* records are stored as bytes under a name. `packed_in!` adds the executions whose claim is so far stored only
-//! in a *pack*, one row for many claims. In SQL texts, `@name` is an object in the store's schema.
+//! A node that takes hundreds of partitions would otherwise need minutes on a distant server to read
+//! [those pages](leasehold_backend::HeadPages). `packed_in!` adds the executions whose claim is so far stored only in a
+//! [pack](crate::write::packs). In SQL texts, `@name` is an object in the store's schema.
 
 use super::group_text;
 use super::ready::{GroupColumns, group, jump};

@@ -1,8 +1,8 @@
 //! Implements the paged lists that the API, retention and the consistency checker read.
 //!
-//! A *pack* is one row that holds many recent claims of a partition (see `write::packs`). Its entries override the rows
-//! of those executions, so these queries read the packs too. Finished executions are in `executions_done`, where
-//! `score` is the time of completion. In SQL texts, `@name` is a table in the store's schema.
+//! These queries also read the [packs of recent claims](crate::write::packs), which override the rows of the claimed
+//! executions. Finished executions are in `executions_done`, where `score` is the time of completion. In SQL texts,
+//! `@name` is a table in the store's schema.
 
 use super::scans::bind_after;
 use crate::PostgresBackend;

@@ -1,10 +1,9 @@
-//! Loads records and blobs by key.
+//! Loads records, payloads and results by key.
 //!
 //! One statement looks up keys of several kinds and partitions, so that all come from one snapshot in one round trip.
 //! It has one `SELECT` for each kind. Each key is sent with its position in the request, which the result row repeats.
 //!
-//! A *blob* is a payload or a result, and a *kept* record is one that is stored as bytes under a name. In SQL texts,
-//! `@name` is a table in the store's schema.
+//! In SQL texts, `@name` is a table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

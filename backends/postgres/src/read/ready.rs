@@ -1,11 +1,10 @@
 //! Reads the executions that are ready to be claimed.
 //!
-//! A *group* is a lane together with a set of required capabilities. Each group is one queue, ordered by *rank*, lowest
-//! first.
+//! Each lane has one [queue](leasehold_backend::ReadyGroup) for each set of required capabilities, lowest `rank` first.
 //!
-//! A *pack* is one row that holds many recent claims of a partition. The rows of those executions still look ready, so
-//! `ready_in!` leaves them out. An index entry has a limited size, so the SQL function `group_key` shortens a very long
-//! set of capabilities to a prefix and a hash.
+//! A recent claim is stored only in a [pack](crate::write::packs), and its execution's row still looks ready, so
+//! `ready_in!` leaves that row out. An index entry has a limited size, so the SQL function `group_key` shortens a very
+//! long set of capabilities to a prefix and a hash.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

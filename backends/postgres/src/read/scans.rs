@@ -1,7 +1,8 @@
-//! Scans one partition's timers, active executions, kept records and idempotency keys, a page at a time.
+//! Scans one partition's timers, active executions, [kept records](leasehold_backend#terms) and idempotency keys, a
+//! page at a time.
 //!
-//! A partition's owner uses these scans to load its leases and to find work that is due. *Kept* records are those that
-//! are stored as bytes under a name. In SQL texts, `@name` is a table in the store's schema.
+//! A partition's owner uses these scans to load its leases and to find work that is due. In SQL texts, `@name` is a
+//! table in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

@@ -1,10 +1,10 @@
 //! Implements the store's part of `leasehold doctor --deep`.
 //!
-//! An audit makes one pass over each of [`TABLES`]. In the two tables of executions, it compares the derived columns
-//! with the records. In the other two, it looks for *orphans*: rows whose execution no longer exists.
+//! An audit makes one pass over each of [`TABLES`]. In the two tables of executions, it checks the columns that a
+//! commit derives from the encoded record, such as the queue. Damage or a manual edit can make them disagree with the
+//! record. In the other two, it looks for orphaned rows, whose execution no longer exists.
 //!
-//! The *derived* columns are those that a commit computes from an execution's encoded record, such as its queue. Damage
-//! or a manual edit can make them disagree with it. In SQL texts, `@name` is a table in the store's schema.
+//! In SQL texts, `@name` is a table in the store's schema.
 
 use super::form::Form;
 use super::rows::{EncodedExecution, InPartition};

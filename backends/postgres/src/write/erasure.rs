@@ -1,5 +1,4 @@
-//! Removes the reasons from one stored event, which is called *blanking* it, for an *erasure* of an execution's
-//! personal data.
+//! Removes the reasons from one stored event, when an execution's personal data is erased.
 //!
 //! It uses a reader's connection and needs no ownership, because commits only append and trim events. A row holds
 //! several events, and is stored under the number of its last one.

@@ -1,9 +1,9 @@
 //! Builds the first query of every commit, which rejects the commit unless the node still owns its partitions. It does
-//! so by advancing the *head*, which is the committer's row in `heads`.
+//! so by advancing the committer's row in `heads`.
 //!
-//! The head must have the expected sequence number, which counts the committer's batches, and the expected *fence*.
-//! This fence is a counter that a takeover raises whenever the node gains or loses a partition. A batch updates one
-//! head, however many partitions it covers. Only takeovers write the rows of partitions.
+//! That row must have the expected `seq`, which counts the committer's batches, and the expected `fence`, which a
+//! takeover raises whenever the node gains or loses a partition. A batch updates one such row, however many partitions
+//! it covers. Only takeovers write the rows of partitions.
 
 use super::rows::number;
 use crate::binds::Binds;

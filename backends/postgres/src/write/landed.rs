@@ -1,8 +1,7 @@
-//! Determines from a committer's head which parts of a batch were applied, after an unknown outcome.
+//! Determines which [parts](leasehold_backend::Part) of a batch were applied, after an unknown outcome.
 //!
-//! A *batch* has one *part* for each partition that it changes, and a part has *landed* if it was applied. A
-//! committer's *head* is its row in `heads`, whose `seq` each commit increments. After a lost response, the engine must
-//! know what was applied before it can answer its callers.
+//! After a lost response, the engine must know what was applied before it can answer its callers. The committer's row
+//! in `heads` shows it, because each commit increments `seq` there and records which parts it left out.
 
 use super::rows::number;
 use crate::PostgresBackend;

@@ -1,10 +1,8 @@
 //! Finds acknowledged commits that a failover or a restore has lost.
 //!
-//! A committer whose head is behind can never commit again, and the heads of a dead node stay for a week. So they
-//! still show the loss after other nodes have taken the partitions.
-//!
-//! A committer's *head* is its row in `heads`, which counts its commits. The batch with the number `n` is lost if that
-//! count is not above `n`.
+//! Each committer's row in `heads` counts its commits, and the batch with the number `n` is lost if that count is not
+//! above `n`. A committer whose count is behind can never commit again, and the rows of a dead node stay for a week. So
+//! they still show the loss after other nodes have taken the partitions.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

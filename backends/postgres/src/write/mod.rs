@@ -2,9 +2,9 @@
 //!
 //! # Model
 //!
-//! A *batch* has one *part* for each partition that it changes, and is one statement. On a direct connection it is its
-//! own transaction and takes one round trip. Each committer has a *head*, a row that counts its commits. Refused parts
-//! are left out, and the head records which ones. Up to four batches run side by side.
+//! A batch is one statement, with one [part](leasehold_backend::Part) for each partition that it changes. On a direct
+//! connection it is its own transaction and takes one round trip. Each committer has a *head*, a row that counts its
+//! commits. Refused parts are left out, and the head records which ones. Up to four batches run side by side.
 //!
 //! # Authority
 //!
@@ -21,12 +21,9 @@
 //! the error is returned. A node that is dead, unknown or out of sequence has all its parts refused. The
 //! committer resolves an unknown outcome through `landed`.
 //!
-//! On a slow server the store's own takeover or unpacking can hold a row for longer than the lock timeout. A failed
-//! commit would need a takeover, which would fail the next commit. So after a lock timeout the batch is sent once
-//! more, while neither runs.
-//!
-//! *Unpacking* is the background task that writes claims to their executions' rows, after a commit has stored them
-//! together in one row, a *pack*.
+//! A background task, [`unpack`], writes [packed claims](packs) to their executions' rows. On a slow server that task
+//! or the store's own takeover can hold a row for longer than the lock timeout. A failed commit would need a takeover,
+//! which would fail the next commit. So after a lock timeout the batch is sent once more, while neither runs.
 
 mod audit;
 mod erasure;
@@ -35,7 +32,7 @@ mod head;
 mod landed;
 mod lost;
 mod ownership_cache;
-mod packs;
+pub(crate) mod packs;
 mod rows;
 mod sections;
 mod shapes;

@@ -1,11 +1,10 @@
-//! Caches a node's fence and the partitions that it owns.
+//! Caches the partitions that a node owns, so that a commit need not check each of them.
 //!
-//! A takeover changes the partitions and the fences of the affected nodes in one transaction. The cache is
-//! therefore valid while the fence is unchanged, and a commit need not check each partition.
+//! A takeover changes the partitions and raises the affected nodes' [fence counters](super#authority) in one
+//! transaction. The cache is therefore valid while the node's fence is unchanged.
 //!
-//! This *fence* is a counter in the node's row, and not the fence of a worker's lease. Each committer has a copy of it
-//! in its *head*, the row that counts its commits. The cache also remembers those counts. A head that is behind its
-//! remembered count shows that the store has lost a commit.
+//! The cache also remembers each committer's commit count. A row in `heads` that is behind the remembered count shows
+//! that the store has lost a commit.
 
 use super::head::HEADS;
 use super::rows::number;

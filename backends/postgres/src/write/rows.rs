@@ -1,8 +1,7 @@
 //! Encodes the changes of a batch and groups the rows by table.
 //!
-//! A *batch* is the changes of many partitions, which one statement commits. That statement has a section for each
-//! table and kind of change, and takes its rows from [`Rows`]. A *pack* is one row that holds many recent claims of a
-//! partition. A *blob* is a payload or a result. *Kept* records are those that are stored as bytes under a name.
+//! One statement commits the changes of many partitions. It has a [section](super::sections) for each table and kind of
+//! change, and takes its rows from [`Rows`]. A partition's recent claims share [one row](super::packs).
 
 use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row, log, replaces_execution};
 use leasehold_core::codec;

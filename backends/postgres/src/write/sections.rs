@@ -1,12 +1,11 @@
-//! Defines the sections of the commit statement, one per table and kind of change.
+//! Defines the *sections* of the commit statement: one query for each table and kind of change.
 //!
 //! The commit statement writes a whole batch in one round trip, and includes only the sections that have rows. All
-//! sections see the same snapshot, and no row appears in two of them. None runs before the *head*, the committer's row
-//! that proves its ownership, has advanced.
+//! sections see the same snapshot, and no row appears in two of them. None runs before the
+//! [ownership check](super::head) has advanced the committer's row in `heads`.
 //!
 //! Conditions such as `= ANY (ARRAY[x])` and lookups by `ctid` force the planner to use the right index, as `lookup`
-//! explains. A *pack* is one row of `claims` that holds many recent claims of a partition. A *blob* is a payload or a
-//! result, and *kept* records are stored as bytes under a name. `@name` is a table in the store's schema.
+//! explains. The table `claims` holds [packs of recent claims](super::packs). `@name` is a table in the store's schema.
 
 use super::form::Column;
 use super::rows::Rows;

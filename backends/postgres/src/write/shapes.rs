@@ -1,10 +1,9 @@
 //! Bounds the number of different commit statements.
 //!
-//! A commit statement has one *section* for each table and kind of change. A *shape* is the combination of sections
-//! that a batch needs, and mixed work has many hundreds of them. The server plans each one for each connection, and
-//! keeps some 400 KB for it. So only the first shapes of a period get their own statement, and the frequent ones are
-//! likely to be among them. Any other uses a wider statement, and passes empty arrays to the sections that it does not
-//! need.
+//! A *shape* is the combination of [sections](super::sections) that a batch needs, and mixed work has many hundreds of
+//! them. The server plans each one for each connection, and keeps some 400 KB for it. So only the first shapes of a
+//! period get their own statement, and the frequent ones are likely to be among them. Any other uses a wider statement,
+//! and passes empty arrays to the sections that it does not need.
 
 use super::statement::Shape;
 use parking_lot::Mutex;

@@ -1,14 +1,14 @@
-//! Builds the commit statement from the head, the required sections and the final checks.
+//! Builds the commit statement from the [ownership check](super::head), the [sections](super::sections) that write the
+//! tables, and the final checks.
 //!
-//! The *head* is the committer's row in `heads`, which advances only while the node owns its partitions. A *section* is
-//! the query for one table and kind of change. The text depends on the sections, and on whether their rows are passed
-//! as arrays or, in a *small* batch, as plain values. `shapes` bounds the combinations.
+//! The text depends on the sections, and on whether their rows are passed as arrays or, in a small batch, as plain
+//! values. `shapes` bounds the combinations.
 //!
 //! The SQL functions `damaged` and `exists_already` raise an error, which is how a check fails the statement.
 //!
-//! The server runs a data-modifying `WITH` query when it is first read, and unread ones at the end. The final
-//! `SELECT` reads the head first. If the head did not advance, the statement fails before touching another
-//! row.
+//! The server runs a data-modifying `WITH` query when it is first read, and unread ones at the end. The final `SELECT`
+//! reads the ownership check first. If that did not advance the committer's row in `heads`, the statement fails before
+//! touching another row.
 
 use super::form::Form;
 use super::head::{ADVANCE, Advance};

@@ -1,14 +1,12 @@
-//! Writes the members of [packs](super::packs) back to their rows: after a second, and in a takeover.
+//! Writes [packed claims](super::packs) to their executions' rows: after a second, and in a takeover.
 //!
-//! A *pack* is one row of `claims` that holds many recent claims of a partition, and its *members* are the claimed
-//! executions. Their own rows in `executions` still look ready until they are *unpacked*. A *head* is a row in `heads`
-//! that counts a writer's commits, and a *fence* is the check that rejects a former owner's commits.
+//! Until then, a partition's recent claims share one row of `claims`, and their rows in `executions` still look ready.
 //!
-//! Unpacking changes the result of no read, so it needs no fence, and may run late or twice. It holds the pack's lock,
-//! which a commit also needs to write a member's row.
+//! Unpacking changes the result of no read, so it needs no ownership check, and may run late or twice. It holds the
+//! pack's lock, which a commit also needs to write one of those rows.
 //!
-//! After unpacking, the node forgets the pack and relies on its being empty. So the statement also advances a head. If
-//! a failover loses the statement, that head is behind, and all of the node's commits fail.
+//! After unpacking, the node forgets the pack and relies on its being empty. So the statement also advances a commit
+//! count in `heads`. If a failover loses the statement, that count is behind, and all of the node's commits fail.
 
 use super::OwnershipCache;
 use super::head::COMMITTERS;

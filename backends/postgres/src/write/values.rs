@@ -1,9 +1,8 @@
-//! Binds row values column by column, in the order that the sections of the commit statement expect.
+//! Binds row values column by column, in the order that the commit statement's [sections](super::sections) expect.
 //!
-//! A *section* is the query for one table and kind of change. Each constant here lists columns with their SQL types,
-//! and the function after it binds the same columns in the same order. An execution's `score` orders it within its
-//! queue, and `rank` repeats that score while it is ready. A *blob* is a payload or a result, a *kept* record is stored
-//! as bytes under a name, and a *pack* is one row that holds many recent claims of a partition.
+//! Each constant here lists columns with their SQL types, and the function after it binds the same columns in the same
+//! order. An execution's `score` orders it within its queue, and `rank` repeats that score while it is ready. A
+//! partition's recent claims are bound as one [pack](super::packs).
 
 use super::form::Column;
 use super::rows::{EncodedExecution, InPartition};

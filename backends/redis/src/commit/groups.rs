@@ -1,10 +1,7 @@
-//! Groups the arguments of a function call by key and command.
+//! Groups the arguments of a Lua function call by key and command, so that it writes many records with one command.
 //!
-//! A commit has thousands of short arguments. Each group packs them into one buffer, which is reused for the next part.
-//!
-//! A *part* is one partition's share of a commit, and is written by one call of a Lua function. A *group* is the
-//! arguments of one Redis command on one of that partition's keys, which a [`Kind`] names. Grouping lets the function
-//! write many records with one command.
+//! One call commits one partition's changes, and has thousands of short arguments. Those of one Redis command on one
+//! key ([`Kind`]) are packed into one buffer, which is reused for the next call.
 
 use crate::keys::Kind;
 use leasehold_backend::StoreResult;

@@ -1,8 +1,8 @@
-//! Determines from each partition's head which parts the store has, after an unknown outcome or a failover.
+//! Determines which [parts](leasehold_backend::Part) of a batch were applied, after an unknown outcome or a failover.
 //!
-//! A *part* is one partition's share of a commit, and has *landed* if it was applied. A partition's *head* is the hash
-//! with its epoch, its owner's nonce and `seq`, the number of commits in that epoch. A takeover copies these to the
-//! fields `previous_*`. So a part has landed if one of the two heads is from its epoch and has a higher `seq`.
+//! A partition's hash `head` holds its epoch, its owner's nonce and `seq`, the number of commits in that epoch. A
+//! takeover copies these to the fields `previous_*`. So a part was applied if either set of fields is from its epoch
+//! and has a higher `seq`.
 
 use crate::RedisBackend;
 use crate::connection::{Call, SendOptions};

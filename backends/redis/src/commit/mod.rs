@@ -2,15 +2,14 @@
 //!
 //! A node runs two commits at a time on each primary, or one if commits wait for the disk or for replicas.
 //!
-//! A *batch* has one *part* for each partition that it changes, and the Lua function `lua/commit.lua` applies one part.
-//! The function writes each key with as few commands as possible, each with up to 4,000 arguments. When it adds eight
-//! or more members to a sorted set, it briefly adds a long member too, which makes the server use a skip list. In the
-//! diagram, *shape* is the check that the function's arguments add up.
+//! The Lua function `lua/commit.lua` applies one partition's [part](leasehold_backend::Part) of a batch. It writes each
+//! key with as few commands as possible, each with up to 4,000 arguments. When it adds eight or more members to a
+//! sorted set, it briefly adds a long member too, which makes the server use a skip list.
 //!
 //! # Model
 //!
 //! ```text
-//!  part    one FCALL: verify head, executions and shape; then write
+//!  part    one FCALL: verify head, executions and argument counts; then write
 //!  batch   one pipeline per primary: FCALL, FCALL, …, WAIT or WAITAOF
 //! ```
 //!

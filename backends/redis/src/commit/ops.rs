@@ -1,11 +1,10 @@
-//! Encodes the changes of one part as the arguments of one call of `lua/commit.lua`.
+//! Encodes one partition's changes as the arguments of one call of `lua/commit.lua`.
 //!
 //! A [`Writer`] turns the changes into writes of hashes, sorted sets and the stream, and collects them in [`Groups`].
 //! [`Operations::call`] then adds the checks that the function makes before it writes.
 //!
-//! A *part* is one partition's share of a commit. Redis knows no rules and cannot roll back, so this module derives
-//! every write in advance, including those to the indexes. A partition's *head* is the hash with its epoch, its owner's
-//! nonce and its commit count. A [`Kind`] names one of a partition's keys, and a *blob* is a payload or a result.
+//! Redis knows no rules and cannot roll back, so this module derives every write in advance, including those to the
+//! indexes. Each write names one of the partition's keys by its [`Kind`].
 
 use super::groups::{Groups, Verb};
 use crate::keys::{self, Keys, Kind};

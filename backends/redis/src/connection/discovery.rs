@@ -7,8 +7,8 @@
 //! | a list | the first primary that holds this store |
 //! | one address | a new connection to it |
 //!
-//! The result of a survey is a *topology*: the primaries, and the hash slots that each of them serves. The *seeds* are
-//! the servers that the store's URLs name.
+//! A survey starts from the [servers that the store's URLs name](crate::address). It returns the primaries, and the
+//! hash slots that each of them serves.
 
 use super::{Channel, Connections, PipelineError, Primary, Topology};
 use crate::values;

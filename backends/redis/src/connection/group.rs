@@ -1,8 +1,8 @@
 //! Groups calls into pipelines, and maps the replies back to the calls.
 //!
-//! A *call* is a list of commands for one hash slot. Sending all calls for one primary as one pipeline takes a single
-//! round trip, and needs only one wait for the disk or for replicas. A call is identified by its index in the caller's
-//! list, which is also the index of its answer.
+//! Each [call](super) is a list of commands for one hash slot. Sending all calls for one primary as one pipeline takes
+//! a single round trip, and needs only one wait for the disk or for replicas. A call is identified by its index in the
+//! caller's list, which is also the index of its answer.
 
 use super::pipeline_error::PipelineError;
 use super::topology::{Channel, Primary, Topology};

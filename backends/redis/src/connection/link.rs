@@ -1,8 +1,7 @@
 //! A *link* is one connection that is opened on demand, and reopened after it was lost.
 //!
 //! Each new connection checks that it leads to the right kind of server. It also reports that server's identity to
-//! [`Runs`], which detects restarts and failovers. `Runs` then starts a new *generation*, and every link replaces its
-//! older connection.
+//! [`Runs`], which detects restarts and failovers. After one of those, every link replaces its connection.
 
 use super::dial::{Connection, dial};
 use super::pipeline_error::PipelineError;
@@ -233,7 +232,7 @@ impl Link {
         }
     }
 
-    /// Closes it for good without waiting for its callers, whose runtime may have stopped.
+    /// Closes it permanently without waiting for its callers, whose runtime may have stopped.
     pub(crate) fn close_now(&self) {
         self.closed.store(true, Relaxed);
         self.abandon();

@@ -1,12 +1,11 @@
 //! Sends each *call*, a list of commands for one hash slot, to the primary that serves that slot.
 //!
 //! The store does this itself because the `redis` crate's Cluster client hides its connections, and a wait for replicas
-//! applies only to the connection that wrote. The *library* is the store's Lua functions, which each server must have
-//! loaded.
+//! applies only to the connection that wrote.
 //!
 //! Each primary gets one pipeline, and all are sent at once. If the server did not start a command, because the slot
-//! has moved or the library is missing, the cause is fixed and the command is resent. A pipeline without a response may
-//! have run, so it is resent only if the caller has marked it as repeatable.
+//! has moved or the store's Lua library is missing, the cause is fixed and the command is resent. A pipeline without a
+//! response may have run, so it is resent only if the caller has marked it as repeatable.
 //!
 //! `topology` maps slots to primaries, and `discovery` updates that map. `group` builds the pipelines, and `link` sends
 //! them. `runs` detects restarted servers, and `replication` waits for a Cluster's replicas.
@@ -310,7 +309,7 @@ impl Connections {
         }
     }
 
-    /// Closes every connection for good.
+    /// Closes every connection permanently.
     pub(crate) async fn close(&self) {
         self.closed.store(true, Relaxed);
         self.topology().close().await;

@@ -72,7 +72,7 @@ impl Connections {
                 Err(reason) => return Ok((Replication::Unconfirmed(reason), vec![0..=u16::MAX])),
             };
             // The target is the first offset that was read, but in the current stream. The stream gets a new id when
-            // the first replica attaches, but the offsets go on.
+            // the first replica attaches, but the offsets continue.
             let wanted =
                 Position { offset: current.offset.min(*first_offset.get_or_insert(current.offset)), ..current };
             replicas.retain(|address, _| shard.replicas.contains(address));

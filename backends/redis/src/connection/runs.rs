@@ -4,8 +4,8 @@
 //! had not received everything. The node must then discard what it has cached. A *run* is one lifetime of a server's
 //! process. Each new connection reads the run's id, and compares it with the last one at that address.
 //!
-//! Connections belong to a generation. A new one begins when a server may have
-//! changed, so that no read goes to a former primary over an old connection.
+//! Connections belong to a *generation*. A new one begins when a server may have changed, so that no read goes to a
+//! former primary over an old connection.
 
 use crate::values::field;
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Reads a primary's slots and replicas from its response to `CLUSTER NODES`.
 //!
-//! A *shard* is one primary of a Cluster with its replicas. A node needs the list of replicas to wait until they have a
-//! commit. `CLUSTER SLOTS` would not do: it leaves out a replica until gossip has brought that replica's offset.
+//! A node needs the list of a Cluster primary's replicas to wait until they have a commit. `CLUSTER SLOTS` would not
+//! do: it leaves out a replica until gossip has brought that replica's offset.
 
 use std::ops::RangeInclusive;
 

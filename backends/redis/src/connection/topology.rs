@@ -1,8 +1,7 @@
 //! Maps hash slots to a single server or to the primaries of a Cluster, and holds the connections to each primary.
 //!
 //! Redis answers a connection's commands in order, so one slow command delays all later ones. Each primary therefore
-//! has separate connections for separate purposes, which a [`Channel`] selects. A *link* is one connection that reopens
-//! on demand. A *burial* marks a node as dead, and an *urgent* read is one that the node cannot work without.
+//! has separate [connections](super::link) for separate purposes, which a [`Channel`] selects.
 
 use super::link::{Link, Role, Timeouts};
 use super::pipeline_error::PipelineError;

@@ -1,12 +1,12 @@
 //! Implements the store's part of `leasehold doctor --deep`: compares the sorted sets with the hashes, in both
 //! directions.
 //!
-//! An audit makes all [`PASSES`] over one partition after another. Each call reads a page of one key, and derives the
-//! *suspects*: repairs that might be needed. `lua/audit.lua` then reports which of them would change something. It
-//! skips a record that a commit has changed meanwhile.
+//! A sorted set is an index of a hash's records, so damage can leave an entry missing or stale.
 //!
-//! A sorted set is an index of a hash's records, so damage can leave an entry missing or stale. A [`Kind`] names one of
-//! a partition's keys. A suspect is stored as a [`Flaw`], whose `evidence` holds the arguments of its repair.
+//! An audit makes all [`PASSES`] over one partition after another. Each call reads a page of one key ([`Kind`]), and
+//! derives the *suspects*: repairs that might be needed. `lua/audit.lua` then reports which of them would change
+//! something. It skips a record that a commit has changed meanwhile. A suspect is stored as a [`Flaw`], whose
+//! `evidence` holds the arguments of its repair.
 
 use super::scans::ID_BYTES;
 use super::{guarded, of_partition, scan_call};

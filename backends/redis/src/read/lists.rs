@@ -1,8 +1,8 @@
 //! Implements the paged lists that the API, retention and the consistency checker read.
 //!
 //! Each list is a range of a sorted set, read together with the records of its members. Redis has no index across
-//! partitions, so a list over the whole store reads every partition and merges the results. The checker compares a
-//! store's indexes with its records. A *guarded* command fails if a commit has left the partition half written.
+//! partitions, so a list over the whole store reads every partition and merges the results. A [guard](super) fails the
+//! read if a commit has left the partition half written.
 
 use super::scans::{ID_BYTES, executions, id_of};
 use super::{guarded, guarded_answer, guarded_call, log, page, scan_call, scanned};

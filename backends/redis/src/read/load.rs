@@ -1,7 +1,7 @@
-//! Loads records and blobs by key, with one function call that reads several hashes.
+//! Loads records, payloads and results by key, with one function call that reads several hashes.
 //!
 //! A partition loads what a command needs and its cache lacks. Each kind of record has its own hash, and so have the
-//! *blobs*, which are payloads and results. A Lua function runs atomically, so all values come from one snapshot.
+//! payloads and results. A Lua function runs atomically, so all values come from one snapshot.
 
 use crate::RedisBackend;
 use crate::connection::{Call, SendOptions};

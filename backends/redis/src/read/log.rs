@@ -1,5 +1,4 @@
-//! Reads a partition's event log. It also *blanks* an event, that is, removes its reasons, for an *erasure* of an
-//! execution's personal data.
+//! Reads a partition's event log, and blanks the reasons in an event when an execution's personal data is erased.
 //!
 //! An entry holds up to 64 events of one commit. A Redis stream's entries cannot be changed, so an erasure moves the
 //! entry from the stream to the sorted set of blanked entries. It never moves back, and every read merges the two.

@@ -4,8 +4,8 @@
 //! places from the sorted sets, and [`list`] then reads only the records of those. A ready execution's place is derived
 //! from its rank, which may not reflect its creation time. The record reveals such a false place, which is skipped.
 //!
-//! A *rank* is a ready execution's position in its queue. It normally follows from the priority and the creation time,
-//! so most ready executions need no separate index entry by creation time. A *fair* lane ranks by another time.
+//! The rank orders a queue. It normally follows from the priority and the creation time, so most ready executions need
+//! no separate index entry by creation time. A lane with fair scheduling ranks by another time.
 
 use super::ended::entry;
 use super::{guarded_answer, guarded_call};

@@ -1,9 +1,8 @@
-//! Scans one partition's timers, queues, active executions and kept records, as ranges of its sorted sets.
+//! Scans one partition's timers, queues, active executions and [kept records](leasehold_backend#terms), as ranges of
+//! its sorted sets.
 //!
-//! A partition's owner uses these scans to find work that is ready or due. A *kept* record is one that is stored as
-//! opaque bytes under a name. A *group* is the queue of one lane and one set of required capabilities, ordered by
-//! *rank*. A *window* is a range of a sorted set. A *guarded* command fails if a commit has left the partition half
-//! written.
+//! A partition's owner uses these scans to find work that is ready or due. [`crate::keys`] describes the members of
+//! those sets. A [guard](super) fails the read if a commit has left the partition half written.
 
 use super::{guarded, page, scan_call, scanned};
 use crate::RedisBackend;

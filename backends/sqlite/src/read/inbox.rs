@@ -1,4 +1,4 @@
-//! Reads the *inbox*, the table into which applications insert submits inside their own database transactions.
+//! Reads the inbox, the table into which applications insert submits inside their own database transactions.
 //!
 //! A node reads each entry and creates its execution, and the same commit deletes the entry. The column `create_bytes`
 //! holds the encoded submit.

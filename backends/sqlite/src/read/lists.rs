@@ -2,8 +2,7 @@
 //!
 //! On a first page, the cursor's id is often an empty blob, which sorts before every UUID.
 //!
-//! The checker compares a store's indexes with its records. The column `score` orders an execution within its queue,
-//! and is the time of completion for an ended one.
+//! The column `score` orders an execution within its queue, and is the time of completion for an ended one.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;

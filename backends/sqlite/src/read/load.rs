@@ -1,10 +1,9 @@
-//! Loads records and blobs by key.
+//! Loads records, payloads and results by key.
 //!
 //! One statement looks up keys of several kinds, so that all come from one snapshot. Each key is sent with its position
 //! in the request, which the result row repeats. `CROSS JOIN` makes SQLite loop over the keys, not over the table.
 //!
-//! A *blob* is a payload or a result, and a *kept* record is one that is stored as bytes under a name. `VALUES` calls
-//! its columns `column1`, `column2` and so on.
+//! `VALUES` calls its columns `column1`, `column2` and so on.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;

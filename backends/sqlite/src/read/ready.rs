@@ -1,7 +1,7 @@
 //! Reads the executions that are ready to be claimed.
 //!
-//! A *group* is a lane together with a set of required capabilities. Each group is one queue, ordered by *rank*, lowest
-//! first, which is in the column `score`.
+//! Each lane has one [queue](leasehold_backend::ReadyGroup) for each set of required capabilities. The column `score`
+//! holds an execution's rank in that queue, lowest first.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;

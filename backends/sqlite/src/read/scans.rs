@@ -1,7 +1,8 @@
-//! Scans one partition's timers, active executions, kept records and idempotency keys, a page at a time.
+//! Scans one partition's timers, active executions, [kept records](leasehold_backend#terms) and idempotency keys, a
+//! page at a time.
 //!
-//! A partition's owner uses these scans to load its leases and to find work that is due. *Kept* records are those that
-//! are stored as bytes under a name. On a first page, the cursor's id is an empty blob, which sorts before every UUID.
+//! A partition's owner uses these scans to load its leases and to find work that is due. On a first page, the cursor's
+//! id is an empty blob, which sorts before every UUID.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;

@@ -1,10 +1,8 @@
 //! Implements the store's part of `leasehold doctor --deep`.
 //!
-//! An audit makes one pass over each of [`TABLES`]. In `executions`, it compares the derived columns with the records.
-//! In the others, it looks for *orphans*: rows whose execution no longer exists.
-//!
-//! The *derived* columns are those that a commit computes from an execution's encoded record, such as its queue. Damage
-//! or a manual edit can make them disagree with it.
+//! An audit makes one pass over each of [`TABLES`]. In `executions`, it checks the columns that a commit derives from
+//! the encoded record, such as the queue. Damage or a manual edit can make them disagree with the record. In the other
+//! tables, it looks for orphaned rows, whose execution no longer exists.
 
 use super::executions::bind_all_columns;
 use super::rows::EncodedExecution;

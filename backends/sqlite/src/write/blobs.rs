@@ -1,6 +1,6 @@
-//! Writes and deletes *blobs*, the payloads and results that are stored apart from their executions.
+//! Writes and deletes payloads and results, which are stored apart from their executions.
 //!
-//! Blobs are written to `blob_rows`. Those from before format 5 are still in `blobs`, so a delete covers both tables. A
+//! They are written to `blob_rows`. Those from before format 5 are still in `blobs`, so a delete covers both tables. A
 //! statement's unused rows are `NULL`, and are skipped.
 
 use super::rows::InPartition;

@@ -1,8 +1,8 @@
 //! Writes the rows of the executions table.
 //!
 //! The column `record` holds the encoded execution. All other columns are derived from it, for indexes and for people's
-//! own queries. Each function returns *trips*, the messages that carry a statement to the writer's thread. A
-//! statement's unused rows are `NULL`, and are skipped.
+//! own queries. Each function returns statements for the [writer's thread](crate::writer). A statement's unused rows
+//! are `NULL`, and are skipped.
 
 use super::rows::{EncodedExecution, InPartition};
 use crate::binds::Binds;

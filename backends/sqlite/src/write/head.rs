@@ -1,12 +1,11 @@
-//! Advances the head of a commit and checks the ownership of its partitions.
+//! Advances the commit count in the node's row, and checks that the node owns a batch's partitions.
 //!
-//! This is the first step of every commit, and keeps a former owner from writing. A *batch* has one *part* for each
-//! partition that it changes. The *head* is the node's row, which counts its commits. The rows of partitions are only
-//! compared, by epoch and by *nonce*, the random number that their owner drew when it registered. A batch thus writes
-//! one head, however many partitions it covers.
+//! This is the first step of every commit, and keeps a former owner from writing. The rows of partitions are only
+//! compared with the [expected epoch and nonce](leasehold_backend::Expected). The check thus writes one row, however
+//! many partitions the batch covers.
 //!
-//! A *program* is a trigger that runs all statements of a small commit at once. It cannot leave out a refused part, so
-//! it rolls back instead.
+//! A small commit can run as [one trigger](crate::programs). That cannot leave out a refused partition, so it rolls
+//! back instead.
 
 use super::rows::number;
 use crate::binds::Binds;

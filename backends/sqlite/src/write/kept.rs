@@ -1,4 +1,4 @@
-//! Writes the table of *kept* records: all records except executions, attempts, lanes and idempotency keys.
+//! Writes the table `kept`, which holds all records except executions, attempts, lanes and idempotency keys.
 //!
 //! Each is stored as opaque bytes under a name, so a new kind of record needs no new table. A statement's unused rows
 //! are `NULL`, and are skipped.

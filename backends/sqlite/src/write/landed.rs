@@ -1,8 +1,7 @@
-//! Determines from the node's row which parts of a batch were applied, after an unknown outcome.
+//! Determines which [parts](leasehold_backend::Part) of a batch were applied, after an unknown outcome.
 //!
-//! A *batch* has one *part* for each partition that it changes, and a part has *landed* if it was applied. Each commit
-//! increments the sequence number in its node's row. After a commit with an unknown outcome, the engine must know what
-//! was applied before it can answer its callers.
+//! The engine must know what was applied before it can answer its callers. The node's row shows it, because each commit
+//! increments the sequence number there.
 
 use super::rows::number;
 use crate::SqliteBackend;

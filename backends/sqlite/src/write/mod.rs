@@ -2,8 +2,8 @@
 //!
 //! # Model
 //!
-//! A *batch* has one *part* for each partition that it changes. It is one transaction, sent in a few round trips to the
-//! writer's thread. The node's *head* is its row in `nodes`, which counts its commits.
+//! A batch has one [part](leasehold_backend::Part) for each partition that it changes. It is one transaction, sent in a
+//! few round trips to the writer's thread. The node's *head* is its row in `nodes`, which counts its commits.
 //!
 //! ```text
 //!  trip 1   BEGIN IMMEDIATE; advance the node's head; find parts whose head differs

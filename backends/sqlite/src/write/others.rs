@@ -1,7 +1,7 @@
 //! Writes the tables that few commits touch: attempts, idempotency keys and lanes.
 //!
-//! Each function returns *trips*, the messages that carry a statement with many rows to the writer's thread. A
-//! statement's unused rows are `NULL`, and are skipped.
+//! Each function returns multi-row statements for the [writer's thread](crate::writer). A statement's unused rows are
+//! `NULL`, and are skipped.
 
 use super::rows::InPartition;
 use crate::texts::Shape;

@@ -1,8 +1,7 @@
 //! Encodes the changes of a batch and groups the rows by table.
 //!
-//! A *batch* is the changes of many partitions, which one transaction commits. Grouping lets one statement write many
-//! rows, which matters because each *trip* to the writer's thread is expensive. A *blob* is a payload or a result.
-//! *Kept* records are those that are stored as bytes under a name.
+//! One transaction commits the changes of many partitions. Grouping lets one statement write many rows, which matters
+//! because each round trip to the [writer's thread](crate::writer) is expensive.
 
 use super::{blobs, events, executions, inbox, kept, others};
 use crate::writer::{Trip, Writer};

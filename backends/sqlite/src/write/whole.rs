@@ -1,14 +1,12 @@
 //! Commits a small batch as one statement.
 //!
-//! A round trip to the connection's thread costs about a tenth of a durable commit. The thread also reports
-//! each statement separately, which costs as much as a row. A recurring kind of batch therefore gets a
-//! *program*: a trigger, run by inserting all values into a view.
+//! A round trip to the connection's thread costs about a tenth of a durable commit. The thread also reports each
+//! statement separately, which costs as much as a row. A recurring kind of batch therefore gets a
+//! [program](crate::programs): a trigger, run by inserting all values into a view. Two batches are of one kind if they
+//! have the same number of partitions, and the same number of rows for each statement.
 //!
-//! The trigger checks the head, the ownership and the row counts itself. A mismatch rolls back the whole
+//! The trigger checks the node's commit count, the ownership and the row counts itself. A mismatch rolls back the whole
 //! batch. The batch is then sent statement by statement, which identifies the cause.
-//!
-//! The *head* is the node's row, which counts its commits. A batch has one *part* for each partition that it changes,
-//! and its *kind* is its number of parts and its number of rows for each statement.
 
 use super::head;
 use super::rows::Rows;
