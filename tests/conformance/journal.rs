@@ -2,8 +2,8 @@
 
 use crate::case::Case;
 use leasehold_contract::{
-    Assignment, CompleteExecution, ExplainExecution, ListSteps, PollTasks, STEPS_CAPABILITY, SendMessage, StepEntry,
-    StepPark, StepsWritten, WriteOutcome, WriteSteps,
+    CompleteExecution, ExplainExecution, ListSteps, PollTasks, STEPS_CAPABILITY, SendMessage, StepEntry, StepPark,
+    StepsWritten, Task, WriteOutcome, WriteSteps,
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::ExecutionId;
@@ -16,7 +16,7 @@ use std::time::Duration;
 /// One run of a handler.
 pub struct Run {
     pub id: ExecutionId,
-    pub task: Assignment,
+    pub task: Task,
     sequence: u64,
     seen: u64,
 }
@@ -31,7 +31,7 @@ pub fn poll(case: &Case) -> PollTasks {
 
 /// Claims the next execution. The run knows its whole journal.
 pub async fn claim(case: &Case) -> Run {
-    let mut tasks = case.engine.poll_assignments(PollTasks { max_wait: Duration::ZERO, ..poll(case) }).await.unwrap();
+    let mut tasks = case.engine.poll_tasks(PollTasks { max_wait: Duration::ZERO, ..poll(case) }).await.unwrap();
     let task = tasks.pop().expect("ready work");
     Run { id: task.claimed.execution_id, seen: task.steps.as_ref().unwrap().length, sequence: 0, task }
 }

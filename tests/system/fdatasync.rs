@@ -1,8 +1,8 @@
 //! Counts `fdatasync` calls to check that acknowledged writes reach the disk. A kill cannot distinguish the disk from
 //! the kernel's cache.
 
-use leasehold::{Node, SqliteOptions};
 use leasehold::embed::Synchronous;
+use leasehold::{Node, SqliteOptions};
 use leasehold_backend::SystemClock;
 use leasehold_sqlite::SqliteBackend;
 use std::path::Path;

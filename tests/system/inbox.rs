@@ -1,9 +1,9 @@
 //! Transactional create, from an application's own connection to a SQLite
 //! file to the handler that runs the execution.
 
-use leasehold::{Client, Node, SqliteOptions};
 use leasehold::embed::EngineOptions;
 use leasehold::worker::PayloadBytes;
+use leasehold::{Client, Node, SqliteOptions};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_core::ids::ExecutionId;

@@ -20,8 +20,8 @@ use futures::future::BoxFuture;
 use leasehold_backend::background::Background;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
-    Assignment, ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker,
-    SuspendArgs, SuspendOutcome, Task,
+    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker, SuspendArgs,
+    SuspendOutcome, Task,
 };
 use leasehold_core::command::{EnlistWorker, Minted};
 use leasehold_core::record::Holder;
@@ -139,7 +139,7 @@ impl Host for EngineHandle {
         self.router.read_lanes(&options.lanes).ordered(self.clock()).await;
     }
 
-    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
+    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake> {
         let mut dispatchers = self.dispatcher().watch();
         let dispatcher = dispatchers.borrow_and_update().clone();
         let spec = |node| worker_spec(options.poll(credits, Duration::ZERO), Holder::Node(node));

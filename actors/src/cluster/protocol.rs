@@ -12,7 +12,7 @@ use crate::apps::fleet_control::{FleetOrder, FleetView};
 use crate::write::dispatcher::{Floors, Needs, WorkerSpec};
 use bytes::Bytes;
 use leasehold_backend::Owner;
-use leasehold_contract::{ActorTask, Assignment, EngineError, EngineResult, Task, TaskSteps, TaskTerms};
+use leasehold_contract::{ EngineError, EngineResult, Task,  };
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId, WorkerId};
 use leasehold_core::log::LogEntry;
@@ -168,48 +168,9 @@ pub(crate) struct PeerStatus {
 /// The response to a claim.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Claimed {
-    tasks: Vec<ClaimedTask>,
+    pub tasks: Vec<Task>,
     /// The sender's remaining unclaimed work.
-    needs: Needs,
-}
-
-/// The parts of an [`Assignment`] that travel between nodes.
-#[derive(Debug, Serialize, Deserialize)]
-struct ClaimedTask {
-    task: Task,
-    steps: Option<TaskSteps>,
-    terms: Option<TaskTerms>,
-    actor: Option<Box<ActorTask>>,
-    fair: bool,
-}
-
-impl From<Assignment> for ClaimedTask {
-    fn from(mut assignment: Assignment) -> Self {
-        let terms = assignment.terms.take();
-        let actor = assignment.actor.take();
-        let fair = assignment.fair;
-        let (task, steps) = assignment.into_parts();
-        Self { task, steps, terms, actor, fair }
-    }
-}
-
-impl From<ClaimedTask> for Assignment {
-    fn from(ClaimedTask { task, steps, terms, actor, fair }: ClaimedTask) -> Self {
-        let mut assignment = Self::new(task, steps).with_terms(terms).with_fair(fair);
-        assignment.actor = actor;
-        assignment
-    }
-}
-
-impl Claimed {
-    pub fn new(assignments: Vec<Assignment>, needs: Needs) -> Self {
-        Self { tasks: assignments.into_iter().map(Into::into).collect(), needs }
-    }
-
-    /// Returns the tasks, and the sender's remaining unclaimed work.
-    pub fn into_parts(self) -> (Vec<Assignment>, Needs) {
-        (self.tasks.into_iter().map(Into::into).collect(), self.needs)
-    }
+    pub needs: Needs,
 }
 
 /// A call of a live actor's method.

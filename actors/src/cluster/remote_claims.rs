@@ -15,7 +15,7 @@ use crate::supervision::Role;
 use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, claims_wait, give_back};
 use crate::write::dispatcher::{Fetch, Needs};
 use futures::future::join_all;
-use leasehold_contract::{Assignment, CREDITS_MAX, EngineError, EngineResult};
+use leasehold_contract::{CREDITS_MAX, EngineError, EngineResult, Task};
 use leasehold_core::ids::{PollId, RequestId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ async fn fetch(
     engine: &EngineHandle,
     peer: &Peer,
     mut claim: Claim,
-    sink: mpsc::Sender<Vec<Assignment>>,
+    sink: mpsc::Sender<Vec<Task>>,
 ) -> EngineResult<(u32, Needs)> {
     // The claim needs its own request id, so that its tasks can be found if the response is lost.
     let generated_id = match claim.worker.request_id {
@@ -84,7 +84,7 @@ async fn fetch(
 
     let sent = engine.env.clock.monotonic();
     let (tasks, needs) = match peer.ask(&claim).await {
-        Ok(claimed) => claimed.into_parts(),
+        Ok(claimed) => (claimed.tasks, claimed.needs),
         Err(error) => {
             tracing::debug!(node = %peer.node, %error, "a claim at another node failed");
             // Routing errors include a broken connection, so the peer may have claimed tasks all the same.
@@ -132,7 +132,7 @@ async fn requeue_lost_tasks(engine: EngineHandle, claim: Claim) {
 }
 
 /// Tries one peer after another until one returns tasks. This is for callers that cannot wait for a status update.
-pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<Assignment> {
+pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<Task> {
     let clock = &engine.env.clock;
     let until = clock.monotonic() + claims_wait(&engine.env, IMMEDIATE_CLAIMS_WAIT, claim.worker.lease_ttl_ms);
     for peer in engine.env.cluster.iter().flat_map(|cluster| cluster.peers()) {
@@ -176,7 +176,7 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
     if claim.searches {
         let start = member.env().entropy.next_u64() as u16;
         let task = router.claim_one(start, claim.worker.request(None, 1)).await?;
-        return Ok(Claimed::new(Vec::from_iter(task), dispatcher.needs()));
+        return Ok(Claimed { tasks: Vec::from_iter(task), needs: dispatcher.needs() });
     }
 
     // Otherwise the dispatcher matches the worker once, after the partitions have read the queues of its lanes.
@@ -193,7 +193,7 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
     );
 
     inbox.collect(CLAIMS_WAIT, lease_ttl_ms).await;
-    Ok(Claimed::new(inbox.take(), dispatcher.needs()))
+    Ok(Claimed { tasks: inbox.take(), needs: dispatcher.needs() })
 }
 
 /// Finds the executions on this node that are leased to the given claim request.

@@ -12,7 +12,7 @@ use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::write::poll_budget::PollBudget;
 use crate::write::router::Router;
 use futures::future::try_join_all;
-use leasehold_contract::{Assignment, EngineResult};
+use leasehold_contract::{EngineResult, Task};
 use leasehold_core::command::{ClaimedExecution, Command, Operation, SettleDelivery};
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;
@@ -59,9 +59,9 @@ fn longest_wait(lease_ttl_ms: u64) -> Duration {
 }
 
 /// Counts the leading tasks that fit into one poll response.
-pub(crate) fn count_fitting(tasks: &[Assignment]) -> usize {
+pub(crate) fn count_fitting(tasks: &[Task]) -> usize {
     let mut bytes = 0;
-    let fits = |task: &&Assignment| {
+    let fits = |task: &&Task| {
         bytes += task.payload.len() + task.tags.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
         bytes += task.suspension.as_deref().map_or(0, crate::write::last_suspension::bytes);
         bytes += task.steps.as_ref().map_or(0, crate::write::task_steps::bytes);
@@ -78,16 +78,16 @@ pub(crate) struct PollInbox {
     worker: WorkerKey,
     /// The number of tasks that this poll requested from the dispatcher.
     credits: u32,
-    tasks: mpsc::Receiver<Vec<Assignment>>,
+    tasks: mpsc::Receiver<Vec<Task>>,
     /// Tasks received so far. Any that are not taken return to the queue.
-    held: Vec<Assignment>,
+    held: Vec<Task>,
     /// The bytes left in the response. Closing it drops the claims that have not reserved their space yet.
     pub room: PollBudget,
 }
 
 impl PollInbox {
     /// Creates an inbox that receives from `tasks`, without registering a worker with the dispatcher.
-    pub(crate) fn new(router: Router, dispatcher: DispatcherHandle, tasks: mpsc::Receiver<Vec<Assignment>>) -> Self {
+    pub(crate) fn new(router: Router, dispatcher: DispatcherHandle, tasks: mpsc::Receiver<Vec<Task>>) -> Self {
         let nodes = 1 + router.env().cluster.iter().flat_map(|cluster| cluster.peers()).count();
         let room = PollBudget::new((POLL_BYTES_MAX / nodes).max(NODE_BYTES_MIN));
         Self { router, dispatcher, worker: WorkerKey::NONE, credits: 0, tasks, held: Vec::new(), room }
@@ -169,14 +169,14 @@ impl PollInbox {
     }
 
     /// Returns the received tasks that fit into one response, highest priority first. `Drop` requeues the rest.
-    pub(crate) fn take(mut self) -> Vec<Assignment> {
+    pub(crate) fn take(mut self) -> Vec<Task> {
         let mut tasks = self.close_and_drain();
         tasks.sort_by_key(|task| std::cmp::Reverse(task.priority));
         self.held = tasks.split_off(count_fitting(&tasks));
         tasks
     }
 
-    fn close_and_drain(&mut self) -> Vec<Assignment> {
+    fn close_and_drain(&mut self) -> Vec<Task> {
         self.dispatcher.close(self.worker);
         self.room.close();
         self.tasks.close();
@@ -197,7 +197,7 @@ impl Drop for PollInbox {
 /// Receives the tasks of one claim.
 pub(crate) struct ClaimInbox {
     router: Router,
-    reply: oneshot::Receiver<EngineResult<Vec<Assignment>>>,
+    reply: oneshot::Receiver<EngineResult<Vec<Task>>>,
 }
 
 impl ClaimInbox {
@@ -212,7 +212,7 @@ impl ClaimInbox {
     }
 
     /// Waits for the tasks.
-    pub(crate) async fn tasks(mut self) -> EngineResult<Vec<Assignment>> {
+    pub(crate) async fn tasks(mut self) -> EngineResult<Vec<Task>> {
         (&mut self.reply).await.map_err(|_| EngineError::OutcomeUnknown { op: "claim" })?
     }
 }
@@ -232,7 +232,7 @@ impl Router {
     /// # Errors
     ///
     /// `partition_unavailable`, `outcome_unknown`.
-    pub async fn claim_from(&self, partition: Partition, request: ClaimRequest) -> EngineResult<Vec<Assignment>> {
+    pub async fn claim_from(&self, partition: Partition, request: ClaimRequest) -> EngineResult<Vec<Task>> {
         // A graceful shutdown waits until this guard is dropped.
         let _under_way = self.enter();
         self.admit_claims()?;
@@ -247,7 +247,7 @@ impl Router {
     /// # Errors
     ///
     /// The last error, if no partition had work and at least one failed.
-    pub async fn claim_one(&self, start: u16, request: ClaimRequest) -> EngineResult<Option<Assignment>> {
+    pub async fn claim_one(&self, start: u16, request: ClaimRequest) -> EngineResult<Option<Task>> {
         let count = self.flow_count().max(1);
         let mut failed = None;
         for step in 0..count {
@@ -280,7 +280,7 @@ pub(crate) fn undelivered(router: &Router, claimed: &ClaimedExecution) -> Comman
 }
 
 /// Returns claimed tasks to their queue.
-pub(crate) fn give_back(router: &Router, tasks: Vec<Assignment>) {
+pub(crate) fn give_back(router: &Router, tasks: Vec<Task>) {
     if tasks.is_empty() {
         return;
     }
@@ -305,8 +305,8 @@ pub(crate) fn give_back(router: &Router, tasks: Vec<Assignment>) {
 /// Marks an earlier request's tasks as delivered to its retry, so that they can no longer be requeued as undelivered.
 ///
 /// Returns the tasks whose lease is still held.
-pub(crate) async fn redeliver(router: &Router, tasks: Vec<Assignment>) -> EngineResult<Vec<Assignment>> {
-    let settle = |task: Assignment| async move {
+pub(crate) async fn redeliver(router: &Router, tasks: Vec<Task>) -> EngineResult<Vec<Task>> {
+    let settle = |task: Task| async move {
         let execution_id = task.claimed.execution_id;
         let fence = task.claimed.fence();
         let is_held = router.submit(SettleDelivery { execution_id, fence, is_delivered: true }).await?;

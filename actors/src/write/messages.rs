@@ -14,7 +14,7 @@ use crate::write::dispatcher::Demand;
 use crate::write::gather::Round;
 use crate::write::permits::{Permit, Permits};
 use leasehold_backend::{Acknowledged, DueEntry, Loaded, ReadyGroup, StoreResult, Taken, Wanted};
-use leasehold_contract::{Assignment, EngineResult};
+use leasehold_contract::{EngineResult, Task};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{Command, Reply};
 use leasehold_core::error::EngineError;
@@ -93,7 +93,7 @@ pub struct FullKey {
 }
 
 /// Receives the tasks of a claim once they are durable. Returns those that it could not deliver.
-pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Assignment>>) -> Vec<Assignment> + Send>;
+pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Task>>) -> Vec<Task> + Send>;
 
 /// Receives an execution when it has ended.
 pub type Watcher = oneshot::Sender<EngineResult<Arc<Execution>>>;

@@ -4,7 +4,7 @@ use crate::fixture::{Fixture, START, cancellation, completion, settle};
 use crate::posts::spread;
 use crate::steps::{claim, result, write};
 use leasehold_contract::{
-    Assignment, EntryKind, Executions, Finding, Leases, ListFindings, ListSteps, ReplayExecution, Stats, Streams,
+    EntryKind, Executions, Finding, Leases, ListFindings, ListSteps, ReplayExecution, Stats, Streams, Task,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
@@ -20,11 +20,11 @@ const AWAY: Partition = Partition::flow(1);
 const CHILDREN: usize = 8;
 
 /// Returns a node on two shards, and a running parent in `HOME`.
-async fn sharded() -> (Fixture, Assignment) {
+async fn sharded() -> (Fixture, Task) {
     two_partitions(MemoryStore::new().sharded()).await
 }
 
-async fn two_partitions(store: MemoryStore) -> (Fixture, Assignment) {
+async fn two_partitions(store: MemoryStore) -> (Fixture, Task) {
     let mut node = Fixture::over(store, |options| options.partitions.num_flow_partitions = 2).await;
     // Only a partition with an earlier owner reads its marks, and so can be held up by failing reads.
     node.crash().await;
@@ -33,7 +33,7 @@ async fn two_partitions(store: MemoryStore) -> (Fixture, Assignment) {
     (node, parent)
 }
 
-async fn spawn_children(node: &Fixture, parent: &Assignment) {
+async fn spawn_children(node: &Fixture, parent: &Task) {
     spread(node, parent, 0, CHILDREN, 0).await.unwrap();
     settle().await;
 }

@@ -147,6 +147,7 @@ impl Fixture {
             worker_instance_id: WorkerInstanceId::try_new("worker-1").unwrap(),
             capabilities: CapabilitySet::default(),
             credits,
+            prefetch: 0,
             lease_ttl_ms: 9000,
             max_wait: Duration::from_millis(max_wait_ms),
             request_id: None,

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Fixture, settle};
 use crate::steps::{claim, result, write};
-use leasehold_contract::{Assignment, ChildRequest, EngineResult, EntryKind, JsonText, NewEntry, Streams, Task};
+use leasehold_contract::{ChildRequest, EngineResult, EntryKind, JsonText, NewEntry, Streams, Task};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{RecordKey, RecordKind};
 use leasehold_memory::CommitFault;
@@ -46,7 +46,7 @@ async fn posts_land_once_whatever_becomes_of_their_commit() {
 }
 
 /// Returns a parent with one spawn. The delivery has failed, so all posts wait until time passes.
-async fn congested() -> (Fixture, Assignment) {
+async fn congested() -> (Fixture, Task) {
     let mut node = Fixture::new().await;
     // Only a partition with an earlier owner reads its marks.
     node.crash().await;

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Fixture, settle};
 use crate::order::{create, job};
-use leasehold_contract::{Assignment, CreateExecution, PollTasks, TIMEOUTS_CAPABILITY, Work};
+use leasehold_contract::{CreateExecution, PollTasks, TIMEOUTS_CAPABILITY, Task, Work};
 use leasehold_core::capability::CapabilitySet;
 use std::collections::BTreeSet;
 
@@ -17,8 +17,8 @@ fn released(node: &Fixture) -> PollTasks {
     node.poll(SLOTS + PREFETCH, 0)
 }
 
-pub async fn poll(node: &Fixture, args: PollTasks) -> Vec<Assignment> {
-    let tasks = node.engine.poll_with_prefetch(args, PREFETCH).await.unwrap();
+pub async fn poll(node: &Fixture, args: PollTasks) -> Vec<Task> {
+    let tasks = node.engine.poll_tasks(PollTasks { prefetch: PREFETCH, ..args }).await.unwrap();
     settle().await;
     tasks
 }
@@ -41,7 +41,7 @@ async fn a_timeout_is_prefetched_only_where_the_worker_can_make_up_for_the_wait(
         let worker = if opts_in { opted_in(&node) } else { released(&node) };
 
         let tasks = poll(&node, PollTasks { lease_ttl_ms, ..worker }).await;
-        let may_wait: Vec<_> = tasks.iter().map(Assignment::may_be_prefetched).collect();
+        let may_wait: Vec<_> = tasks.iter().map(Task::may_be_prefetched).collect();
         let expected = if is_prefetched { vec![true; 40] } else { vec![false; SLOTS as usize] };
         assert_eq!(may_wait, expected, "{timeout_ms} {lease_ttl_ms} {opts_in}");
     }
@@ -54,8 +54,8 @@ async fn the_prefetch_of_a_killed_worker_runs_again_after_its_timeouts_have_pass
     assert_eq!(poll(&node, PollTasks { lease_ttl_ms: 15_000, ..opted_in(&node) }).await.len(), 40);
     node.pass(20).await;
 
-    let tasks = node.engine.poll_assignments(opted_in(&node)).await.unwrap();
-    let time_left = |task: &Assignment| {
+    let tasks = node.engine.poll_tasks(opted_in(&node)).await.unwrap();
+    let time_left = |task: &Task| {
         let claimed_at = task.claimed.lease_expires_at.minus(task.claimed.lease_ttl_ms);
         task.terms.as_ref().unwrap().attempt_timeout_at.unwrap().since(claimed_at)
     };
@@ -90,7 +90,7 @@ async fn most_passed(partition_of: fn(u16) -> u16) -> usize {
     while !waiting.is_empty() {
         // These credits do not line up with the runs of a partition.
         let tasks = poll(&node, node.poll(PREFETCH + 5, 0)).await;
-        let place = |task: &Assignment| ids.iter().position(|id| *id == task.claimed.execution_id).unwrap();
+        let place = |task: &Task| ids.iter().position(|id| *id == task.claimed.execution_id).unwrap();
         let places: BTreeSet<_> = tasks.iter().map(place).collect();
         waiting = &waiting - &places;
         most = most.max(waiting.range(..places.last().unwrap()).count());

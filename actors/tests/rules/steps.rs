@@ -4,8 +4,8 @@ use crate::fixture::{Fixture, cancellation, completion, settle, spawn};
 use futures::FutureExt;
 use leasehold_actors::apps::fleet::{FleetHandle, FleetOptions, HandlerContext, HandlerOutcome};
 use leasehold_contract::{
-    Assignment, ChildRequest, EntryKind, Executions, Leases, ListSteps, NewEntry, PollTasks, Reads, Retention,
-    STEPS_CAPABILITY, SendMessage, SetRetention, StepPark, Streams, Task, TaskSteps, Work, WriteSteps,
+    ChildRequest, EntryKind, Executions, Leases, ListSteps, NewEntry, PollTasks, Reads, Retention, STEPS_CAPABILITY,
+    SendMessage, SetRetention, StepPark, Streams, Task, TaskSteps, Work, WriteSteps,
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::partition::Partition;
@@ -14,9 +14,9 @@ use leasehold_core::state::PublicState;
 use leasehold_memory::{CallFault, CommitFault};
 use std::sync::Arc;
 
-pub async fn claim(node: &Fixture) -> Assignment {
+pub async fn claim(node: &Fixture) -> Task {
     let capabilities = CapabilitySet::parse_offered([STEPS_CAPABILITY]).unwrap();
-    let mut tasks = node.engine.poll_assignments(PollTasks { capabilities, ..node.poll(1, 0) }).await.unwrap();
+    let mut tasks = node.engine.poll_tasks(PollTasks { capabilities, ..node.poll(1, 0) }).await.unwrap();
     tasks.pop().expect("ready work")
 }
 

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Fixture, cancellation, completion};
 use leasehold_contract::{
-    Assignment, Controls, CreateQuotaPolicy, EngineResult, Executions, GiveBack, Leases, PollTasks, Quotas, RenewLease,
+    Controls, CreateQuotaPolicy, EngineResult, Executions, GiveBack, Leases, PollTasks, Quotas, RenewLease,
     TIMEOUTS_CAPABILITY, Task, Work,
 };
 use leasehold_core::capability::CapabilitySet;
@@ -14,12 +14,12 @@ fn timeout(seconds: u64) -> String {
     format!(r#"{{"timeout_policy":{{"attempt_timeout_ms":{}}}}}"#, seconds * 1000)
 }
 
-async fn poll(node: &Fixture, request_id: Option<RequestId>) -> Option<Assignment> {
+async fn poll(node: &Fixture, request_id: Option<RequestId>) -> Option<Task> {
     let capabilities = CapabilitySet::parse_offered([TIMEOUTS_CAPABILITY]).unwrap();
-    node.engine.poll_assignments(PollTasks { capabilities, request_id, ..node.poll(1, 0) }).await.unwrap().pop()
+    node.engine.poll_tasks(PollTasks { capabilities, request_id, ..node.poll(1, 0) }).await.unwrap().pop()
 }
 
-async fn running(policy: &str) -> (Fixture, Assignment) {
+async fn running(policy: &str) -> (Fixture, Task) {
     let node = Fixture::new().await;
     node.create_under(policy).await;
     let task = poll(&node, None).await.unwrap();
@@ -169,7 +169,7 @@ async fn a_lost_poll_response_costs_none_of_the_timeout() {
     let node = Fixture::new().await;
     node.create_under(&timeout(3)).await;
     let request_id = Some(RequestId::from_uuid(node.entropy.uuid()));
-    let timeout_at = |task: &Assignment| task.terms.as_ref().unwrap().attempt_timeout_at.unwrap();
+    let timeout_at = |task: &Task| task.terms.as_ref().unwrap().attempt_timeout_at.unwrap();
     let lost = poll(&node, request_id).await.unwrap();
 
     for delay_ms in [4000, 8000] {

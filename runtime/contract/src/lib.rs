@@ -111,8 +111,7 @@ pub use traits::*;
 pub use transcript::{STEP_RETRY, Transcript};
 pub use upkeep::*;
 pub use work::{
-    Assignment, CREDITS_MAX, Ending, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, may_be_prefetched,
-    next_timeout_ms,
+    CREDITS_MAX, Ending, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, may_be_prefetched, next_timeout_ms,
 };
 pub use workers::*;
 

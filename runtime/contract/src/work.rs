@@ -35,6 +35,8 @@ const LANES_MAX: usize = 64;
 pub const LEASE_TTL_MS_MAX: u64 = 24 * 86_400_000;
 
 /// A claimed execution with all a handler needs; no second read.
+///
+/// Before a handler starts, its worker moves `steps`, `trace`, `terms` and `actor` into the handler's context.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Task {
     /// The lease.
@@ -61,19 +63,11 @@ pub struct Task {
     ///
     /// It is left out if it exceeds 64 KiB or is not in the owner's memory. `read_suspension` returns it then.
     pub suspension: Option<Arc<SuspensionView>>,
-}
-
-/// A task with its steps and its trace. It dereferences to the task.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Assignment {
-    /// The task. Its tags do not hold the trace.
-    pub task: Task,
-    /// Its journal at the claim, if the poll offers the capability `leasehold.steps` and the engine serves steps.
+    /// Its journal at the claim, if the poll offers the capability `leasehold.steps`.
     pub steps: Option<TaskSteps>,
     /// The span that submitted the execution, if it was given.
     pub trace: Option<Box<TraceContext>>,
-    /// Its limits. An older server does not send them.
+    /// Its limits.
     pub terms: Option<TaskTerms>,
     /// Its mailbox and the actor's state, if it is a message.
     pub actor: Option<Box<ActorTask>>,
@@ -81,34 +75,11 @@ pub struct Assignment {
     pub fair: bool,
     /// The time by which its claim may precede its arrival. A remote worker measures it, and it is never sent.
     #[doc(hidden)]
+    #[serde(skip)]
     pub transit: Duration,
 }
 
-impl Assignment {
-    /// Takes a task as `poll_tasks` returns it, with the trace among its tags.
-    pub fn new(mut task: Task, steps: Option<TaskSteps>) -> Self {
-        let trace = TraceContext::lift(&mut task.tags).map(Box::new);
-        Self { task, steps, trace, terms: None, actor: None, fair: false, transit: Duration::ZERO }
-    }
-
-    /// Sets its limits.
-    #[must_use]
-    pub fn with_terms(self, terms: Option<TaskTerms>) -> Self {
-        Self { terms, ..self }
-    }
-
-    /// Sets its mailbox.
-    #[must_use]
-    pub fn with_actor(self, actor: Option<ActorTask>) -> Self {
-        Self { actor: actor.map(Box::new), ..self }
-    }
-
-    /// Marks it as a task of a fair lane.
-    #[must_use]
-    pub fn with_fair(self, fair: bool) -> Self {
-        Self { fair, ..self }
-    }
-
+impl Task {
     /// Returns true if a worker may prefetch this task automatically. The function [`may_be_prefetched`] decides the
     /// same before the claim.
     #[doc(hidden)]
@@ -122,15 +93,6 @@ impl Assignment {
             && !self.fair
             && self.actor.is_none()
             && !self.tags.contains_key(GROUP_TAG)
-    }
-
-    /// Returns the arguments of [`Self::new`].
-    pub fn into_parts(self) -> (Task, Option<TaskSteps>) {
-        let Self { mut task, steps, trace, .. } = self;
-        if let Some(trace) = trace {
-            task.tags = trace.among(&task.tags);
-        }
-        (task, steps)
     }
 }
 
@@ -167,21 +129,7 @@ const fn spares_a_reclaim(used: u32, most: u32) -> bool {
     used == 0 && most >= DEFAULT_MAX_RECLAIM_COUNT
 }
 
-impl From<Assignment> for Task {
-    fn from(assignment: Assignment) -> Self {
-        assignment.into_parts().0
-    }
-}
-
-impl std::ops::Deref for Assignment {
-    type Target = Task;
-
-    fn deref(&self) -> &Task {
-        &self.task
-    }
-}
-
-/// Arguments of `poll_tasks` and `poll_assignments`.
+/// Arguments of `poll_tasks`.
 #[derive(Clone, Debug)]
 pub struct PollTasks {
     /// From which lanes; 1 to 64.
@@ -194,6 +142,9 @@ pub struct PollTasks {
     pub capabilities: CapabilitySet,
     /// The number of further executions that the worker can take; 1 to [`CREDITS_MAX`].
     pub credits: u32,
+    /// The number of these credits for which the worker has no free slot. They are filled only from a backlog, and
+    /// only while its next executions can wait in the worker without harm.
+    pub prefetch: u32,
     /// The duration of each lease, in ms; at least 100.
     pub lease_ttl_ms: u64,
     /// The longest wait for the first task; at most [`POLL_WAIT_MAX`].
@@ -204,13 +155,6 @@ pub struct PollTasks {
 }
 
 impl PollTasks {
-    /// Removes the credits for prefetch from the poll. Returns `None` if it has no others.
-    #[doc(hidden)]
-    pub fn without(self, prefetch: u32) -> Option<Self> {
-        // A poll that never had a credit is kept, so that `validate` rejects it.
-        (self.credits > prefetch || prefetch == 0).then(|| Self { credits: self.credits - prefetch, ..self })
-    }
-
     /// Checks the limits of the arguments.
     pub fn validate(&self) -> EngineResult<()> {
         if self.lanes.is_empty() || self.lanes.len() > LANES_MAX {
@@ -224,6 +168,10 @@ impl PollTasks {
                 "credits: must be from 1 to {CREDITS_MAX}, but is {}",
                 self.credits
             )));
+        }
+        if self.prefetch > self.credits {
+            let detail = format!("prefetch: must not exceed credits, but is {}", self.prefetch);
+            return Err(EngineError::invalid_input(detail));
         }
 
         if self.lease_ttl_ms < LEASE_TTL_MS_MIN {

@@ -67,6 +67,12 @@ fn a_task_arrives_unchanged_with_its_payloads_as_bytes() {
         retry_count: 1,
         lease_reclaim_count: 3,
         suspension: Some(Arc::new(suspension)),
+        steps: None,
+        trace: None,
+        terms: None,
+        actor: None,
+        fair: true,
+        transit: std::time::Duration::ZERO,
     };
     let bytes = wire::encode(&task).unwrap();
     assert!(bytes.len() < 2 * 4096 + 1500, "{}", bytes.len());

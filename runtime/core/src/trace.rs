@@ -1,7 +1,6 @@
 //! Carries a W3C trace context from a submit to its handler.
 //!
-//! The released types have no field for it. So a submit carries it as the field `trace_context` of the policy's JSON,
-//! and a task carries it among its tags, under keys that no user's tag can have.
+//! A submit carries it as the field `trace_context` of the policy's JSON, and a task in its field `trace`.
 
 use crate::error::EngineError;
 use crate::policy::Members;
@@ -9,14 +8,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The name of the field in a policy's JSON.
 const MEMBER: &str = "trace_context";
-// The keys among a task's tags. A user's tag key cannot start with a colon.
-const PARENT_KEY: &str = ":traceparent";
-const STATE_KEY: &str = ":tracestate";
 
 /// Starts the stored `tracestate` of the work that an actor's method has sent. Nothing else distinguishes such work
 /// from a client's. Workers do not see it.
@@ -27,8 +21,6 @@ const STATE_BYTES_MAX: usize = 512;
 
 /// The length beyond which an entry is the first to be cut, by the standard.
 const ENTRY_BYTES_LONG: usize = 128;
-
-type Tags = Arc<BTreeMap<String, String>>;
 
 /// The span that submitted an execution, in the form of W3C Trace Context.
 ///
@@ -149,21 +141,10 @@ impl TraceContext {
         *policy = Some(json.into());
     }
 
-    /// Returns a copy of a task's tags with this context added.
-    pub fn among(&self, tags: &Tags) -> Tags {
-        let mut tags = BTreeMap::clone(tags);
-        tags.insert(PARENT_KEY.to_owned(), self.traceparent.clone());
-        tags.extend(self.vendor_state().map(|state| (STATE_KEY.to_owned(), state.to_owned())));
-        Arc::new(tags)
-    }
-
-    /// Takes the context out of the tags of a task from `poll_tasks`.
-    pub fn lift(tags: &mut Tags) -> Option<Self> {
-        if !tags.contains_key(PARENT_KEY) {
-            return None;
-        }
-        let tags = Arc::make_mut(tags);
-        Some(Self { traceparent: tags.remove(PARENT_KEY)?, tracestate: tags.remove(STATE_KEY) })
+    /// Returns the context as a worker gets it, without our own entry in `tracestate`.
+    #[must_use]
+    pub fn for_worker(&self) -> Self {
+        Self { traceparent: self.traceparent.clone(), tracestate: self.vendor_state().map(str::to_owned) }
     }
 
     /// Returns the context that the tells, reminders and tasks of an actor's method inherit.

@@ -7,7 +7,7 @@
 use crate::options::SLOTS_MAX;
 use crate::pool::{Pool, Wanted};
 use crate::run;
-use leasehold_contract::Assignment;
+use leasehold_contract::Task;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -57,7 +57,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
 }
 
 /// Starts tasks as slots become free. `wanted` is the number to accept, and the others are requeued immediately.
-fn start(pool: &Arc<Pool>, batch: Vec<Assignment>, wanted: usize) {
+fn start(pool: &Arc<Pool>, batch: Vec<Task>, wanted: usize) {
     run::give_back(pool, pool.admit(batch, wanted));
     run::advance(pool);
 }

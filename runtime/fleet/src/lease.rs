@@ -18,7 +18,7 @@ use crate::Host;
 use crate::pausing::Pausing;
 use crate::reclaims::Suspect;
 use crate::timing::{Limits, Stage, Timing};
-use leasehold_contract::{ActorTask, Assignment, TaskSteps, TaskTerms};
+use leasehold_contract::{ActorTask, Task, TaskSteps, TaskTerms};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::state::TerminalOutcome;
@@ -124,34 +124,34 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    /// A lease that was just claimed. It takes the steps and the trace out of the assignment.
-    pub(crate) fn new(assignment: &mut Assignment, host: &dyn Host) -> Self {
-        let claimed = assignment.claimed.clone();
+    /// A lease that was just claimed. It takes the steps and the trace out of the task.
+    pub(crate) fn new(task: &mut Task, host: &dyn Host) -> Self {
+        let claimed = task.claimed.clone();
         let expires_at = claimed.lease_expires_at;
         let ttl_ms = claimed.lease_ttl_ms;
         // The steady time of the claim. If the engine's clock cannot be converted, the arrival stands in for it.
         let begun = host.steady(expires_at.minus(ttl_ms)).unwrap_or_else(|| host.steady_now());
 
         Self {
-            may_be_prefetched: assignment.may_be_prefetched(),
-            bytes: assignment.payload.len(),
+            may_be_prefetched: task.may_be_prefetched(),
+            bytes: task.payload.len(),
             started_at: OnceLock::new(),
-            kind: assignment.execution_kind.clone(),
+            kind: task.execution_kind.clone(),
             token: CancellationToken::new(),
             is_token_shared: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
             loss: Notify::new(),
-            limits: Limits::new(assignment, expires_at.minus(ttl_ms), begun),
+            limits: Limits::new(task, expires_at.minus(ttl_ms), begun),
             pausing: Pausing::default(),
             has_slot: AtomicBool::new(false),
             settling: AtomicBool::new(false),
-            trace: assignment.trace.take(),
-            steps: assignment.steps.take(),
+            trace: task.trace.take(),
+            steps: task.steps.take(),
             arrived_at: host.steady_now(),
-            suspect: Suspect::of(assignment),
-            terms: assignment.terms.take(),
-            actor: assignment.actor.take(),
-            is_fair: assignment.fair,
+            suspect: Suspect::of(task),
+            terms: task.terms.take(),
+            actor: task.actor.take(),
+            is_fair: task.fair,
             is_cut_off: AtomicBool::new(false),
             ended: AtomicBool::new(false),
             timed_out: AtomicBool::new(false),

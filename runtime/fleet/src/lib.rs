@@ -127,8 +127,8 @@ pub use {registry::Fleets, run::panic_message, timing::POLL_WAIT_MS};
 
 use async_trait::async_trait;
 use leasehold_contract::{
-    Assignment, ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker,
-    SuspendArgs, SuspendOutcome,
+    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker, SuspendArgs,
+    SuspendOutcome, Task,
 };
 use leasehold_core::error::{ContentionKind, ValidationKind};
 use leasehold_core::time::TimestampMs;
@@ -202,7 +202,7 @@ pub trait Host: Send + Sync + 'static {
     async fn ready(&self, _options: &FleetOptions) {}
 
     /// Opens an intake that sends one task to `sink` for each credit.
-    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake>;
+    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake>;
 
     /// Suspends with ids that were generated for this call, which may save the engine a read.
     async fn suspend_anew(&self, claimed: &ClaimedExecution, args: SuspendArgs) -> EngineResult<SuspendOutcome> {

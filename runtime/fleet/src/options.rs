@@ -93,6 +93,7 @@ impl FleetOptions {
             worker_instance_id: self.worker_instance_id.clone(),
             capabilities: self.capabilities.clone(),
             credits: credits.min(CREDITS_MAX),
+            prefetch: 0,
             lease_ttl_ms: self.lease_ttl_ms(),
             max_wait,
             request_id: None,

@@ -20,7 +20,7 @@ use crate::suspects::Suspects;
 use crate::timing::Stage;
 use crate::{Host, Intake};
 use futures::future::BoxFuture;
-use leasehold_contract::{Assignment, RegisterWorker, Task};
+use leasehold_contract::{RegisterWorker, Task};
 use leasehold_core::command::WORKER_KINDS_MAX;
 use leasehold_core::time::TimestampMs;
 use leasehold_platform::background::Background;
@@ -196,7 +196,7 @@ impl Pool {
     }
 
     /// Opens an intake with a credit for every free place.
-    pub(crate) fn open(&self, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
+    pub(crate) fn open(&self, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake> {
         let mut state = self.lock();
         // Reset the adaptive prefetch, so that it gets none of the first credits.
         state.forfeit();
@@ -228,8 +228,8 @@ impl Pool {
     }
 
     /// Registers claimed tasks, and queues the first `wanted` for a slot. Returns the leases that must be given back.
-    pub(crate) fn admit(&self, tasks: Vec<Assignment>, wanted: usize) -> Vec<Arc<Lease>> {
-        let hold = |mut one: Assignment| Held { lease: Arc::new(Lease::new(&mut one, &*self.host)), task: one.task };
+    pub(crate) fn admit(&self, tasks: Vec<Task>, wanted: usize) -> Vec<Arc<Lease>> {
+        let hold = |mut one: Task| Held { lease: Arc::new(Lease::new(&mut one, &*self.host)), task: one };
         let mut tasks: Vec<_> = tasks.into_iter().map(hold).collect();
 
         let mut state = self.lock();

@@ -6,7 +6,7 @@
 //!
 //! `polled_since` refers to `Future::poll`, and not to a worker's request for tasks.
 
-use leasehold_contract::Assignment;
+use leasehold_contract::Task;
 use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
@@ -40,8 +40,8 @@ pub(crate) struct Limits {
 
 impl Limits {
     /// Converts the limits of a claim that the engine made at `claim_date`, which was `claimed_at` in steady time.
-    pub fn new(assignment: &Assignment, claim_date: TimestampMs, claimed_at: TimestampMs) -> Self {
-        let terms = assignment.terms.as_ref();
+    pub fn new(task: &Task, claim_date: TimestampMs, claimed_at: TimestampMs) -> Self {
+        let terms = task.terms.as_ref();
         let makes_up_wait = terms.is_some_and(|terms| terms.timeout_allows_prefetch);
         let steady = |date: TimestampMs| TimestampMs(claimed_at.0.saturating_add(date.0.saturating_sub(claim_date.0)));
         Self {
@@ -49,8 +49,8 @@ impl Limits {
             timeout: terms.and_then(|terms| terms.attempt_timeout_at).map(steady),
             // A lease is renewed after a third of its duration, so a pause of half its duration ends before it
             // expires.
-            slack_ms: makes_up_wait.then_some((assignment.claimed.lease_ttl_ms / 2).saturating_sub(TRANSIT_MS)),
-            response_ms: assignment.transit.as_millis() as u64,
+            slack_ms: makes_up_wait.then_some((task.claimed.lease_ttl_ms / 2).saturating_sub(TRANSIT_MS)),
+            response_ms: task.transit.as_millis() as u64,
             deadline: terms.and_then(|terms| terms.deadline_at).map(steady),
             start_by: terms.filter(|terms| terms.first_start).and_then(|terms| terms.start_by).map(steady),
         }

@@ -1,6 +1,5 @@
 //! Collects the arguments of a generated route from its path, query and body.
 
-use leasehold_core::error::RefusedField;
 use crate::api::Api;
 use crate::body::{self, Body, IGNORED, NoBody, Requested};
 use crate::error::Refusal;
@@ -9,6 +8,7 @@ use crate::query;
 use crate::verbatim::{self, NewWork, RawFields};
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
+use leasehold_core::error::RefusedField;
 use leasehold_operations::Operation;
 use leasehold_wire::openapi::NamespaceQuery;
 use leasehold_wire::{self as wire, AddressQuery, Route};
@@ -44,7 +44,7 @@ impl Given {
         match leasehold_input::known_fields(fields, "field", IGNORED) {
             Ok(Ok(args)) => Ok(args),
             Ok(Err(error)) => Err(invalid_field(&track.path(), &error)),
-            Err(unknown) => Err(Refusal::invalid_input(unknown.message).refusing(unknown.refused.as_ref())),
+            Err(unknown) => Err(Refusal::invalid_input(unknown.message).refusing(unknown.refused.as_deref())),
         }
     }
 }

@@ -147,7 +147,7 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Refusal> {
 fn invalid_json(error: &JsonError) -> Refusal {
     let status = if error.is_syntax { StatusCode::BAD_REQUEST } else { StatusCode::UNPROCESSABLE_ENTITY };
     let message = format!("invalid JSON: {error}");
-    Refusal::worded(status, &message, "invalid_input", &message).refusing(error.refused.as_ref())
+    Refusal::worded(status, &message, "invalid_input", &message).refusing(error.refused.as_deref())
 }
 
 /// Recognizes JSON in any of its registered content types.

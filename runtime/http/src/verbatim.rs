@@ -58,7 +58,7 @@ pub(crate) fn joined(
 /// Reads what [`joined`] has returned.
 pub(crate) fn read<A: DeserializeOwned>(json: &[u8]) -> Result<A, Refusal> {
     leasehold_input::from_json_ignoring(json, IGNORED)
-        .map_err(|error| Refusal::invalid_input(error.to_string()).refusing(error.refused.as_ref()))
+        .map_err(|error| Refusal::invalid_input(error.to_string()).refusing(error.refused.as_deref()))
 }
 
 /// Checks the policies of children, undos, tells and reminders as strictly as that of a create.

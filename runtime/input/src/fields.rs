@@ -51,7 +51,7 @@ pub fn known_fields<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
     what: &str,
     ignored: &[&str],
-) -> Result<Result<T, D::Error>, Box<JsonError>> {
+) -> Result<Result<T, D::Error>, JsonError> {
     let mut place = None;
     let read = check(deserializer, what, ignored, &mut erased::into(&mut place))?;
     Ok(read.map(|()| erased::take(&mut place)))
@@ -63,7 +63,7 @@ pub(crate) fn check<'de, D: Deserializer<'de>>(
     what: &str,
     ignored: &[&str],
     reader: &mut Reader<'_, 'de>,
-) -> Result<Result<(), D::Error>, Box<JsonError>> {
+) -> Result<Result<(), D::Error>, JsonError> {
     let mut first = None;
     let mut note = |path: Path<'_>| {
         if let (None, Path::Map { parent, key }) = (&first, path)
@@ -76,13 +76,13 @@ pub(crate) fn check<'de, D: Deserializer<'de>>(
     first.map_or(Ok(read), |(path, name)| Err(refuse(&path, what, &name, reader)))
 }
 
-fn refuse(path: &[Step], what: &str, name: &str, reader: &mut Reader<'_, '_>) -> Box<JsonError> {
+fn refuse(path: &[Step], what: &str, name: &str, reader: &mut Reader<'_, '_>) -> JsonError {
     let known = Cell::new(&[][..]);
     // The probe has no values to offer, so it always ends in an error.
     drop(erased::read(Probe { path, known: &known }, reader));
     let message = unknown(what, name, known.get()).0;
-    let refused = Some(RefusalCause::UnknownField.of(shown(name)));
-    Box::new(JsonError { path: spelled(path), message, line: 0, column: 0, is_syntax: false, refused })
+    let refused = Some(Box::new(RefusalCause::UnknownField.of(shown(name))));
+    JsonError { path: spelled(path), message, line: 0, column: 0, is_syntax: false, refused }
 }
 
 /// Follows a path into a type and records the fields of the struct at its end.

@@ -27,7 +27,7 @@ pub struct JsonError {
     /// True if the text is not JSON at all.
     pub is_syntax: bool,
     /// The field, if it was refused as unknown.
-    pub refused: Option<RefusedField>,
+    pub refused: Option<Box<RefusedField>>,
 }
 
 impl fmt::Display for JsonError {
@@ -57,7 +57,7 @@ impl JsonError {
             line,
             column,
             is_syntax: !error.is_data(),
-            refused: RefusedField::unknown_to_serde(error),
+            refused: RefusedField::unknown_to_serde(error).map(Box::new),
         }
     }
 }
@@ -105,7 +105,7 @@ fn read<'de>(json: &'de [u8], ignored: &[&str], reader: &mut Reader<'_, 'de>) ->
     match fields::check(&mut parser, "field", ignored, reader) {
         Ok(Ok(())) => parser.end().map_err(|error| JsonError::new("", &error)),
         Ok(Err(error)) => Err(locate(json, &error, reader)),
-        Err(unknown) => Err(*unknown),
+        Err(unknown) => Err(unknown),
     }
 }
 

@@ -47,7 +47,7 @@ pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
     match (ExecutionPolicy::from_json(&json), from_json_ignoring::<ExecutionPolicy>(&json, Policy::FURTHER_FIELDS)) {
         (Err(error @ EngineError::Validation { kind: ValidationKind::InvalidCapabilities, .. }), _)
         | (Err(error), Ok(_)) => Err(error),
-        (_, Err(error)) => Err(invalid(&error).refusing(error.refused)),
+        (_, Err(error)) => Err(invalid(&error).refusing(error.refused.map(|refused| *refused))),
         (Ok(_), Ok(_)) => Ok(json),
     }
 }

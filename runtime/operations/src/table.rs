@@ -644,17 +644,6 @@ macro_rules! operations { ($then:ident) => { $then! {
         call poll_tasks(args: PollTasks) -> Vec<Task>:
             POST "/v1/workers/{worker_id}/poll-tasks" by_hand
             [needs(Work, Lane), and(Payloads), everyday, names_from(lanes(&args.lanes, []))];
-        /// Poll as [`Self::poll_tasks`] does, and return each task with its steps and its trace.
-        call poll_assignments(args: PollTasks) -> Vec<Assignment>:
-            POST "/v1/workers/{worker_id}/poll-tasks" like(poll_tasks)
-            [needs(Work, Lane), names_from(lanes(&args.lanes, []))];
-        /// Poll for a worker that has no slot for `prefetch` of the credits.
-        ///
-        /// Those are filled only from a backlog, and only while its next executions [may wait](may_be_prefetched).
-        #[doc(hidden)]
-        call poll_with_prefetch(args: PollTasks, prefetch: u32) -> Vec<Assignment>:
-            POST "/v1/workers/{worker_id}/poll-tasks" like(poll_tasks)
-            [needs(Work, Lane), names_from(lanes(&args.lanes, []))];
         /// Wait until an execution has ended.
         ///
         /// Returns `None` if `max_wait` passes first. Fails with `execution_not_found`.

@@ -1,7 +1,8 @@
 //! The answer of a poll, whose tasks may come with their steps.
 
 use crate::work::TaskView;
-use leasehold_contract::{ActorTask, Assignment, EngineError, EngineResult, TaskSteps, TaskTerms};
+use leasehold_contract::{ActorTask, EngineError, EngineResult, Task, TaskSteps, TaskTerms};
+use leasehold_core::handle::BackendTag;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -30,9 +31,15 @@ pub struct AssignmentView {
 }
 
 impl AssignmentView {
-    /// Returns a view without limits.
-    pub const fn new(task: TaskView, steps: Option<TaskSteps>) -> Self {
-        Self { task, steps, terms: None, actor: None, fair: false }
+    /// Shows a task of the store `tag`. `with_json` adds the JSON form of its payload.
+    pub fn new(mut task: Task, tag: BackendTag, with_json: bool) -> Self {
+        Self {
+            steps: task.steps.take(),
+            terms: task.terms.take(),
+            actor: task.actor.take(),
+            fair: task.fair,
+            task: TaskView::new(task, tag, with_json),
+        }
     }
 }
 
@@ -61,11 +68,11 @@ fn task_alone(json: &str) -> serde_json::Result<TaskView> {
     serde_json::from_str(&serde_json::to_string(&members)?)
 }
 
-impl TryFrom<AssignmentView> for Assignment {
+impl TryFrom<AssignmentView> for Task {
     type Error = EngineError;
 
     fn try_from(AssignmentView { task, steps, terms, actor, fair }: AssignmentView) -> EngineResult<Self> {
-        Ok(Self::new(task.try_into()?, steps).with_terms(terms).with_actor(actor.map(|actor| *actor)).with_fair(fair))
+        Ok(Self { steps, terms, actor, fair, ..task.try_into()? })
     }
 }
 

@@ -55,7 +55,7 @@ where
 
 /// Parses a worker's capabilities.
 pub fn offered(tokens: &[String]) -> EngineResult<CapabilitySet> {
-    Ok(CapabilitySet::parse_offered(tokens.iter().map(String::as_str))?)
+    CapabilitySet::parse_offered(tokens.iter().map(String::as_str))
 }
 
 /// Checks that a number is between `least` and `most`.

@@ -35,7 +35,6 @@ mod reads;
 mod request;
 mod signals;
 mod suspension;
-mod trace;
 mod values;
 mod work;
 

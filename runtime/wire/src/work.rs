@@ -11,6 +11,7 @@ use leasehold_core::ids::{AttemptIndex, ExecutionId, Namespace, SuspensionId};
 use leasehold_core::record::Requester;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
+use leasehold_core::trace::TraceContext;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -61,6 +62,16 @@ impl From<PollTasks> for PollTasksRequest {
     }
 }
 
+/// The tags and the trace of a task.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct TaskLabels {
+    /// Labels with keys of the form `namespace.name`.
+    pub tags: Arc<BTreeMap<String, String>>,
+    /// The span that submitted the execution. Link the span of the run to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace_context: Option<TraceContext>,
+}
+
 /// A task with all a worker needs.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct TaskView {
@@ -81,9 +92,8 @@ pub struct TaskView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload_encoding: Option<Arc<str>>,
     /// The tags of a [`Task`]. In JSON its trace is the member `trace_context` beside them.
-    #[serde(flatten, with = "crate::trace")]
-    #[schema(value_type = crate::trace::TaskLabels)]
-    pub tags: Arc<BTreeMap<String, String>>,
+    #[serde(flatten)]
+    pub labels: TaskLabels,
     /// 0 to 9000; higher runs first.
     pub priority: i32,
     /// The time of creation.
@@ -124,7 +134,7 @@ impl TaskView {
             payload_json: with_json.then(|| as_json(&task.payload)).flatten(),
             payload: task.payload.into(),
             payload_encoding: task.payload_encoding,
-            tags: task.tags,
+            labels: TaskLabels { tags: task.tags, trace_context: task.trace.map(|trace| *trace) },
             priority: task.priority,
             created_at: task.created_at,
             retry_count: task.retry_count,
@@ -162,7 +172,7 @@ impl TryFrom<TaskView> for Task {
             execution_kind: task.execution_kind,
             payload: task.payload.decoded("payload")?,
             payload_encoding: task.payload_encoding,
-            tags: task.tags,
+            tags: task.labels.tags,
             priority: task.priority,
             created_at: task.created_at,
             retry_count: task.retry_count,
@@ -172,6 +182,12 @@ impl TryFrom<TaskView> for Task {
                 .filter(|last| !is_null(last))
                 .map(|last| (*last).try_into().map(Arc::new))
                 .transpose()?,
+            steps: None,
+            trace: task.labels.trace_context.map(Box::new),
+            terms: None,
+            actor: None,
+            fair: false,
+            transit: std::time::Duration::ZERO,
         })
     }
 }

@@ -10,7 +10,7 @@ use crate::flows::graph::cancel;
 use crate::journal::{result, state};
 use crate::limited::{ID, load, quota};
 use crate::retention::set_retention::{age, left, set};
-use leasehold_contract::{Assignment, FinishOutcome, MailboxView, PollTasks, ReleaseHold, SetRetention};
+use leasehold_contract::{FinishOutcome, MailboxView, PollTasks, ReleaseHold, SetRetention, Task};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::PublicState;
 use leasehold_tests::harness::{LANE, act};
@@ -61,7 +61,7 @@ pub async fn a_repeated_poll_and_a_reclaim_get_the_stored_state(case: &mut Case)
     let (args, mut tasks) = (PollTasks { request_id: Some(case.request_id()), ..poll(case) }, Vec::new());
     for _ in 0..2 {
         case.restart().await;
-        tasks.extend(case.engine.poll_assignments(args.clone()).await.unwrap());
+        tasks.extend(case.engine.poll_tasks(args.clone()).await.unwrap());
     }
     case.engine.revoke_lease(act::revocation(id)).await.unwrap();
     tasks.push(claim(case).await);
@@ -71,17 +71,17 @@ pub async fn a_repeated_poll_and_a_reclaim_get_the_stored_state(case: &mut Case)
     cancel(case, id).await;
     case.refused(id, call(&tasks[2]), "execution_not_active").await;
     let mut unknown = tasks[2].clone();
-    unknown.task.claimed.execution_id = case.id();
+    unknown.claimed.execution_id = case.id();
     case.code(call(&unknown).await, "execution_not_found");
     assert_eq!(stored(case).await, before);
 }
 
-fn followers(task: &Assignment) -> usize {
+fn followers(task: &Task) -> usize {
     task.actor.as_ref().unwrap().followers.len()
 }
 
 /// Returns the members of a pure finish that ends a task with all its followers.
-fn pure(task: &Assignment) -> Value {
+fn pure(task: &Task) -> Value {
     json!({"pure": true, "state": {}, "messages": vec![json!({}); 1 + followers(task)]})
 }
 

@@ -22,8 +22,8 @@ pub mod watch_actor;
 use crate::case::Case;
 use crate::damage::damage;
 use leasehold_contract::{
-    ActorSnapshot, Assignment, CreateExecution, EngineResult, FailOutcome, FinishMessages, FinishOutcome, JsonText,
-    ListActors, MailboxAddress, MailboxView, PollTasks, PutActor, STEPS_2_CAPABILITY, STEPS_CAPABILITY, WriteSteps,
+    ActorSnapshot, CreateExecution, EngineResult, FailOutcome, FinishMessages, FinishOutcome, JsonText, ListActors,
+    MailboxAddress, MailboxView, PollTasks, PutActor, STEPS_2_CAPABILITY, STEPS_CAPABILITY, Task, WriteSteps,
 };
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::capability::CapabilitySet;
@@ -107,8 +107,8 @@ fn poll(case: &Case) -> PollTasks {
     }
 }
 
-async fn claim(case: &Case) -> Assignment {
-    case.engine.poll_assignments(poll(case)).await.unwrap().pop().expect("ready work")
+async fn claim(case: &Case) -> Task {
+    case.engine.poll_tasks(poll(case)).await.unwrap().pop().expect("ready work")
 }
 
 /// Claims the next plain task and completes it.
@@ -117,7 +117,7 @@ async fn run_one(case: &Case) -> ExecutionId {
 }
 
 /// Returns a finish with these members. Its messages get the ids of the front and of its followers.
-fn finishing(task: &Assignment, members: Value) -> FinishMessages {
+fn finishing(task: &Task, members: Value) -> FinishMessages {
     let (id, actor) = (task.claimed.execution_id, task.actor.as_ref().unwrap());
     let defaults =
         json!({"execution_id": id, "fence": task.claimed.fence(), "version": actor.stored.version, "messages": [{}]});
@@ -129,18 +129,18 @@ fn finishing(task: &Assignment, members: Value) -> FinishMessages {
     read_as(&members)
 }
 
-async fn finish(case: &Case, task: &Assignment, members: Value) {
+async fn finish(case: &Case, task: &Task, members: Value) {
     assert_eq!(case.engine.finish_messages(finishing(task, members)).await.unwrap().outcome, FinishOutcome::Finished);
 }
 
-async fn fail_for_good(case: &Case, task: &Assignment, category: &str) {
+async fn fail_for_good(case: &Case, task: &Task, category: &str) {
     let mut args = act::failure(&task.claimed);
     (args.failure_class, args.failure_category) = (Some(FailureClass::Permanent), category.to_owned());
     assert_eq!(case.engine.fail_execution(args).await, Ok(FailOutcome::TerminalFailed));
 }
 
 /// Writes the first entry of a journal.
-async fn write_step(case: &Case, task: &Assignment, entry: Value) {
+async fn write_step(case: &Case, task: &Task, entry: Value) {
     let mut args = WriteSteps::new(task.claimed.execution_id, task.claimed.fence(), 1, 0);
     args.entries.push(read_as(&entry));
     case.engine.write_steps(args).await.unwrap();

@@ -39,7 +39,7 @@ pub async fn a_front_that_expires_after_a_try_is_poison_and_a_cancelled_or_untri
     cancel(case, ids[0]).await;
     case.pass(10).await;
     assert_eq!(mailbox(case).await.paused, None);
-    let claimed = claim(case).await.task.claimed;
+    let claimed = claim(case).await.claimed;
     case.pass(10).await;
     case.engine.give_back(GiveBack::new(ids[2], claimed.fence())).await.unwrap();
     assert_eq!(mailbox(case).await.paused.unwrap().poison, Some(ids[2]));

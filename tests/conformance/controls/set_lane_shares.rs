@@ -5,10 +5,7 @@
 use crate::case::{Case, meets};
 use crate::journal::spawn;
 use crate::timed::put;
-use leasehold_contract::{
-    Assignment, CreateExecution, DescribeLane, GiveBack, LaneDescription, PollTasks, SetLaneShares, SetLaneState,
-    TriggerSchedule, WriteSteps,
-};
+use leasehold_contract::{Task, CreateExecution, DescribeLane, GiveBack, LaneDescription, PollTasks, SetLaneShares, SetLaneState, TriggerSchedule, WriteSteps};
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::state::LaneState;
 use leasehold_tests::harness::{LANE, act};
@@ -38,11 +35,11 @@ async fn submit(case: &Case, key: &str, count: u16, partitions: u16) -> Vec<Exec
     ids
 }
 
-async fn claim(case: &Case, count: usize) -> Vec<Assignment> {
+async fn claim(case: &Case, count: usize) -> Vec<Task> {
     let mut tasks = Vec::new();
     while tasks.len() < count {
         let poll = PollTasks { credits: (count - tasks.len()) as u32, ..case.poll() };
-        tasks.extend(case.engine.poll_assignments(poll).await.unwrap());
+        tasks.extend(case.engine.poll_tasks(poll).await.unwrap());
         case.settle().await;
     }
     tasks

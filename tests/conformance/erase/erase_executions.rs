@@ -129,7 +129,7 @@ async fn finish(case: &Case, mut members: Value) -> ExecutionId {
     let capabilities = CapabilitySet::parse_offered(["leasehold.actor.cart", STEPS_CAPABILITY]).unwrap();
     let lanes = vec![LaneId::new("leasehold.actors")];
     let poll = PollTasks { lanes, capabilities, max_wait: Duration::ZERO, ..case.poll() };
-    let task = case.engine.poll_assignments(poll).await.unwrap().pop().expect("a message");
+    let task = case.engine.poll_tasks(poll).await.unwrap().pop().expect("a message");
     let id = task.claimed.execution_id;
     members["execution_id"] = json!(id);
     members["fence"] = json!(task.claimed.fence());
@@ -200,7 +200,7 @@ pub async fn the_claim_of_a_retry_leaves_no_copy_of_its_reason(case: &mut Case) 
     }
     case.advance(500);
     join_all(ids.iter().map(|id| case.promote(*id))).await;
-    let tasks = case.engine.poll_assignments(PollTasks { credits: 8, ..journal::poll(case) }).await.unwrap();
+    let tasks = case.engine.poll_tasks(PollTasks { credits: 8, ..journal::poll(case) }).await.unwrap();
     assert_eq!(tasks.len(), 8);
     for task in tasks {
         case.engine.complete_execution(act::completion(&task.claimed)).await.unwrap();

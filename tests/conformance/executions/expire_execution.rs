@@ -178,7 +178,7 @@ pub async fn a_start_deadline_ends_only_what_has_not_started(case: &mut Case) {
     assert_eq!(expire(case, started, ExpirePhase::ExecutionDeadline).await, ExpireOutcome::NotArmed);
     assert_eq!(expire(case, expired, ExpirePhase::ExecutionDeadline).await, ExpireOutcome::Expired);
     let poll = leasehold_contract::PollTasks { max_wait: std::time::Duration::ZERO, ..case.poll() };
-    assert!(case.engine.poll_assignments(poll).await.unwrap().is_empty(), "a claim may come before the timer");
+    assert!(case.engine.poll_tasks(poll).await.unwrap().is_empty(), "a claim may come before the timer");
     for id in [expired, passed_over] {
         assert_eq!(case.record(id).await.failure_reason.as_deref(), Some("start_deadline"));
     }

@@ -136,7 +136,7 @@ pub async fn once_the_cut_off_is_stored_no_member_starts_or_fails(case: &mut Cas
     run.fail(case).await;
     case.kill().await;
     let poll = PollTasks { max_wait: Duration::ZERO, ..journal::poll(case) };
-    assert!(case.engine.poll_assignments(poll).await.unwrap().is_empty());
+    assert!(case.engine.poll_tasks(poll).await.unwrap().is_empty());
     assert_eq!([state(case, failing).await, state(case, waiting).await], [Cancelled; 2]);
     assert_eq!(finish(case, rest).await, 0);
 }

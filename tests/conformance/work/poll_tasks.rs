@@ -164,7 +164,7 @@ pub async fn only_a_worker_that_offers_steps_gets_steps_and_work_that_has_some(c
     let policy = r#"{"trace_context":{"traceparent":"00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}"#;
     let older = PollTasks { max_wait: Duration::ZERO, ..case.poll() };
     case.created_under(policy).await;
-    let plain = case.engine.poll_assignments(older.clone()).await.unwrap().remove(0);
+    let plain = case.engine.poll_tasks(older.clone()).await.unwrap().remove(0);
     assert!(plain.steps.is_none() && plain.tags.is_empty(), "{plain:?}");
     assert_eq!(plain.trace.unwrap().span_id(), "b7ad6b7169203331");
 
@@ -172,12 +172,12 @@ pub async fn only_a_worker_that_offers_steps_gets_steps_and_work_that_has_some(c
     assert_eq!(run.task.steps, Some(of_version_2(1, 0, Some(Vec::new()))));
     let id = run.park(case, json!([result("a")]), 2).await.execution_id;
     case.engine.send_message(message(id)).await.unwrap();
-    assert!(case.engine.poll_assignments(older).await.unwrap().is_empty());
+    assert!(case.engine.poll_tasks(older).await.unwrap().is_empty());
 
     let keyed = PollTasks { request_id: Some(case.request_id()), max_wait: Duration::ZERO, ..poll(case) };
-    let steps = case.engine.poll_assignments(keyed.clone()).await.unwrap().remove(0).steps.unwrap();
+    let steps = case.engine.poll_tasks(keyed.clone()).await.unwrap().remove(0).steps.unwrap();
     assert_eq!(kinds(&steps.items.unwrap()), "result message");
-    let repeat = case.engine.poll_assignments(keyed).await.unwrap().remove(0);
+    let repeat = case.engine.poll_tasks(keyed).await.unwrap().remove(0);
     assert_eq!(repeat.steps, Some(of_version_2(1, 2, None)));
 }
 
@@ -210,7 +210,7 @@ pub async fn a_task_and_its_repeat_carry_their_limits(case: &mut Case) {
     case.created(|args| args.policy_json = Some(policy.to_string().into())).await;
     let keyed = PollTasks { request_id: Some(case.request_id()), ..case.poll() };
     for _ in 0..2 {
-        let terms = case.engine.poll_assignments(keyed.clone()).await.unwrap().remove(0).terms.unwrap();
+        let terms = case.engine.poll_tasks(keyed.clone()).await.unwrap().remove(0).terms.unwrap();
         assert_eq!((&json!(terms), terms.may_wait()), (&expected, false));
     }
 }

@@ -176,7 +176,6 @@ macro_rules! select {
             ListRecentFlows(cursor: Option<FlowId>, limit: usize) -> RecentFlowPage = list_recent_flows(cursor, limit);
             ListMemberStatuses(flow: FlowId, cursor: Option<u32>, limit: usize) -> MemberStatusPage
                 = list_member_statuses(flow, cursor, limit);
-            PollAssignments(args: PollTasks) -> Vec<Assignment> = poll_assignments(args);
             WaitTerminal(id: ExecutionId, max_wait: Duration) -> Option<PublicState> = wait_terminal(id, max_wait);
             Prepare -> Prepared = prepare();
             Ping -> () = ping();
@@ -227,9 +226,6 @@ impl Reply {
             }
             Self::ReclaimExecution(ReclaimClaim::Claimed(new)) => vec![(read(&new.handle), Some(&new.execution))],
             Self::PollTasks(tasks) => {
-                tasks.iter().map(|task| (read(&task.claimed.handle(tag)), Some(&task.claimed))).collect()
-            }
-            Self::PollAssignments(tasks) => {
                 tasks.iter().map(|task| (read(&task.claimed.handle(tag)), Some(&task.claimed))).collect()
             }
             _ => Vec::new(),

@@ -64,6 +64,7 @@ pub fn take_all(dice: &Dice) -> Call {
         worker_instance_id,
         capabilities,
         credits: 64,
+        prefetch: 0,
         lease_ttl_ms: 30_000,
         max_wait: Duration::from_millis(500),
         request_id: Some(dice.uuid().into()),

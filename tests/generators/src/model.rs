@@ -209,7 +209,7 @@ impl Model {
                 self.journals.insert(args.execution_id, page.length);
                 page.items.iter().filter_map(|entry| entry.child_id).for_each(|child| self.created(child));
             }
-            (_, Reply::PollAssignments(tasks)) => {
+            (_, Reply::PollTasks(tasks)) => {
                 let lengths =
                     tasks.iter().filter_map(|task| Some((task.claimed.execution_id, task.steps.as_ref()?.length)));
                 self.journals.extend(lengths.filter(|(_, length)| *length > 0));

@@ -1,6 +1,6 @@
 //! Formats the result of a call as text that does not name the store.
 
-use leasehold_contract::{ApiKeyView, EngineError, EngineResult, Prepared, SuspendOutcome, TaskSteps};
+use leasehold_contract::{ApiKeyView, EngineError, EngineResult, Prepared, SuspendOutcome, Task, TaskSteps};
 use leasehold_core::error::ValidationKind;
 use leasehold_core::handle::BackendTag;
 use leasehold_generators::{Held, Reply};
@@ -54,11 +54,11 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
         Ok(Reply::ListFindings(page)) => {
             format!("{:?}", page.items.iter().map(|found| (&found.summary, found.count)).collect::<Vec<_>>())
         }
-        Ok(Reply::PollTasks(tasks)) => format!("{tasks:?}"),
         // The entries that come with these two depend on the engine's cache.
-        Ok(Reply::PollAssignments(tasks)) => {
+        Ok(Reply::PollTasks(tasks)) => {
             let bounds = |steps: &TaskSteps| (steps.floor, steps.length);
-            format!("{:?}", tasks.iter().map(|one| (&one.task, one.steps.as_ref().map(bounds))).collect::<Vec<_>>())
+            let shown = |one: &Task| (Task { steps: None, ..one.clone() }, one.steps.as_ref().map(bounds));
+            format!("{:?}", tasks.iter().map(shown).collect::<Vec<_>>())
         }
         Ok(Reply::WriteSteps(written)) => format!("{:?} {}", written.outcome, written.length),
         Ok(reply) => match &reply.leases(tag)[..] {

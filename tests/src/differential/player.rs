@@ -266,5 +266,5 @@ fn drop_deadlines(call: &mut Call) {
 
 /// Returns true if the call takes the first available work. Work in several partitions races for such a call.
 const fn takes_what_comes(call: &Call) -> bool {
-    matches!(call, Call::Claim(..) | Call::PollTasks(_) | Call::PollAssignments(_))
+    matches!(call, Call::Claim(..) | Call::PollTasks(_))
 }

@@ -163,6 +163,7 @@ impl Harness {
             worker_instance_id: WorkerInstanceId::new(INSTANCE),
             capabilities: CapabilitySet::EMPTY,
             credits: 1,
+            prefetch: 0,
             lease_ttl_ms: TTL_MS,
             max_wait: Duration::from_secs(60),
             request_id: None,

@@ -78,6 +78,7 @@ pub(super) async fn poll(door: Door) -> Vec<ClaimedExecution> {
         worker_instance_id: WorkerInstanceId::new("worker-1"),
         capabilities: CapabilitySet::EMPTY,
         credits: 8,
+        prefetch: 0,
         lease_ttl_ms: 1500,
         max_wait: Duration::from_secs(2),
         request_id: None,

@@ -90,6 +90,7 @@ pub async fn claim(engine: &EngineHandle) -> Task {
         worker_instance_id: WorkerInstanceId::try_new("worker-1").unwrap(),
         capabilities: CapabilitySet::default(),
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 60_000,
         max_wait: PATIENCE,
         request_id: None,

@@ -47,13 +47,14 @@ impl EngineHandle {
             worker_instance_id: policy.worker_instance_id.clone(),
             capabilities: capabilities.clone(),
             credits: 1,
+            prefetch: 0,
             lease_ttl_ms,
             max_wait: Duration::from_millis(wait_ms),
             request_id: policy.request_id,
         };
 
         let task = if let Some(wait_ms) = policy.max_wait_ms.filter(|ms| *ms > 0) {
-            self.poll_assignments(poll(wait_ms)).await?.into_iter().next()
+            self.poll_tasks(poll(wait_ms)).await?.into_iter().next()
         } else {
             // A budget or quota may reject the dispatcher's choice. Keep polling while that brings up different work.
             let mut tried = None;

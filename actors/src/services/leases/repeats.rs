@@ -15,7 +15,7 @@ use crate::write::partition;
 use crate::write::task_steps::of_task;
 use futures::future::join_all;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use leasehold_contract::{Assignment, EngineResult, Leases, RenewLease, TIMEOUTS_CAPABILITY, TaskTerms};
+use leasehold_contract::{EngineResult, Leases, RenewLease, TIMEOUTS_CAPABILITY, Task, };
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, PollId, RequestId, WorkerInstanceId};
@@ -35,7 +35,7 @@ impl EngineHandle {
         request_id: RequestId,
         worker: &WorkerSpec,
         most: usize,
-    ) -> EngineResult<Vec<Assignment>> {
+    ) -> EngineResult<Vec<Task>> {
         if !request_id.may_be_repeat() {
             return Ok(Vec::new());
         }
@@ -59,7 +59,7 @@ impl EngineHandle {
 
     /// Marks tasks as delivered, and drops those whose lease has ended. Redelivery restarts an attempt's timeout, so
     /// the new one is read for workers that enforce it.
-    async fn deliver_again(&self, tasks: Vec<Assignment>, worker: &WorkerSpec) -> EngineResult<Vec<Assignment>> {
+    async fn deliver_again(&self, tasks: Vec<Task>, worker: &WorkerSpec) -> EngineResult<Vec<Task>> {
         let tasks = redeliver(&self.router, tasks).await?;
         if !worker.capabilities.contains(TIMEOUTS_CAPABILITY) {
             return Ok(tasks);
@@ -68,16 +68,16 @@ impl EngineHandle {
         reads.buffered(RECOVERY_READS).try_collect().await
     }
 
-    async fn with_stored_timeout(&self, mut assignment: Assignment) -> EngineResult<Assignment> {
+    async fn with_stored_timeout(&self, mut assignment: Task) -> EngineResult<Task> {
         if let Some(timeout_at) = assignment.terms.as_mut().and_then(|terms| terms.attempt_timeout_at.as_mut()) {
-            let execution = self.get("poll_tasks", assignment.task.claimed.execution_id).await?;
+            let execution = self.get("poll_tasks", assignment.claimed.execution_id).await?;
             *timeout_at = execution.attempt_timeout_at().unwrap_or(*timeout_at);
         }
         Ok(assignment)
     }
 
     /// Returns the tasks of an unanswered poll. A task that cannot be recovered now is left to lapse.
-    async fn recover(&self, request_id: RequestId, worker: &WorkerSpec, most: usize) -> Vec<Assignment> {
+    async fn recover(&self, request_id: RequestId, worker: &WorkerSpec, most: usize) -> Vec<Task> {
         let ids = tokio::select! {
             biased;
             leased = remote_claims::leased_anywhere(self, request_id) => leased.executions,
@@ -101,8 +101,8 @@ impl EngineHandle {
     }
 
     /// Renews the lease of a recovered task, because a worker counts a whole lease from the task's arrival.
-    async fn renewed(&self, mut assignment: Assignment) -> EngineResult<Assignment> {
-        let claimed = &mut assignment.task.claimed;
+    async fn renewed(&self, mut assignment: Task) -> EngineResult<Task> {
+        let claimed = &mut assignment.claimed;
         let ClaimedExecution { execution_id, attempt_index, lease_ttl_ms, .. } = *claimed;
         let args = RenewLease { execution_id, attempt_index, fence: claimed.fence().into(), lease_ttl_ms };
         claimed.lease_expires_at = self.renew_lease(args).await?.expires_at;
@@ -116,7 +116,7 @@ impl EngineHandle {
         request_id: RequestId,
         worker: &WorkerSpec,
         most: usize,
-    ) -> EngineResult<Vec<Assignment>> {
+    ) -> EngineResult<Vec<Task>> {
         let mut tasks = Vec::new();
         for of_partition in ids.chunk_by(|one, next| one.partition() == next.partition()) {
             for &id in of_partition {
@@ -128,9 +128,8 @@ impl EngineHandle {
                 // The lease may have ended between the two reads.
                 if let Some(claimed) = held_by(&execution, request_id, &worker.worker_instance_id) {
                     let steps = of_task(&worker.capabilities, &execution, None);
-                    let task = Assignment::new(partition::task(&execution, claimed, payload), steps);
-                    let task = task.with_actor(task_of(self, &execution).await?).with_fair(execution.is_fair());
-                    tasks.push(task.with_terms(Some(TaskTerms::of(&execution))));
+                    let actor = task_of(self, &execution).await?.map(Box::new);
+                    tasks.push(Task { steps, actor, ..partition::task(&execution, claimed, payload) });
                 }
             }
 

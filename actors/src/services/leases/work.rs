@@ -12,9 +12,8 @@ use crate::write::delivery::{CLAIMS_WAIT, CLAIMS_WAIT_MAX, IMMEDIATE_CLAIMS_WAIT
 use crate::write::dispatcher::WorkerSpec;
 use bytes::Bytes;
 use leasehold_backend::urgency;
-use leasehold_contract::{Assignment, Ending, EngineResult, PollTasks, Reads, Task, Work};
+use leasehold_contract::{Ending, EngineResult, PollTasks, Reads, Task, Work};
 use leasehold_core::erasure::result_erased;
-use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Execution, Holder};
 use leasehold_core::state::PublicState;
@@ -31,19 +30,7 @@ pub(crate) fn worker_spec(poll: PollTasks, holder: Holder) -> WorkerSpec {
 #[async_impl]
 impl Work for EngineHandle {
     async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>> {
-        Ok(self.poll_assignments(args).await?.into_iter().map(Task::from).collect())
-    }
-
-    async fn poll_assignments(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
-        self.poll_with_prefetch(args, 0).await
-    }
-
-    async fn poll_with_prefetch(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
         args.validate()?;
-        if prefetch > args.credits {
-            return Err(EngineError::invalid_input(format!("prefetch: must not exceed credits, but is {prefetch}")));
-        }
-
         self.router.admit_claims()?;
         self.asks_for_work(&args.worker_instance_id, &args.lanes, &args.capabilities);
 
@@ -51,7 +38,7 @@ impl Work for EngineHandle {
         let unserved = &self.env.workers.unserved;
         let lanes = args.lanes.clone();
         unserved.polled(&lanes, &args.capabilities, self.env.clock.monotonic());
-        let tasks = urgency::needed(self.claim_for_poll(args, prefetch)).await?;
+        let tasks = urgency::needed(self.claim_for_poll(args)).await?;
         if !tasks.is_empty() {
             unserved.served(&lanes);
         }
@@ -70,8 +57,8 @@ impl Work for EngineHandle {
 
 impl EngineHandle {
     /// Waits up to `max_wait` for the first task, and then collects the claims that are still in flight.
-    async fn claim_for_poll(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
-        let PollTasks { credits, max_wait, lease_ttl_ms, .. } = args;
+    async fn claim_for_poll(&self, args: PollTasks) -> EngineResult<Vec<Task>> {
+        let PollTasks { credits, prefetch, max_wait, lease_ttl_ms, .. } = args;
         let spec = worker_spec(args, Holder::Remote);
         let clock = self.env.clock.as_ref();
 

@@ -24,7 +24,7 @@ use crate::write::messages::{ClaimRequest, FullKey};
 use crate::write::poll_budget::PollBudget;
 
 use leasehold_backend::ReadyGroup;
-use leasehold_contract::Assignment;
+use leasehold_contract::Task;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::LimitId;
@@ -44,7 +44,7 @@ const CHECKS_PER_REFUSAL: usize = 2048;
 struct Worker {
     spec: Box<WorkerSpec>,
     /// Receives the claimed tasks.
-    sink: mpsc::Sender<Vec<Assignment>>,
+    sink: mpsc::Sender<Vec<Task>>,
     /// The number of tasks that it has requested and that no claim is fetching yet.
     credits: u32,
     /// The number of its credits that are for prefetching and have no free slot. These are spent last.
@@ -74,7 +74,7 @@ pub(super) struct Match {
     pub(super) worker: WorkerKey,
     pub(super) request: Box<ClaimRequest>,
     /// The worker's task channel.
-    pub(super) sink: mpsc::Sender<Vec<Assignment>>,
+    pub(super) sink: mpsc::Sender<Vec<Task>>,
     /// True if this claim's executions count toward [`Board::in_flight`].
     pub(super) is_counted: bool,
 }
@@ -222,7 +222,7 @@ impl Board {
         &mut self,
         key: WorkerKey,
         spec: Box<WorkerSpec>,
-        sink: mpsc::Sender<Vec<Assignment>>,
+        sink: mpsc::Sender<Vec<Task>>,
         credits: u32,
         room: Option<PollBudget>,
     ) {

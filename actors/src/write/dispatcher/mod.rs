@@ -59,7 +59,7 @@ use crate::write::routes::Routes;
 use board::{Board, Match};
 pub use current::CurrentDispatcher;
 use leasehold_backend::ReadyGroup;
-use leasehold_contract::Assignment;
+use leasehold_contract::Task;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, NodeId, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::Partition;
@@ -285,7 +285,7 @@ impl DispatcherHandle {
     }
 
     /// Registers a worker, which receives its tasks on `sink`.
-    pub fn open(&self, spec: WorkerSpec, sink: mpsc::Sender<Vec<Assignment>>, credits: u32) -> WorkerKey {
+    pub fn open(&self, spec: WorkerSpec, sink: mpsc::Sender<Vec<Task>>, credits: u32) -> WorkerKey {
         self.open_within(None, spec, sink, credits, 0)
     }
 
@@ -295,7 +295,7 @@ impl DispatcherHandle {
         &self,
         room: Option<PollBudget>,
         spec: WorkerSpec,
-        sink: mpsc::Sender<Vec<Assignment>>,
+        sink: mpsc::Sender<Vec<Task>>,
         credits: u32,
         prefetch: u32,
     ) -> WorkerKey {
@@ -428,7 +428,7 @@ impl DispatcherHandle {
     pub(crate) fn claim_for_guest(
         &self,
         spec: WorkerSpec,
-        sink: mpsc::Sender<Vec<Assignment>>,
+        sink: mpsc::Sender<Vec<Task>>,
         credits: u32,
         floors: &Floors,
         room: PollBudget,

@@ -12,7 +12,7 @@ use super::{WorkerKey, WorkerSpec};
 use crate::shared::watched::Changes;
 use crate::write::admission_queue::QueuePosition;
 use leasehold_backend::ReadyGroup;
-use leasehold_contract::Assignment;
+use leasehold_contract::Task;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, NodeId};
 use leasehold_core::record::band;
@@ -35,7 +35,7 @@ pub(crate) struct Fetch {
     /// Set if the work may have a quota: the claim's position in the admission queue, and its rank.
     /// Claims with a better (lower) rank go first.
     pub position: Option<(QueuePosition, i64)>,
-    pub sink: mpsc::Sender<Vec<Assignment>>,
+    pub sink: mpsc::Sender<Vec<Task>>,
 }
 
 /// The state that the board has only in a cluster.

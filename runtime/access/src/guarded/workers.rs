@@ -7,8 +7,8 @@ use super::Checked;
 use super::creates::taken;
 use futures::{StreamExt, TryStreamExt, stream};
 use leasehold_contract::{
-    Assignment, ClaimPolicy, DeclineTask, EngineResult, Handle, HeartbeatOutcome, HeartbeatWorker, ListWorkers,
-    MarkDeadOutcome, MarkWorkerDead, PollTasks, RegisterOutcome, RegisterWorker, Task, TaskDeclined, WorkerPage,
+    ClaimPolicy, DeclineTask, EngineResult, Handle, HeartbeatOutcome, HeartbeatWorker, ListWorkers, MarkDeadOutcome,
+    MarkWorkerDead, PollTasks, RegisterOutcome, RegisterWorker, Task, TaskDeclined, WorkerPage,
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, PollId, RequestId, WorkerInstanceId};
@@ -46,19 +46,6 @@ impl Checked {
     pub(super) async fn poll_tasks(&self, mut args: PollTasks) -> EngineResult<Vec<Task>> {
         args.request_id = self.namespaced_request_id(args.request_id);
         let tasks = self.watched(self.engine().poll_tasks(args)).await?;
-        for task in &tasks {
-            self.remember_lease(task);
-        }
-        Ok(tasks)
-    }
-
-    pub(super) async fn poll_assignments(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
-        self.poll_with_prefetch(args, 0).await
-    }
-
-    pub(super) async fn poll_with_prefetch(&self, mut args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
-        args.request_id = self.namespaced_request_id(args.request_id);
-        let tasks = self.watched(self.engine().poll_with_prefetch(args, prefetch)).await?;
         for task in &tasks {
             self.remember_lease(task);
         }

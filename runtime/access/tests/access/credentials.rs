@@ -159,7 +159,7 @@ async fn feeds_and_long_calls_end_five_seconds_after_the_last_read_of_a_revoked_
     let mut tail = TailStream::new(id(1), 0);
     tail.block_ms = Some(30_000);
     let calls = [
-        Call::PollAssignments(PollTasks { max_wait: minute, ..poll("a:video") }),
+        Call::PollTasks(PollTasks { max_wait: minute, ..poll("a:video") }),
         Call::WaitTerminal(id(1), minute),
         DescribeLane::new(lane("a:mail"), Some(20_000)).into(),
         tail.into(),

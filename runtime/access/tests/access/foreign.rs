@@ -195,7 +195,7 @@ async fn a_poll_gets_only_private_lanes_also_as_the_repeat_of_a_foreign_one() {
     b.create_execution(create(id(1), "b", "b:mail")).await.unwrap();
     for from in ["b:mail", "mail"] {
         let both = PollTasks { lanes: vec![lane("a:mail"), lane(from)], ..poll(from) };
-        assert_eq!(code(a.poll_assignments(both.clone()).await), "lane_refused");
+        assert_eq!(code(a.poll_tasks(both.clone()).await), "lane_refused");
         assert_eq!(code(a.poll_tasks(both).await), "lane_refused");
     }
     let repeated = |from| PollTasks { request_id: Some(Uuid::from_u128(1).into()), ..poll(from) };

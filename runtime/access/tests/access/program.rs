@@ -111,7 +111,7 @@ impl Program {
                 declared.0.namespace = self.namespace();
                 declared.0.nodes.iter_mut().for_each(|node| self.create(&mut node.execution));
             }
-            Call::PollTasks(args) | Call::PollAssignments(args) => {
+            Call::PollTasks(args) => {
                 args.lanes.truncate(1);
                 args.lanes.iter_mut().for_each(|one| self.lane(one));
                 args.max_wait = Duration::ZERO;

@@ -73,7 +73,7 @@ async fn mark(world: &World) -> (Vec<Call>, Held) {
         WatchActor::new("a:cart", "ann").in_namespace(namespace("a")).into(),
         news.into(),
         Call::ObserveSignals(held.clone()),
-        Call::PollAssignments(poll("a:beta")),
+        Call::PollTasks(poll("a:beta")),
         SearchExecutions::default().into(),
         Subscribe::after(EventCursor::START).into(),
     ];

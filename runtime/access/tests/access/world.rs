@@ -297,6 +297,7 @@ pub fn poll(from: &str) -> PollTasks {
         worker_instance_id: WorkerInstanceId::new("worker-1"),
         capabilities: CapabilitySet::parse_offered([STEPS_CAPABILITY]).unwrap(),
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 600_000,
         max_wait: Duration::ZERO,
         request_id: None,

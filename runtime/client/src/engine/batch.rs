@@ -13,7 +13,7 @@ use super::failures::is_request_rejected;
 use super::gather::gather;
 use crate::call::Call;
 use hyper::Method;
-use leasehold_contract::{Assignment, CompleteExecution, EngineError, EngineResult, FinishMessages, WriteSteps};
+use leasehold_contract::{CompleteExecution, EngineError, EngineResult, FinishMessages, Task, WriteSteps};
 use leasehold_core::ids::RequestId;
 use leasehold_wire::{
     BATCH_MAX, BatchPoll, CompleteRequest, FailRequest, ItemError, PollTasksRequest, RenewRequest, unreadable,
@@ -79,7 +79,7 @@ pub(super) enum Answered {
     /// A successful completion, in the exchange's compact form.
     Completed,
     /// A poll's tasks, in the exchange's compact form.
-    Polled(Vec<Assignment>),
+    Polled(Vec<Task>),
 }
 
 impl Answered {

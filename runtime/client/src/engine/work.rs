@@ -7,7 +7,7 @@
 use super::HttpEngine;
 use super::batch::{Answered, Item, is_repeatable};
 use hyper::StatusCode;
-use leasehold_contract::{Assignment, Ending, EngineError, EngineResult, PollTasks, Task};
+use leasehold_contract::{Ending, EngineError, EngineResult, PollTasks, Task};
 use leasehold_core::erasure::result_erased;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
@@ -20,11 +20,18 @@ use std::time::Duration;
 /// Tells the caller of `wait_result` to call `wait_terminal` instead.
 const NO_WAITING_RESULT: EngineError = EngineError::Unavailable { op: "wait_result" };
 
-pub(super) async fn poll_tasks(engine: &HttpEngine, args: PollTasks) -> EngineResult<Vec<Task>> {
-    Ok(poll_assignments(engine, args).await?.into_iter().map(Task::from).collect())
-}
+pub(super) async fn poll_tasks(engine: &HttpEngine, mut args: PollTasks) -> EngineResult<Vec<Task>> {
+    if args.prefetch > 0 {
+        if args.max_wait.is_zero() && engine.is_batching() {
+            return poll_exchange(engine, &args, Some(args.prefetch)).await;
+        }
+        // If all credits were for the prefetch, there is nothing left to poll for.
+        args.credits = args.credits.saturating_sub(std::mem::take(&mut args.prefetch));
+        if args.credits == 0 {
+            return Ok(Vec::new());
+        }
+    }
 
-pub(super) async fn poll_assignments(engine: &HttpEngine, args: PollTasks) -> EngineResult<Vec<Assignment>> {
     for wait_ms in engine.waits.of_poll(millis(args.max_wait)) {
         let args = PollTasks { max_wait: Duration::from_millis(wait_ms), ..args.clone() };
         let tasks = if engine.is_batching() {
@@ -39,23 +46,7 @@ pub(super) async fn poll_assignments(engine: &HttpEngine, args: PollTasks) -> En
     Ok(Vec::new())
 }
 
-pub(super) async fn poll_with_prefetch(
-    engine: &HttpEngine,
-    args: PollTasks,
-    prefetch: u32,
-) -> EngineResult<Vec<Assignment>> {
-    if prefetch > 0 && args.max_wait.is_zero() && engine.is_batching() {
-        return poll_exchange(engine, &args, Some(prefetch)).await;
-    }
-
-    // If all credits were for the prefetch, there is nothing left to poll for.
-    match args.without(prefetch) {
-        Some(args) => poll_assignments(engine, args).await,
-        None => Ok(Vec::new()),
-    }
-}
-
-async fn poll_exchange(engine: &HttpEngine, args: &PollTasks, prefetch: Option<u32>) -> EngineResult<Vec<Assignment>> {
+async fn poll_exchange(engine: &HttpEngine, args: &PollTasks, prefetch: Option<u32>) -> EngineResult<Vec<Task>> {
     // A poll that waits for work would delay the other calls, so it is kept out of shared requests.
     let batch_bytes = args.max_wait.is_zero().then_some(0);
     let item =
@@ -67,7 +58,7 @@ async fn poll_exchange(engine: &HttpEngine, args: &PollTasks, prefetch: Option<u
     }
 }
 
-async fn poll_route(engine: &HttpEngine, args: PollTasks) -> EngineResult<Vec<Assignment>> {
+async fn poll_route(engine: &HttpEngine, args: PollTasks) -> EngineResult<Vec<Task>> {
     let call = call!(poll_tasks, args.worker_id).waiting(args.max_wait);
     let request = PollTasksRequest::from(args);
     let answer: AssignmentsAnswer = engine.call(call.json(&request).repeatable(is_repeatable(&request))).await?;

@@ -69,7 +69,6 @@ pub use lane::Lane;
 pub(crate) use lane_order::OwesRounds;
 #[doc(hidden)]
 pub use lane_order::{LaneOrder, LaneVersion};
-pub(crate) use lane_shares::FairKey;
 #[doc(hidden)]
 pub use lane_shares::{FairRound, Fairness, LaneShares};
 pub use lease::{Holder, Lease, renewal_advice_ms};

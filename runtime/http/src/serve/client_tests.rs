@@ -56,6 +56,7 @@ fn poll(request_id: Option<RequestId>) -> PollTasks {
         worker_instance_id: "w-1".parse().unwrap(),
         capabilities: CapabilitySet::EMPTY,
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 1000,
         max_wait: Duration::ZERO,
         request_id,

@@ -128,6 +128,7 @@ async fn no_request_waits_longer_than_25_seconds() {
         worker_instance_id: policy.worker_instance_id,
         capabilities: CapabilitySet::EMPTY,
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 1000,
         max_wait: minute,
         request_id: None,

@@ -87,13 +87,14 @@ async fn the_client_sends_writes_that_are_pending_together_in_one_batch() {
         worker_instance_id: "w-1".parse().unwrap(),
         capabilities: CapabilitySet::parse_offered([STEPS_CAPABILITY]).unwrap(),
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 9000,
         max_wait: std::time::Duration::from_secs(9),
         request_id: None,
     };
     let mut writes = Vec::new();
     for _ in 0..2 {
-        let task = engine.poll_assignments(poll.clone()).await.unwrap().remove(0);
+        let task = engine.poll_tasks(poll.clone()).await.unwrap().remove(0);
         let mut write = WriteSteps::new(task.claimed.execution_id, task.claimed.fence(), 1, task.steps.unwrap().length);
         write.entries.push(NewEntry::named(EntryKind::Result, "a").with_value(ODD));
         writes.push(write);

@@ -13,7 +13,7 @@ use crate::serve::Closing;
 use axum::extract::State;
 use axum::{Extension, Json};
 use futures::StreamExt;
-use leasehold_contract::{Assignment, POLL_WAIT_MAX, PollTasks};
+use leasehold_contract::{POLL_WAIT_MAX, PollTasks, Task};
 use leasehold_wire::{AssignmentView, AssignmentsAnswer, PollTasksRequest, TaskView, fields, millis};
 use std::time::Duration;
 
@@ -53,7 +53,7 @@ pub(crate) async fn claim(
     request: PollTasksRequest,
     prefetch: Option<u32>,
     closing: Option<Extension<Closing>>,
-) -> Result<Vec<(Assignment, bool)>, Refusal> {
+) -> Result<Vec<(Task, bool)>, Refusal> {
     let wait_most = millis(POLL_WAIT_MAX);
     let wait_ms = fields::within("max_wait_ms", request.max_wait_ms.unwrap_or(WAIT_DEFAULT_MS), 0, wait_most)?;
     let poll = PollTasks {
@@ -62,6 +62,7 @@ pub(crate) async fn claim(
         worker_instance_id: fields::worker("worker_instance_id", &request.worker_instance_id)?,
         capabilities: fields::offered(&request.capabilities)?,
         credits: request.credits,
+        prefetch: prefetch.unwrap_or(0),
         lease_ttl_ms: request.lease_ttl_ms,
         max_wait: Duration::from_millis(wait_ms),
         request_id: fields::parse_optional("request_id", request.request_id.as_deref())?,
@@ -69,7 +70,7 @@ pub(crate) async fn claim(
 
     let tasks = tokio::select! {
         biased;
-        tasks = api.engine.poll_with_prefetch(poll, prefetch.unwrap_or(0)) => tasks?,
+        tasks = api.engine.poll_tasks(poll) => tasks?,
         () = Closing::closed(closing) => Vec::new(),
     };
 
@@ -89,20 +90,12 @@ pub(crate) async fn claim(
 }
 
 /// Shows a task. Its `suspension` is null if none applies, and absent if the worker must read it.
-fn view(api: &Api, mut assignment: Assignment, is_unread: bool, with_json: bool) -> AssignmentView {
-    let terms = assignment.terms.take();
-    let actor = assignment.actor.take();
-    let fair = assignment.fair;
-    let (task, steps) = assignment.into_parts();
+fn view(api: &Api, task: Task, is_unread: bool, with_json: bool) -> AssignmentView {
     let has_none = task.suspension.is_none() && !is_unread;
-    let mut view = TaskView::new(task, api.tag(), with_json);
+    let mut view = AssignmentView::new(task, api.tag(), with_json);
     if has_none {
-        view.deny_suspension();
+        view.task.deny_suspension();
     }
-    let mut view = AssignmentView::new(view, steps);
-    view.terms = terms;
-    view.actor = actor;
-    view.fair = fair;
     view
 }
 

@@ -3,9 +3,9 @@
 use super::{MigrateError, Plan, Target};
 use crate::config::{Config, StoreKind};
 use crate::options::partitions;
-use leasehold::store_move::{self, Counts, Move, Progress};
 use leasehold::SqliteOptions;
 use leasehold::embed::Synchronous;
+use leasehold::store_move::{self, Counts, Move, Progress};
 use leasehold_backend::transfer::{Stage, Transfer};
 use leasehold_backend::{Clock as _, StoreError, SystemClock};
 use leasehold_cli::doctor::Verdict;

@@ -19,8 +19,7 @@ use leasehold_backend::background::Background;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, HttpEngine};
 use leasehold_contract::{
-    Assignment, ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, Maintenance, PollTasks,
-    Task, Work,
+    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, Maintenance, PollTasks, Task, Work,
 };
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
@@ -131,8 +130,9 @@ impl Server {
     }
 
     /// Returns the tasks, or the failure with the pause before a repeat.
-    async fn poll(&self, poll: PollTasks, prefetch: u32) -> Result<Vec<Assignment>, (RemoteError, Duration)> {
-        let tasks = self.engine.poll_with_prefetch(poll, prefetch).await.map_err(|error| self.failure(error))?;
+    async fn poll(&self, poll: PollTasks, prefetch: u32) -> Result<Vec<Task>, (RemoteError, Duration)> {
+        let tasks =
+            self.engine.poll_tasks(PollTasks { prefetch, ..poll }).await.map_err(|error| self.failure(error))?;
         self.shared.proven.store(true, Ordering::Relaxed);
         self.shared.poll_failure.lock().take();
         Ok(tasks)
@@ -161,7 +161,7 @@ impl Server {
         polls: &Polls,
         mut poll: PollTasks,
         prefetch: u32,
-    ) -> Result<Vec<Assignment>, RemoteError> {
+    ) -> Result<Vec<Task>, RemoteError> {
         let id = PollId(self.entropy().next_u64());
         poll.request_id = Some(id.first());
         loop {
@@ -198,7 +198,7 @@ impl Server {
     ///
     /// The fleet counts from the arrival, but a response may sit unread while the whole process is paused.
     /// The server's clock is read only if a deadline could have passed since the poll was sent.
-    async fn deduct_transit(&self, tasks: &mut [Assignment], sent: TimestampMs) {
+    async fn deduct_transit(&self, tasks: &mut [Task], sent: TimestampMs) {
         let transit_ms_max = self.steady_now().since(sent);
         let mut doubtful = Vec::new();
         for task in tasks {
@@ -225,7 +225,7 @@ impl Server {
     }
 
     /// Polls until the intake is closed or the server refuses for good.
-    async fn take_in(self, polls: Arc<Polls>, options: FleetOptions, sink: mpsc::Sender<Vec<Assignment>>) {
+    async fn take_in(self, polls: Arc<Polls>, options: FleetOptions, sink: mpsc::Sender<Vec<Task>>) {
         let _ended = polls.ended.drop_guard_ref();
         tokio::join!(
             self.poll_on(&polls, &options, &sink, PollLoop::Main),
@@ -234,13 +234,7 @@ impl Server {
     }
 
     /// Sends one poll after another, until the intake is closed or the server refuses for good.
-    async fn poll_on(
-        &self,
-        polls: &Polls,
-        options: &FleetOptions,
-        sink: &mpsc::Sender<Vec<Assignment>>,
-        role: PollLoop,
-    ) {
+    async fn poll_on(&self, polls: &Polls, options: &FleetOptions, sink: &mpsc::Sender<Vec<Task>>, role: PollLoop) {
         let mut expected = Expected::Nothing;
         loop {
             if role == PollLoop::Backlog && expected != Expected::Backlog {
@@ -301,7 +295,7 @@ impl Server {
 
 /// Returns true if finishing this task frees another message of its actor. The next poll then shares the request that
 /// finishes it.
-fn has_next_message(task: &Assignment) -> bool {
+fn has_next_message(task: &Task) -> bool {
     task.actor.as_ref().is_some_and(|actor| actor.has_next)
 }
 
@@ -385,7 +379,7 @@ impl Host for Server {
         }
     }
 
-    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
+    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake> {
         let polls = Arc::new(Polls::default());
         polls.grant(credits);
         tokio::spawn(self.clone().take_in(polls.clone(), options.clone(), sink));

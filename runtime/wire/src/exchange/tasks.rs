@@ -9,8 +9,7 @@ use crate::suspension::SuspensionAnswer;
 use crate::values::unreadable;
 use bytes::Bytes;
 use leasehold_contract::{
-    ActorTask, Assignment, ClaimedExecution, EngineError, EngineResult, Handle, SuspensionView, Task, TaskSteps,
-    TaskTerms,
+    ActorTask, ClaimedExecution, EngineError, EngineResult, Handle, SuspensionView, Task, TaskSteps, TaskTerms,
 };
 use leasehold_core::handle::{BackendTag, HandleKind};
 use leasehold_core::ids::{LaneId, LeaseEpoch, Namespace, WorkerInstanceId};
@@ -104,15 +103,14 @@ impl TryFrom<SuspensionAnswer> for Suspension {
 }
 
 /// Returns the rows and the payloads. The flag beside each task is its `suspension_unread`.
-pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag) -> (Vec<Row>, Vec<Bytes>) {
+pub fn pack(tasks: Vec<(Task, bool)>, tag: BackendTag) -> (Vec<Row>, Vec<Bytes>) {
     let mut last = Members::initial();
-    let row = |(assignment, suspension_unread): (Assignment, bool)| {
-        let Assignment { task, steps, trace, terms, actor, fair, .. } = assignment;
+    let row = |(task, suspension_unread): (Task, bool)| {
         let lease = task.claimed;
         let handle = Handle::short(tag, lease.execution_id, lease.attempt_index, lease.fence(), lease.lease_ttl_ms);
 
         // Workers change a journal and a state in place, so two tasks must not share one. Send these even if unchanged.
-        if actor.is_some() || steps.as_ref().is_some_and(|steps| steps.length > 0) {
+        if task.actor.is_some() || task.steps.as_ref().is_some_and(|steps| steps.length > 0) {
             last.steps = None;
             last.actor = None;
         }
@@ -131,14 +129,14 @@ pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag) -> (Vec<Row>, Vec<B
             retry_count: Some(task.retry_count),
             lease_reclaim_count: Some(task.lease_reclaim_count),
             tags: Some(task.tags),
-            fair: Some(fair),
+            fair: Some(task.fair),
             suspension_unread: Some(suspension_unread),
             payload_encoding: Some(task.payload_encoding),
-            trace_context: Some(trace),
-            terms: Some(terms),
+            trace_context: Some(task.trace),
+            terms: Some(task.terms),
             suspension: Some(task.suspension.map(Suspension)),
-            steps: Some(steps),
-            actor: Some(actor),
+            steps: Some(task.steps),
+            actor: Some(task.actor),
         };
 
         let id = lease.execution_id.plain();
@@ -150,7 +148,7 @@ pub fn pack(tasks: Vec<(Assignment, bool)>, tag: BackendTag) -> (Vec<Row>, Vec<B
 }
 
 /// Returns the tasks, and the store that their handles name.
-pub fn unpack(rows: Vec<Row>, mut tail: &[u8]) -> EngineResult<(Vec<Assignment>, Option<BackendTag>)> {
+pub fn unpack(rows: Vec<Row>, mut tail: &[u8]) -> EngineResult<(Vec<Task>, Option<BackendTag>)> {
     let mut last = Members::initial();
     let mut tasks = Vec::with_capacity(rows.len());
     let mut tag = None;
@@ -174,7 +172,7 @@ pub fn unpack(rows: Vec<Row>, mut tail: &[u8]) -> EngineResult<(Vec<Assignment>,
                 worker_instance_id: own.worker_instance_id?,
                 kind: own.kind?,
             };
-            let task = Task {
+            Some(Task {
                 claimed,
                 namespace: own.namespace?,
                 execution_kind: own.execution_kind?,
@@ -186,11 +184,13 @@ pub fn unpack(rows: Vec<Row>, mut tail: &[u8]) -> EngineResult<(Vec<Assignment>,
                 retry_count: own.retry_count?,
                 lease_reclaim_count: own.lease_reclaim_count?,
                 suspension: own.suspension?.map(|Suspension(view)| view),
-            };
-            let mut task = Assignment::new(task, own.steps?).with_terms(own.terms?).with_fair(own.fair?);
-            task.trace = own.trace_context?;
-            task.actor = own.actor?;
-            Some(task)
+                steps: own.steps?,
+                trace: own.trace_context?,
+                terms: own.terms?,
+                actor: own.actor?,
+                fair: own.fair?,
+                transit: std::time::Duration::ZERO,
+            })
         };
 
         tasks.push(read(last.clone()).ok_or_else(|| unreadable("a task is missing a field or its payload"))?);

@@ -118,6 +118,7 @@ pub fn poll(lane: &str, max_wait: Duration) -> Fallible<PollTasks> {
         worker_instance_id: lane.parse()?,
         capabilities: CapabilitySet::EMPTY,
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 60_000,
         max_wait,
         request_id: None,

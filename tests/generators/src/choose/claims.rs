@@ -87,6 +87,7 @@ impl Chooser<'_> {
             worker_instance_id,
             capabilities,
             credits: if several { 1 + self.dice.below(5) as u32 } else { u32::from(!self.dice.one_in(30)) },
+            prefetch: 0,
             lease_ttl_ms: self.ttl_ms(),
             max_wait: self.wait(),
             request_id: self.request_id(),

@@ -18,7 +18,7 @@ impl Chooser<'_> {
         let dice = self.dice;
         vec![match (dice.below(14), self.lease()) {
             (0..=6, Some(held)) => return self.writing(held.lease.execution_id, held.lease.fence()),
-            (0..=7, _) => Call::PollAssignments(self.poll_args()),
+            (0..=7, _) => Call::PollTasks(self.poll_args()),
             (8..=10, _) => self.message(self.with_journal(State::Interrupted)),
             (11, _) => ReplaySteps::new(self.with_journal(State::Ended), 1 + dice.below(2)).into(),
             (12, _) => {

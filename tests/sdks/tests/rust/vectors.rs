@@ -92,14 +92,14 @@ async fn these_tasks_may_wait_in_an_earned_prefetch() {
     stage.client.submit("send", "").await.unwrap();
     stage.settle().await;
     let worker = FleetOptions::new(WorkerId::new("w"), WorkerInstanceId::new("w"), vec![LaneId::new("default")]);
-    let mut claimed = stage.engine.poll_assignments(worker.poll(1, Duration::ZERO)).await.unwrap().remove(0);
+    let mut claimed = stage.engine.poll_tasks(worker.poll(1, Duration::ZERO)).await.unwrap().remove(0);
     for row in rows("prefetch") {
         let task = &row["task"];
         claimed.terms = cell(task, "terms");
         claimed.actor = cell(task, "actor");
         claimed.fair = task["fair"] == true;
-        claimed.task.tags = cell::<Option<_>>(task, "tags").unwrap_or_default();
-        claimed.task.lease_reclaim_count = cell::<Option<_>>(task, "lease_reclaim_count").unwrap_or(0);
+        claimed.tags = cell::<Option<_>>(task, "tags").unwrap_or_default();
+        claimed.lease_reclaim_count = cell::<Option<_>>(task, "lease_reclaim_count").unwrap_or(0);
         assert_eq!(claimed.may_be_prefetched(), row["may_wait"], "{row}");
     }
 }

@@ -34,6 +34,7 @@ pub async fn poll(trial: Rc<Trial>) {
             worker_instance_id: WorkerInstanceId::new("worker-1"),
             capabilities: CapabilitySet::EMPTY,
             credits: slots.available_permits() as u32,
+            prefetch: 0,
             lease_ttl_ms: TTL_MS,
             max_wait: POLL_WAIT,
             request_id: None,

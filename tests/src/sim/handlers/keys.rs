@@ -79,7 +79,11 @@ pub fn calls(dice: &Dice, ledger: &Arc<Ledger>) -> [Vec<Call>; 2] {
             async move {
                 ledger.work(1500).await;
                 ledger.seen().keys.tries += 1;
-                Client::embedded(engine).submit_json("index", &edit).debounce("text", Duration::from_secs(1)).await.map(drop)
+                Client::embedded(engine)
+                    .submit_json("index", &edit)
+                    .debounce("text", Duration::from_secs(1))
+                    .await
+                    .map(drop)
             }
         })
     };

@@ -22,6 +22,7 @@ pub fn poll(worker: usize, lane: &'static str, credits: u64) -> PollTasks {
         worker_instance_id: WorkerInstanceId::try_new(format!("user-{worker}")).expect("a name"),
         capabilities: CapabilitySet::EMPTY,
         credits: credits as u32,
+        prefetch: 0,
         lease_ttl_ms: 4000,
         max_wait: Duration::from_secs(1),
         request_id: None,

@@ -8,7 +8,7 @@ use leasehold_core::ids::{NodeId, WorkerId, WorkerInstanceId};
 use leasehold_core::record::{Holder, RANK_PER_PRIORITY};
 use uuid::Uuid;
 
-type Sink = mpsc::Receiver<Vec<Assignment>>;
+type Sink = mpsc::Receiver<Vec<Task>>;
 
 fn group() -> ReadyGroup {
     ReadyGroup { lane_id: LaneId::new("lane"), requirements: CapabilitySet::EMPTY }

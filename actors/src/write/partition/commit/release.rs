@@ -5,7 +5,7 @@
 use crate::write::commit_queue::FailureCause;
 use crate::write::partition::parked::Parked;
 use crate::write::partition::{ClaimRequest, ClaimSink, Submit};
-use leasehold_contract::{Assignment, EngineResult};
+use leasehold_contract::{EngineResult, Task};
 use leasehold_core::command::Reply;
 use leasehold_core::error::EngineError;
 use leasehold_core::event::Event;
@@ -25,7 +25,7 @@ pub enum Release {
     /// Tasks for a worker.
     Tasks {
         sink: ClaimSink,
-        tasks: Vec<Assignment>,
+        tasks: Vec<Task>,
         /// The original claim.
         request: Box<ClaimRequest>,
     },

@@ -5,15 +5,14 @@
 //! It is then [parked](crate::write::partition::parked), and its candidates are reserved so that no other claim chooses
 //! them. A claim's `sink` is the callback that receives its tasks.
 
-use crate::write::delivery;
-use crate::write::last_suspension;
 use crate::write::partition::commit::release::Release;
 use crate::write::partition::parked::{Parked, Tried};
 use crate::write::partition::state::State;
 use crate::write::partition::{ClaimRequest, ClaimSink};
 use crate::write::poll_budget::PollBudget;
 use crate::write::task_steps::of_task;
-use leasehold_contract::{Assignment, Task, TaskTerms};
+use crate::write::{delivery, last_suspension};
+use leasehold_contract::{Task, TaskTerms};
 use leasehold_core::command::{Claim, ClaimOutcome, ClaimedExecution, Operation, Reply};
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, RequestId};
@@ -27,7 +26,7 @@ use uuid::Uuid;
 /// The result of claiming one candidate.
 enum CandidateOutcome {
     /// The claim is decided. The task, if there is one, must wait for this commit.
-    Decided(Option<Box<Assignment>>, u64),
+    Decided(Option<Box<Task>>, u64),
     /// Records were missing and have been asked for.
     Missing,
 }
@@ -201,10 +200,14 @@ impl State {
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
                     let suspension =
                         has_waited.then(|| last_suspension::cached(&self.generation.cache, execution)).flatten();
-                    let task = Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) };
                     let steps = of_task(&request.capabilities, execution, Some(&self.generation.cache));
-                    let task = Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution)));
-                    Some(Box::new(task.with_actor(actor).with_fair(execution.is_fair())))
+                    let task = task(execution, *claimed, payload);
+                    Some(Box::new(Task {
+                        suspension: suspension.map(Arc::new),
+                        steps,
+                        actor: actor.map(Box::new),
+                        ..task
+                    }))
                 });
                 return CandidateOutcome::Decided(task, commit);
             }
@@ -233,7 +236,7 @@ impl State {
     }
 
     /// Delivers tasks once their commit is durable.
-    fn hand_out(&mut self, request: Box<ClaimRequest>, sink: ClaimSink, tasks: Vec<Assignment>, commit: u64) {
+    fn hand_out(&mut self, request: Box<ClaimRequest>, sink: ClaimSink, tasks: Vec<Task>, commit: u64) {
         if commit <= self.commit.durable {
             self.deliver(sink, tasks, &request);
         } else {
@@ -242,29 +245,33 @@ impl State {
     }
 
     /// Sends tasks to the claimer, and immediately releases those that it cannot accept.
-    pub(crate) fn deliver(&mut self, sink: ClaimSink, tasks: Vec<Assignment>, _request: &ClaimRequest) {
+    pub(crate) fn deliver(&mut self, sink: ClaimSink, tasks: Vec<Task>, _request: &ClaimRequest) {
         for undelivered in sink(Ok(tasks)) {
             self.run_internal(delivery::undelivered(&self.router, &undelivered.claimed));
         }
     }
 }
 
-/// Builds the task that a worker receives for a claimed execution.
+/// Builds the task that a worker receives for a claimed execution, without the parts that need further reads.
 pub fn task(execution: &Execution, claimed: ClaimedExecution, payload: bytes::Bytes) -> Task {
+    let trace = execution.extras.get().and_then(|extras| extras.trace_context.as_ref());
     Task {
         claimed,
         namespace: execution.spec.namespace.clone(),
         execution_kind: execution.spec.kind.clone(),
         payload,
         payload_encoding: execution.spec.payload_encoding.clone(),
-        tags: match execution.extras.get().and_then(|extras| extras.trace_context.as_ref()) {
-            Some(trace) => trace.among(&execution.tags),
-            None => execution.tags.clone(),
-        },
+        tags: execution.tags.clone(),
         priority: execution.priority,
         created_at: execution.spec.created_at,
         retry_count: execution.retry_count,
         lease_reclaim_count: execution.lease_reclaim_count,
         suspension: None,
+        steps: None,
+        trace: trace.map(|trace| Box::new(trace.for_worker())),
+        terms: Some(TaskTerms::of(execution)),
+        actor: None,
+        fair: execution.is_fair(),
+        transit: std::time::Duration::ZERO,
     }
 }

@@ -35,7 +35,7 @@ pub fn command(call: Call, draw: &Chooser<'_>) -> Option<Command> {
         Call::Claim(_, offered, by) => {
             claim(dice, head(), (by.worker_id, by.worker_instance_id, offered), by.lease_ttl_ms.into())
         }
-        Call::PollTasks(by) | Call::PollAssignments(by) => {
+        Call::PollTasks(by) => {
             claim(dice, head(), (by.worker_id, by.worker_instance_id, by.capabilities), by.lease_ttl_ms)
         }
         Call::SuspendByTriple(id, fence, args) => args.into_command(id, fence, None).into_command(),

@@ -127,7 +127,8 @@ async fn bring_about(site: &Site, setup: Setup) -> ExecutionId {
     let new = |kind| site.client.submit(kind, "").namespace("shop");
     let submission = match setup {
         Setup::Run("release") => {
-            let mut create = site.client.flow("f").node("a", new("release")).into_spec().unwrap().nodes.remove(0).execution;
+            let mut create =
+                site.client.flow("f").node("a", new("release")).into_spec().unwrap().nodes.remove(0).execution;
             create.input_payload = r#"{"$leasehold":{"codec":"unknown","data":""}}"#.into();
             let id = create.execution_id;
             engine.create_execution(create).await.unwrap();

@@ -2,8 +2,8 @@
 
 use crate::cli::{Ended, PATIENCE, Server, command, run};
 use leasehold::codec::{Codec, Encryption, Folder};
-use leasehold::{DurableActor, Frames, HandlerError, Issued, Me, Method, Steps, Wait};
 use leasehold::worker::{Json, Payload};
+use leasehold::{DurableActor, Frames, HandlerError, Issued, Me, Method, Steps, Wait};
 use serde_json::{Value, json};
 use std::fs;
 use tempfile::TempDir;

@@ -35,8 +35,8 @@ mod tls;
 mod trends;
 mod waits;
 
-use leasehold::embed::{EngineOptions, http_defaults};
 use leasehold::Node;
+use leasehold::embed::{EngineOptions, http_defaults};
 use leasehold_backend::SystemEntropy;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
@@ -146,7 +146,8 @@ impl Server {
 
     /// Returns a server that knows API keys. [`ROOT`] is its token.
     async fn with_keys() -> Self {
-        Self::with_extras(|options| options.token = Some(Secret::try_new(ROOT).unwrap()), |node| http_defaults(node).1).await
+        Self::with_extras(|options| options.token = Some(Secret::try_new(ROOT).unwrap()), |node| http_defaults(node).1)
+            .await
     }
 
     async fn with_extras(change: impl FnOnce(&mut HttpOptions), extras: fn(&Node) -> Extras) -> Self {

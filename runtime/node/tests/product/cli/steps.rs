@@ -13,6 +13,7 @@ pub(super) async fn claim(server: &Server) -> ClaimedExecution {
         worker_instance_id: "w-1".parse().unwrap(),
         capabilities: leasehold_core::capability::CapabilitySet::EMPTY,
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 600_000,
         max_wait: Duration::from_secs(60),
         request_id: None,

@@ -2,8 +2,8 @@
 
 use crate::cli::Server;
 use leasehold::contract::Frame;
-use leasehold::{Frames, HandlerError, Steps};
 use leasehold::steps::OnError;
+use leasehold::{Frames, HandlerError, Steps};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -67,6 +67,7 @@ async fn trips_of_a_restart() -> u64 {
         worker_instance_id: WorkerInstanceId::try_new("worker-1").unwrap(),
         capabilities: CapabilitySet::default(),
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 9000,
         max_wait: Duration::from_secs(1),
         request_id: None,

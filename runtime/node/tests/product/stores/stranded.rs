@@ -23,6 +23,7 @@ async fn work_that_the_first_release_put_aside_reaches_an_able_worker() {
             worker_instance_id: "w-1".parse().unwrap(),
             capabilities: CapabilitySet::parse_offered(["gpu"]).unwrap(),
             credits: 1,
+            prefetch: 0,
             lease_ttl_ms: 600_000,
             max_wait: Duration::from_secs(60),
             request_id: None,

@@ -123,7 +123,7 @@ async fn tasks_arrive_as_on_the_json_route() {
     let poll = PollTasks { request_id: Some(uuid::Uuid::from_u128(1).into()), ..options.poll(4, PATIENCE) };
     let (plain, mut seen) = (HttpEngine::new(site.client.clone()), Vec::new());
     for engine in [plain.clone().batching(), plain] {
-        let mut tasks = engine.poll_assignments(poll.clone()).await.unwrap();
+        let mut tasks = engine.poll_tasks(poll.clone()).await.unwrap();
         assert_eq!(tasks.len(), 4);
         tasks.sort_by_key(|task| task.claimed.execution_id.uuid());
         seen.push(format!("{tasks:?}"));

@@ -21,8 +21,8 @@ mod transact;
 mod typed;
 mod version;
 
-use leasehold_actors::{Received, Subscription};
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
+use leasehold_actors::{Received, Subscription};
 use leasehold_backend::{SystemClock, SystemEntropy};
 use leasehold_contract::{Reads, Suspension};
 use leasehold_core::event::{Fact, LeaseFact};

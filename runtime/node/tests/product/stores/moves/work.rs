@@ -27,6 +27,7 @@ pub async fn claim(address: &str) -> Task {
         worker_instance_id: "worker".parse().unwrap(),
         capabilities: CapabilitySet::EMPTY,
         credits: 1,
+        prefetch: 0,
         lease_ttl_ms: 600_000,
         max_wait: PATIENCE / 3,
         request_id: None,
