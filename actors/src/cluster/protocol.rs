@@ -12,7 +12,7 @@ use crate::apps::fleet_control::{FleetOrder, FleetView};
 use crate::write::dispatcher::{Floors, Needs, WorkerSpec};
 use bytes::Bytes;
 use leasehold_backend::Owner;
-use leasehold_contract::{ EngineError, EngineResult, Task,  };
+use leasehold_contract::{EngineError, EngineResult, Task};
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId, WorkerId};
 use leasehold_core::log::LogEntry;

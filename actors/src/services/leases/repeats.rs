@@ -15,7 +15,7 @@ use crate::write::partition;
 use crate::write::task_steps::of_task;
 use futures::future::join_all;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
-use leasehold_contract::{EngineResult, Leases, RenewLease, TIMEOUTS_CAPABILITY, Task, };
+use leasehold_contract::{EngineResult, Leases, RenewLease, TIMEOUTS_CAPABILITY, Task};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, PollId, RequestId, WorkerInstanceId};

@@ -14,7 +14,7 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use futures::StreamExt;
 use leasehold_contract::{POLL_WAIT_MAX, PollTasks, Task};
-use leasehold_wire::{AssignmentView, AssignmentsAnswer, PollTasksRequest, TaskView, fields, millis};
+use leasehold_wire::{AssignmentView, AssignmentsAnswer, PollTasksRequest, fields, millis};
 use std::time::Duration;
 
 /// The default time that a poll waits.

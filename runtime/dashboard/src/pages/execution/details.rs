@@ -141,8 +141,8 @@ fn retries(terms: &ExecutionTerms, history: &History) -> String {
 fn hook(cx: &Cx, subject: &Subject) -> Markup {
     let kind = subject.terms.policy["after_failure"]["execution_kind"].as_str();
     let failed = subject.snapshot.tags.get(HOOK_TAG).and_then(|id| ExecutionId::parse(id).ok());
-    let mut hooks = SearchExecutions::default();
-    hooks.tag = Some(format!("{HOOK_TAG}={}", subject.id.plain()));
+    let hooks =
+        SearchExecutions { tag: Some(format!("{HOOK_TAG}={}", subject.id.plain())), ..SearchExecutions::default() };
     html! {
         @if let Some(kind) = kind { dt { "After failure" } dd.wrap { a.link href=(cx.links.search(&hooks)) { (kind) } } }
         @if let Some(id) = failed {

@@ -85,10 +85,12 @@ fn narrowed(list: Link, word: &str, value: &str) -> EngineResult<Link> {
 
 /// Returns true if the first page of a search finds the tag. If not, the empty list offers a longer search of the tags.
 async fn has_tag(cx: &Cx, tag: &str) -> EngineResult<bool> {
-    let mut args = SearchExecutions::default();
-    args.namespace = cx.namespace.clone();
-    args.tag = Some(tag.to_owned());
-    args.limit = Some(1);
+    let args = SearchExecutions {
+        namespace: cx.namespace.clone(),
+        tag: Some(tag.to_owned()),
+        limit: Some(1),
+        ..SearchExecutions::default()
+    };
     match cx.engine.search_executions(args).await {
         // The text cannot be a tag's value.
         Err(error) if matches!(error.root(), EngineError::Validation { .. }) => Ok(false),

@@ -39,9 +39,11 @@ async fn show(cx: &Cx) -> Answer {
 /// Redirects to the execution that has waited longest in a lane. Its page explains why it is waiting.
 async fn oldest(cx: &Cx) -> Answer {
     let lane_id: LaneId = cx.query.need("lane")?;
-    let mut waiting = SearchExecutions::default();
-    waiting.state = Some("waiting,resumable".to_owned());
-    waiting.lane = Some(lane_id.clone());
+    let mut waiting = SearchExecutions {
+        state: Some("waiting,resumable".to_owned()),
+        lane: Some(lane_id.clone()),
+        ..SearchExecutions::default()
+    };
     let list = cx.links.search(&waiting);
     let lane = cx.engine.describe_lane(DescribeLane { lane_id, limit: None, wait_ms: None }).await?;
     waiting.until = lane.oldest_ready_at.map(|at| Rfc3339(at.0.plus(1)));

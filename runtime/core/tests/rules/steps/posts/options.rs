@@ -7,7 +7,7 @@ use leasehold_core::command::limits::Admitted;
 use leasehold_core::command::{Command, CreateExecution, CreateOutcome, Operation, RunDeferred};
 use leasehold_core::full_policy::Policy;
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::{Extras, Record, Timer};
+use leasehold_core::record::{Record, Timer};
 use leasehold_core::wire::decode_request;
 use serde_json::{Value, json};
 use uuid::Uuid;
