@@ -207,7 +207,7 @@ async fn lost_ends_are_reported_again_with_their_outcome() {
     spawn_children(&node, &parent).await;
     let restore = node.store.back_up_partition(HOME);
     for _ in 0..CHILDREN {
-        node.engine.complete_execution(completion(&*claim(&node).await)).await.unwrap();
+        node.engine.complete_execution(completion(&claim(&node).await)).await.unwrap();
     }
     settle().await;
     restore();

@@ -65,9 +65,9 @@ async fn steps_and_a_call_read_nothing_and_are_counted() {
 async fn a_park_outlasts_a_crash_and_its_claim_does_not_wait_for_entries() {
     let mut node = Fixture::new().await;
     let id = node.create().await;
-    node.engine.write_steps(write(&*claim(&node).await, 0, child(), Some(2))).await.unwrap();
+    node.engine.write_steps(write(&claim(&node).await, 0, child(), Some(2))).await.unwrap();
     node.crash().await;
-    node.engine.complete_execution(completion(&*claim(&node).await)).await.unwrap();
+    node.engine.complete_execution(completion(&claim(&node).await)).await.unwrap();
     assert_eq!(claim(&node).await.steps, Some(TaskSteps::new(1, 2, None)));
     assert_eq!(node.engine.list_steps(ListSteps::new(id)).await.unwrap().items.len(), 2);
 }
@@ -128,7 +128,7 @@ async fn retention_removes_entries_parts_and_keys_once_the_unwinding_is_over() {
     };
     node.pass(70).await;
     assert_eq!(counts(), [72, 3, 70]);
-    node.engine.complete_execution(completion(&*claim(&node).await)).await.unwrap();
+    node.engine.complete_execution(completion(&claim(&node).await)).await.unwrap();
     node.pass(130).await;
     assert_eq!((counts(), stored(&node, |key| matches!(key, RecordKey::Execution(_)))), ([0; 3], 0));
 }

@@ -117,6 +117,18 @@ def blocked_worker(leasehold, mock_server, status, is_blocked):
     return worker, paths
 
 
+def test_one_error_page_of_a_proxy_loses_no_result(leasehold, mock_server):
+    def proxy(path, body):
+        is_result = path == "/v1/exchange" and b'"completions":[[' in body.replace(b" ", b"")
+        return pages.pop() if is_result and pages else forward(leasehold.url, path, body)
+
+    pages = [(400, b"<html>")]
+    worker = Worker(url=mock_server(proxy, is_raw=True))
+    worker.on("t")(lambda number: -number)
+    with working(worker):
+        assert (Client().submit("t", 1).result(PATIENCE), pages) == (-1, [])
+
+
 def test_a_proxy_that_forbids_the_exchange_stops_a_worker(leasehold, mock_server):
     worker, _ = blocked_worker(leasehold, mock_server, 403, lambda: True)
     with pytest.raises(Refused, match="any proxy in between lets /v1/exchange through"):

@@ -168,7 +168,7 @@ test("keys, lanes, partitions and rows equal those of the other SDKs", () => {
     expect(stepKey(v.execution_id, v.created_at, v.generation, v.name)).toBe(v.key);
   }
   for (const v of read<{ task: object; may_wait: boolean }>("prefetch")) {
-    const assignment = { tags: {}, lease_reclaim_count: 0, terms: {}, ...v.task } as Assignment;
+    const assignment = { tags: {}, lease_reclaim_count: 0, ...v.task } as Assignment;
     const lease = new Lease({} as Host, assignment, new Delivery(1, 0, 0), 0);
     expect(mayBePrefetched(lease), JSON.stringify(v.task)).toBe(v.may_wait);
   }

@@ -120,6 +120,24 @@ async function blocked(status: number) {
   return { gate, run, w: worker({ url }).on("t", (given) => given) };
 }
 
+test("one error page of a proxy loses no result", async () => {
+  const e = await engine();
+  const gate = { isClosed: false };
+  const url = await proxy(e.url, ({ url }, response) => {
+    if (!gate.isClosed || url !== "/v1/exchange") return false;
+    gate.isClosed = false;
+    return response.writeHead(400).end("<html>");
+  });
+  const run = await new Client({ url }).submit("t", 7);
+  // With one slot, the next exchange after the handler has the result.
+  const w = worker({ url, slots: 1 }).on("t", (given) => {
+    gate.isClosed = true;
+    return given;
+  });
+  await w.start();
+  expect([await run.result(), gate.isClosed]).toEqual([7, false]);
+});
+
 test("a worker stops, and names the route, if a proxy forbids the exchange", async () => {
   const { w } = await blocked(403);
   await expect(w.run()).rejects.toThrow("returned HTTP 403 for POST /v1/exchange");

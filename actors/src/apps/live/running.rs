@@ -96,7 +96,9 @@ impl Running {
                     let upstream = Upstream::Local(self.instance.inputs().topics.subscribe(topic), mailbox.keep());
                     Ok(Reply::Now(Ok(Box::new(upstream))))
                 }
-                message => guarded(span.clone(), async { self.instance.call(message).await }).await,
+                message @ Message::Call { .. } => {
+                    guarded(span.clone(), async { self.instance.call(message).await }).await
+                }
             };
             match reply {
                 Ok(Reply::Now(result)) => respond(mailbox, &method, result, receipt),

@@ -95,7 +95,7 @@ async fn a_key_reads_and_spends_only_its_limits_and_never_changes_their_terms() 
         [(OWN, id(1), "ok"), (OTHER, id(1), "limit_refused"), (OWN, id(2), "execution_not_found")]
     {
         let spend = RecordSpend::new(budget, id, BTreeMap::from([("tokens".to_owned(), 1)]));
-        assert_eq!(code(a.record_spend(spend.clone().into()).await), expected);
+        assert_eq!(code(a.record_spend(spend.clone()).await), expected);
         assert_eq!(code(a.record_spend(spend).await), expected);
     }
 }
@@ -108,9 +108,9 @@ async fn a_key_settles_and_repeats_only_what_its_namespace_has_sent() {
         |amount| ReportUsageAdmin { dedup_key: Some("call".to_owned()), ..ReportUsageAdmin::new(OWN, tokens(amount)) };
     world.engine.reserve_budget(ReserveBudget::new(OWN, "turn".to_owned(), tokens(100))).await.unwrap();
     a.reserve_budget(ReserveBudget::new(OWN, "turn".to_owned(), tokens(5))).await.unwrap();
-    a.settle_budget(SettleBudget::new(OWN, "turn".to_owned(), tokens(1)).into()).await.unwrap();
+    a.settle_budget(SettleBudget::new(OWN, "turn".to_owned(), tokens(1))).await.unwrap();
     a.report_usage_admin(report(2)).await.unwrap();
-    a.report_usage_admin(report(2).into()).await.unwrap();
+    a.report_usage_admin(report(2)).await.unwrap();
     world.engine.report_usage_admin(report(40)).await.unwrap();
     let status = a.get_budget_status(GetBudgetStatus { budget_id: OWN }).await.unwrap();
     assert_eq!((status.reserved, status.usage), (tokens(100), tokens(43)));

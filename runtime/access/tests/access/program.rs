@@ -148,7 +148,9 @@ impl Program {
             Call::SearchExecutions(SearchExecutions { namespace, lane, .. })
             | Call::StartBulk(StartBulk { filter: BulkFilter { namespace, lane, .. }, .. }) => {
                 self.maybe_namespace(namespace);
-                lane.iter_mut().for_each(|one| self.lane(one));
+                if let Some(lane) = lane {
+                    self.lane(lane);
+                }
             }
             Call::PutSchedule(args) => self.schedule(args),
             Call::DeclareSchedules(args) => args.schedules.iter_mut().for_each(|one| self.schedule(one)),

@@ -137,8 +137,7 @@ async fn run(seed: u64, coverage: &mut Coverage) -> Result<(), String> {
                 }
             }
         }
-        let mut search = SearchExecutions::default();
-        search.limit = Some(1000);
+        let search = SearchExecutions { limit: Some(1000), ..SearchExecutions::default() };
         let executions = b.search_executions(search).await.unwrap().items;
         let flows = b.list_recent_flows(None, 1000).await.unwrap().flows;
         let ids =

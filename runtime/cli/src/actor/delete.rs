@@ -79,10 +79,12 @@ impl Delete {
             mailbox.reminders.len(),
             mailbox.count
         );
-        let mut search = SearchExecutions::default();
-        search.state = Some("ended".to_owned());
-        search.tag = Some(format!("{ADDRESS_TAG}={address}"));
-        search.namespace = Some(mailbox.namespace);
+        let search = SearchExecutions {
+            state: Some("ended".to_owned()),
+            tag: Some(format!("{ADDRESS_TAG}={address}")),
+            namespace: Some(mailbox.namespace),
+            ..SearchExecutions::default()
+        };
         Ok((search, effect))
     }
 

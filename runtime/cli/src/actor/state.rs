@@ -51,7 +51,7 @@ fn show(stored: &ActorStored, target: &Target) {
         None => "version none: no state is stored".to_owned(),
     });
     for warning in &stored.warnings {
-        output::warn(&warning);
+        output::warn(warning);
     }
 }
 

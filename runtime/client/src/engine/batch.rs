@@ -9,7 +9,6 @@
 //! then still uses the exchange, for its compact form. Any other call uses its own route.
 
 use super::HttpEngine;
-use super::failures::is_request_rejected;
 use super::gather::gather;
 use crate::call::Call;
 use hyper::Method;
@@ -138,7 +137,8 @@ impl Batcher {
 
         let answers = match engine.exchange("batch", &items).await {
             Ok(answers) => answers.into_iter().map(Ok).collect(),
-            Err(error) if is_request_rejected(&error) => {
+            // Each call then learns its own cause, which may be a proxy's refusal. A fence makes the repeat safe.
+            Err(error) if !error.is_retryable() => {
                 tracing::debug!(%error, "the server rejected a batch; sending its calls individually");
                 for reply in replies {
                     drop(reply.send(Sent::Alone(None)));

@@ -1,6 +1,7 @@
 //! Records the failed tries of a call, which its final result does not show.
 
 use super::HttpEngine;
+use crate::Cause;
 use leasehold_contract::retry::is_overload;
 use leasehold_contract::{EngineError, EngineResult};
 use std::sync::{Arc, OnceLock};
@@ -11,6 +12,8 @@ pub(super) struct Failures {
     pub unknown: OnceLock<EngineError>,
     /// The first refusal of a whole request for overload.
     pub overload: OnceLock<EngineError>,
+    /// Set if the server or a proxy has refused a whole request for a reason other than time or load.
+    pub refused: OnceLock<()>,
 }
 
 impl Failures {
@@ -43,6 +46,9 @@ impl HttpEngine {
                 record.unknown.get_or_init(|| error.clone());
             } else if is_overload(&error) {
                 record.overload.get_or_init(|| error.clone());
+            }
+            if matches!(cause, Cause::Refused(status, _) if status.is_client_error()) && !error.is_retryable() {
+                record.refused.get_or_init(|| ());
             }
             map(op, cause, error)
         });

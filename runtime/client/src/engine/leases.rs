@@ -91,16 +91,19 @@ pub(super) async fn complete_execution(engine: &HttpEngine, args: CompleteExecut
     let op = "complete_execution";
     let execution_id = args.execution_id;
     let is_fenced = is_fenced(&args.fence);
-    if !(is_fenced && engine.is_batching()) {
-        let call = call!(complete_execution, execution_id).repeatable(is_fenced);
-        return engine.call::<CompleteAnswer>(call.json(&CompleteRequest::from(args))).await.map(Into::into);
+    if is_fenced && engine.is_batching() {
+        let bytes = args.result_payload.as_ref().map_or(0, Bytes::len);
+        match engine.exchanged(op, Some(bytes), || Item::Complete(args.clone())).await {
+            Ok(Answered::Completed) => return Ok(Completed { execution_id, public_state: PublicState::Completed }),
+            Ok(answered) => return answered.read(op),
+            Err(error) if error.is_retryable() => return Err(error),
+            // A firewall may object to the raw bytes of a result. The completion's own route encodes them.
+            Err(error) => tracing::debug!(%error, "the exchange was refused; sending the result on its own route"),
+        }
     }
 
-    let bytes = args.result_payload.as_ref().map_or(0, Bytes::len);
-    match engine.exchanged(op, Some(bytes), || Item::Complete(args.clone())).await? {
-        Answered::Completed => Ok(Completed { execution_id, public_state: PublicState::Completed }),
-        answered => answered.read(op),
-    }
+    let call = call!(complete_execution, execution_id).repeatable(is_fenced);
+    engine.call::<CompleteAnswer>(call.json(&CompleteRequest::from(args))).await.map(Into::into)
 }
 
 pub(super) async fn fail(

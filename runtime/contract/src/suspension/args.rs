@@ -227,7 +227,7 @@ mod tests {
         assert_eq!((args.requested_by, args.timeout_at), (Requester::Worker, None));
         assert_eq!(args.timeout_behavior, TimeoutBehavior::Fail);
         assert_eq!(args.resume_policy, ResumePolicy::default());
-        assert_eq!((args.continuation_metadata_pointer, args.idempotency_key), (None, None));
+        assert_eq!((args.note.pointer, args.idempotency_key), (None, None));
     }
 
     #[test]
@@ -245,7 +245,7 @@ mod tests {
         assert_eq!(command.waitpoints, [waitpoint(1), waitpoint(2)]);
         assert_eq!((command.timeout_at, command.timeout_behavior), (Some(TimestampMs(50)), TimeoutBehavior::Escalate));
         assert_eq!(command.requested_by, Requester::Operator);
-        assert_eq!(command.continuation_metadata_pointer.as_deref(), Some("step-2"));
+        assert_eq!(command.note.pointer.as_deref(), Some("step-2"));
         assert_eq!(command.idempotency_key.as_deref(), Some("once"));
         assert_eq!(plain().with_waitpoints(vec![waitpoint(3)]).waitpoints, [waitpoint(3)]);
     }

@@ -14,16 +14,17 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Starts a worker, and leaves it to a background task.
 pub(crate) async fn start(builder: WorkerBuilder, addresses: Addresses) -> EngineResult<Worker> {
+    let grace = builder.grace;
     let connection = Connection::open(addresses, builder.options.lease_ttl).await?;
     let plan = builder.plan(&connection.server)?;
-    connection.server.check_version().await?;
+    connection.server.check_version().await.map_err(|(_, error)| error)?;
     let (worker, declaring) = connection.start(plan).await?;
 
     let watched = worker.clone();
     tokio::spawn(async move {
         let Some(error) = connection.refusal(declaring, watched.stopped()).await else { return };
         tracing::error!(%error, "the worker stops, because the server has refused it");
-        watched.stop_after(Duration::ZERO).await;
+        watched.stop_after(connection.usable(grace)).await;
     });
     Ok(worker)
 }
@@ -34,18 +35,22 @@ pub(super) async fn run(
     addresses: Addresses,
     stop: &CancellationToken,
 ) -> Result<(), RemoteError> {
+    if builder.options.panics_max != usize::MAX {
+        let detail = "panics: nothing could resume a worker that `run` drives; use `start`, or leave the limit out";
+        return Err(RemoteError::of_start(EngineError::invalid_input(detail)));
+    }
+
     let grace = builder.grace;
     let connection = Connection::open(addresses, builder.options.lease_ttl).await.map_err(RemoteError::of_start)?;
     let plan = builder.plan(&connection.server).map_err(RemoteError::of_start)?;
     let Some(checked) = stop.run_until_cancelled(connection.server.check_version()).await else { return Ok(()) };
-    checked.map_err(RemoteError::of_start)?;
+    checked.map_err(|(refusal, _)| refusal)?;
 
     let (worker, declaring) = connection.start(plan).await.map_err(RemoteError::of_start)?;
     let refusal = connection.refusal(declaring, stop.cancelled()).await;
 
     stop.cancel();
-    // A server that refuses the worker's polls would refuse its results too.
-    worker.stop_after(if connection.server.shared.refused.initialized() { Duration::ZERO } else { grace }).await;
+    worker.stop_after(connection.usable(grace)).await;
     refusal.map_or(Ok(()), Err)
 }
 
@@ -78,6 +83,11 @@ impl Connection {
                 as _
         };
         plan.start(&self.server, handler).await
+    }
+
+    /// Returns the time to wait for running handlers. A server that refuses the polls would refuse their results too.
+    fn usable(&self, grace: Duration) -> Duration {
+        if self.server.shared.refused.initialized() { Duration::ZERO } else { grace }
     }
 
     /// Repeats the declarations until `end`. Returns earlier if the server refuses them or the polls for good.

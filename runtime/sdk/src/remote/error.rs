@@ -95,7 +95,6 @@ impl RemoteError {
     pub(crate) fn of_start(error: EngineError) -> Self {
         match error.code() {
             "transport" => Self::Unreachable(error.to_string()),
-            SERVER_TOO_OLD => Self::ServerTooOld(error.to_string()),
             code => Self::Refused { status: 400, code: code.to_owned(), message: error.to_string() },
         }
     }

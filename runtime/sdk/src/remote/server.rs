@@ -19,7 +19,7 @@ use leasehold_backend::background::Background;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, HttpEngine};
 use leasehold_contract::{
-    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, Maintenance, PollTasks, Task, Work,
+    ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks, Task, Work,
 };
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
@@ -111,22 +111,17 @@ impl Server {
         Self { engine: engine.batching(), shared }
     }
 
-    /// Fails if the server is of an earlier release than this SDK. Retries during an outage.
-    pub async fn check_version(&self) -> EngineResult<()> {
-        loop {
-            let error = match self.engine.connect().await {
-                Err(error) if error.code() != SERVER_TOO_OLD => error,
-                checked => return checked,
-            };
-
-            // The first poll reports any other refusal, such as that of a wrong token.
-            let (failure, pause) = self.failure(error);
+    /// Fails if the server is of an earlier release than this SDK, or refuses the worker. Retries during an outage.
+    pub async fn check_version(&self) -> Result<(), (RemoteError, EngineError)> {
+        while let Err(error) = self.engine.connect().await {
+            let (failure, pause) = self.failure(error.clone());
             if !failure.is_retryable() {
-                return Ok(());
+                return Err((failure, error));
             }
             self.shared.outage.failed(self.clock().monotonic(), &failure);
             self.clock().sleep(pause).await;
         }
+        Ok(())
     }
 
     /// Returns the tasks, or the failure with the pause before a repeat.

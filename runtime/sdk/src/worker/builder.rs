@@ -147,7 +147,7 @@ impl WorkerBuilder {
     pub fn capabilities<C: AsRef<str>>(self, tokens: impl IntoIterator<Item = C>) -> Self {
         let tokens: Vec<_> = tokens.into_iter().collect();
         self.set(CapabilitySet::parse_offered(tokens.iter().map(C::as_ref)), |options, offered| {
-            options.capabilities = offered
+            options.capabilities = offered;
         })
     }
 

@@ -156,7 +156,7 @@ impl Spend {
     ) -> Result<UsageOutcome, SpendError> {
         let mut args = ReportUsage::new(budget_id, self.0.execution_id(), self.0.fence().lease_epoch, sums(amounts));
         args.dedup_key = Some(key.to_owned());
-        into_result(budget_id, self.0.repeat(|| self.engine().report_usage(args.clone().into())).await)
+        into_result(budget_id, self.0.repeat(|| self.engine().report_usage(args.clone())).await)
     }
 
     /// Adds amounts to the usage and records which execution spent them (the operation `record_spend`), so that
@@ -165,7 +165,7 @@ impl Spend {
         let mut args = RecordSpend::new(budget_id, self.0.execution_id(), sums(amounts));
         args.idempotency_key = Some(self.new_key());
         args.lease_epoch = Some(self.0.fence().lease_epoch);
-        into_result(budget_id, self.0.repeat(|| self.engine().record_spend(args.clone().into())).await)
+        into_result(budget_id, self.0.repeat(|| self.engine().record_spend(args.clone())).await)
     }
 
     /// Reserves the most that a step may spend. The reservation lasts for `ttl`, and at most a day.
@@ -180,7 +180,7 @@ impl Spend {
         args.lease_epoch = Some(self.0.fence().lease_epoch);
         args.ttl_ms = Some(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
 
-        let answer = self.0.repeat(|| self.engine().reserve_budget(args.clone().into())).await;
+        let answer = self.0.repeat(|| self.engine().reserve_budget(args.clone())).await;
         into_result(budget_id, answer)?;
         Ok(Reserved { budget_id, key: args.key })
     }
@@ -192,7 +192,7 @@ impl Spend {
         let mut args = SettleBudget::new(reserved.budget_id, reserved.key, sums(amounts));
         args.execution_id = Some(self.0.execution_id());
         args.lease_epoch = Some(self.0.fence().lease_epoch);
-        into_result(args.budget_id, self.0.repeat(|| self.engine().settle_budget(args.clone().into())).await)
+        into_result(args.budget_id, self.0.repeat(|| self.engine().settle_budget(args.clone())).await)
     }
 }
 

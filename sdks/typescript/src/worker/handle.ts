@@ -107,8 +107,8 @@ async function loadAndRun(
 ): Promise<Outcome> {
   const { execution_kind: kind, steps } = lease.task;
   if (registration.takesSteps && !steps) {
-    // The handler may have been added while the poll was open.
-    return postpone(lease, "the task came without its journal, because the poll that claimed it did not offer steps");
+    // The handler was added while the poll was open, or the server cannot read the journal.
+    return postpone(lease, "the task came without its journal; if this repeats, run `leasehold doctor --deep`");
   }
 
   let journal;

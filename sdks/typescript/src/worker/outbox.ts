@@ -7,6 +7,7 @@ import { Batcher, type Item, type Ready } from "../api/batch.js";
 import { type CallOptions, type Connection, refusal, route, textOf } from "../api/connection.js";
 import type { Reply } from "../api/transport.js";
 import { withValue } from "../core/codec.js";
+import { isOutage, isRefused } from "../core/errors.js";
 import { nextTurn, within } from "../core/time.js";
 import { keepingTexts } from "../core/verbatim.js";
 import { type Answered, type Completion, pack, unpack } from "./exchange.js";
@@ -92,7 +93,14 @@ export class Outbox extends Batcher<Outgoing, unknown> {
   async #one(call: Ready<Outgoing>, options?: CallOptions): Promise<unknown> {
     const { operation, id, completion } = call.item;
     // If the only call of an exchange fails, the whole request fails.
-    if (completion || isPoll(call)) return (await this.#exchange([call], options))[0]!.answer;
+    if (completion || isPoll(call)) {
+      const answers = await this.#exchange([call], options).catch((error: unknown) => {
+        if (!isRefused(error, "foreign") || isOutage(error)) throw error;
+        // One error page of a proxy must neither discard a result nor stop the worker.
+        return this.#exchange([call], options);
+      });
+      return answers[0]!.answer;
+    }
 
     const own = route(operation, { execution_id: id });
     return this.connection.send({ ...own, ...options, body: call.body, repeatable: true }, withValueTexts);

@@ -227,7 +227,7 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
     let args = on(&key).with_idempotency_key("i".repeat(256)).with_continuation_metadata_pointer(pointer.clone());
     let waiting = case.suspend(held, args).await;
     assert_eq!(&*case.waitpoint(id, waiting.primary().waitpoint_id).await.waitpoint_key, key);
-    assert_eq!(case.last_suspension(id).await.continuation_metadata_pointer.as_deref(), Some(pointer.as_str()));
+    assert_eq!(case.last_suspension(id).await.note.pointer.as_deref(), Some(pointer.as_str()));
 }
 
 pub async fn a_suspension_has_256_waitpoints_at_most(case: &mut Case) {

@@ -41,7 +41,7 @@ pub(super) async fn run(program: &Path, name: BackendName, receivers: u32) -> Fa
     settings.extend(store.settings());
     let mut seats = [Seat::new(program, CONFIG, settings)];
     seats[0].start().await?;
-    let result = prove(&mut seats[0], &store, receivers, Report::on("tells", name.as_str(), false)).await;
+    let result = Box::pin(prove(&mut seats[0], &store, receivers, Report::on("tells", name.as_str(), false))).await;
     nodes::explain(&seats, result)
 }
 

@@ -324,9 +324,7 @@ impl Relay {
             return Ok((Response::from_parts(head, body), true));
         }
         self.note(asked, format!("{} {}", head.status.as_u16(), brief(String::from_utf8_lossy(&bytes))));
-        // An older server has done nothing. The fault waits for the call that follows on the older route.
-        let lacks_route = !is_good && String::from_utf8_lossy(&bytes).contains("route_not_found");
-        let fault = if lacks_route { None } else { self.take_fault(asked, true) };
+        let fault = self.take_fault(asked, true);
         if let Some(Fault::HoldAnswer(_, gate)) = &fault {
             self.world.when(|state| state.open.contains(gate)).await;
         }

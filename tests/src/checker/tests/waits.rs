@@ -44,7 +44,7 @@ fn suspension(bench: &mut Workbench, held: &ClaimedExecution) -> Suspend {
         requested_by: Requester::Worker,
         timeout_at: None,
         timeout_behavior: TimeoutBehavior::Fail,
-        note: std::sync::Arc::default(),
+        note: leasehold_contract::Note::default(),
         now: TimestampMs(0),
         idempotency_key: None,
     }

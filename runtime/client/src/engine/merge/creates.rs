@@ -10,7 +10,6 @@
 
 use super::{JSON_OVERHEAD_BYTES, Mergeable, Merged};
 use crate::engine::HttpEngine;
-use crate::engine::failures::is_request_rejected;
 use crate::engine::routes::is_safe_to_resend;
 use crate::overload::{TokioTimer, is_busy};
 use crate::servers::is_work_moving;
@@ -93,8 +92,9 @@ impl Mergeable for Creates {
             let counts: Vec<_> = calls.iter().map(|call| call.executions.len()).collect();
             let mut results = match engine.create_bulk(&calls).await {
                 Ok(results) => results.into_iter(),
-                Err(error) if is_request_rejected(&error) => return vec![None; counts.len()],
-                Err(error) => return vec![Some(Err(error)); counts.len()],
+                // One call may be the cause, so the others may succeed alone.
+                Err((_, true)) => return vec![None; counts.len()],
+                Err((error, false)) => return vec![Some(Err(error)); counts.len()],
             };
             counts.into_iter().map(|count| Some(Ok(results.by_ref().take(count).collect()))).collect()
         })
@@ -136,15 +136,16 @@ impl HttpEngine {
         if let [single] = &call.executions[..] {
             return Ok(vec![Ok(self.routes().create_execution(single).await?)]);
         }
-        Box::pin(self.create_bulk(std::slice::from_ref(call))).await
+        Box::pin(self.create_bulk(std::slice::from_ref(call))).await.map_err(|(error, _)| error)
     }
 
-    async fn create_bulk(&self, calls: &[Creates]) -> EngineResult<Results> {
+    /// An error comes with true if the whole request was refused, and so has had no effect.
+    async fn create_bulk(&self, calls: &[Creates]) -> Result<Results, (EngineError, bool)> {
         let items: Vec<_> = calls.iter().flat_map(Creates::items).collect();
         let (engine, failures) = self.recording_failures();
         let mut response = engine.post_bulk(items.clone()).await;
         failures.correct(&mut response);
-        let mut results = response?;
+        let mut results = response.map_err(|error| (error, failures.refused.get().is_some()))?;
 
         let resend = |refused| engine.post_bulk(refused);
         let limit = self.times.overload_limit();

@@ -127,7 +127,7 @@ pub(super) async fn replay(cx: &Cx, execution_id: ExecutionId, reason: Option<St
     } else if cx.form.get("keep").is_some() {
         let mut args = ReplayKeepingSteps::new(execution_id);
         (args.requested_by, args.reason, args.force, args.if_replays) = (requested_by, reason, force, if_replays);
-        cx.engine.replay_keeping_steps(args).await.map(Into::into)
+        cx.engine.replay_keeping_steps(args).await
     } else {
         cx.engine.replay_execution(ReplayExecution { execution_id, requested_by, reason, force, if_replays }).await
     };

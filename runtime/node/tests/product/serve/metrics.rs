@@ -13,7 +13,7 @@ async fn metrics_need_the_token_and_have_every_series_of_the_alerts() {
     server.assert_states(&[server.submit().await.unwrap()], "waiting").await;
     HttpClient::new(server.client.url(), None).unwrap().get("/metrics").await.unwrap_err();
 
-    let text = String::from_utf8(server.client.get("/metrics").await.unwrap().bytes.to_vec()).unwrap();
+    let text = String::from_utf8(server.client.get("/metrics").await.unwrap().bytes.clone()).unwrap();
     for sample in [
         r#"executions_created_total{lane="l",kind="k",namespace="n"} 1"#,
         r#"http_request_seconds_count{route="/metrics",status="401"} 1"#,

@@ -108,6 +108,7 @@ impl Tap for Watch {
 #[tokio::test]
 async fn a_proxys_own_refusal_does_not_turn_finished_work_into_a_failure() {
     for answer in [
+        "HTTP/1.1 403 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
         "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
         "HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
     ] {
@@ -117,7 +118,8 @@ async fn a_proxys_own_refusal_does_not_turn_finished_work_into_a_failure() {
         let id = rig.client.submit("work", "").await.unwrap().execution_id;
         assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
         let attempts = rig.engine.list_attempts(id, None, 10).await.unwrap().attempts;
-        assert_eq!((attempts.len(), *completes.borrow()), (1, 2));
+        // Only a timeout is repeated on the exchange. After a refusal, the result takes its own route.
+        assert_eq!((attempts.len(), *completes.borrow()), (1, if answer.contains("408") { 2 } else { 1 }));
     }
 }
 
@@ -223,8 +225,9 @@ async fn a_refused_token_ends_the_worker_and_an_outage_does_not() {
 
 #[tokio::test]
 async fn a_result_that_a_firewall_refuses_fails_the_attempt() {
-    let rig = Rig::start().await;
+    let mut rig = Rig::start().await;
     let refusal = "HTTP/1.1 403 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+    rig.url = listen(&rig, "/complete HTTP", refusal).0;
     let (worker, _) = proxy(&rig, "\"completions\"", refusal);
     tokio::spawn(worker.on("work", || async { "done" }).run(CancellationToken::new()));
     let id = rig.client.submit("work", "").await.unwrap().execution_id;

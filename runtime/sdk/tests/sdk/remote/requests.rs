@@ -84,12 +84,17 @@ async fn a_result_comes_with_the_end() {
 }
 
 #[tokio::test]
-async fn a_proxy_that_lacks_the_route_of_a_bulk_is_an_error_that_names_it() {
-    let rig = Rig::start().await;
-    let (url, _) = listen(&rig, "/bulk", "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
-    let client = RemoteClient::new(&url, None).unwrap();
-    let error = try_join_all((0..4).map(|_| client.submit("k", "").send())).await.unwrap_err();
-    assert!(error.to_string().contains("/v1/executions/bulk"), "{error}");
+async fn submissions_go_alone_if_a_proxy_refuses_their_shared_request() {
+    for refusal in [
+        "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+        "HTTP/1.1 403 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+    ] {
+        let rig = Rig::start().await;
+        let (url, bulks) = listen(&rig, "/bulk", refusal);
+        let client = RemoteClient::new(&url, None).unwrap();
+        try_join_all((0..4).map(|_| client.submit("k", "").send())).await.unwrap();
+        assert_eq!(*bulks.borrow(), 1);
+    }
 }
 
 #[tokio::test]

@@ -47,3 +47,11 @@ async fn the_check_is_retried_during_an_outage_and_made_once() {
     assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
     assert_eq!(*checks.borrow(), 2);
 }
+
+#[tokio::test]
+async fn start_returns_the_refusal_of_a_wrong_token() {
+    let rig = Rig::start().await;
+    let (url, _) = listen(&rig, CAPABILITIES, "HTTP/1.1 401 No\r\ncontent-length: 0\r\n\r\n");
+    let worker = RemoteWorker::new(&url, None).unwrap().on("work", || async {});
+    assert_eq!(worker.start().await.unwrap_err().code(), "unauthorized");
+}

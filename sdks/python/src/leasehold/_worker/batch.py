@@ -17,6 +17,7 @@ from typing import Any
 
 from .._transport import Transport, is_outage
 from .._values import Json, loads_verbatim
+from ..errors import Refused
 from .exchange import BeforeRetry, exchange
 
 CALLS_MAX = 512
@@ -82,7 +83,14 @@ class Batcher:
         Only polls and completions have a compact form. Other calls take their own routes, with their own size limits.
         """
         if operation in ("complete", "poll_tasks"):
-            (answer,) = await exchange(self._transport, [(operation, arguments)], before_retry)
+            calls = [(operation, arguments)]
+            try:
+                (answer,) = await exchange(self._transport, calls, before_retry)
+            except Refused as refusal:
+                if refusal.code or is_outage(refusal):
+                    raise
+                # One error page of a proxy must neither discard a result nor stop the worker.
+                (answer,) = await exchange(self._transport, calls, before_retry)
             return answer
         return await self._transport.call(
             operation, arguments, repeat=True, before_retry=before_retry, read=loads_verbatim

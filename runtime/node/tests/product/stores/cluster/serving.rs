@@ -132,7 +132,7 @@ async fn a_member_has_the_series_of_the_alerts_on_a_cluster() {
     let (_server, store) = valkey();
     let (a, b) = (Member::start(&store, "a").await, Member::start(&store, "b").await);
     balanced(&store, 2).await;
-    let text = String::from_utf8(b.client.get("/metrics").await.unwrap().bytes.to_vec()).unwrap();
+    let text = String::from_utf8(b.client.get("/metrics").await.unwrap().bytes.clone()).unwrap();
     let link = format!("link_up{{peer=\"{}\"}} 1", a.address);
     for sample in [&link, "held_callers 0", "takeovers_total{reason=\"given\"} ", "node_lease_left_seconds "] {
         assert!(text.contains(&format!("\nleasehold_{sample}")), "{sample}: {text}");
