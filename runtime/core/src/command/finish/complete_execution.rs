@@ -4,7 +4,7 @@
 //! fence. A retry under the same lease gets the same response.
 
 use crate::command::create::create_execution::PAYLOAD_BYTES_MAX;
-use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
+use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Source};
 use crate::command::leases::leasing;
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
@@ -68,15 +68,7 @@ impl ExecutionRule for CompleteExecution {
 
         // Check the lease. An operator needs no fence, and an overdue lease is marked as expired although the call
         // fails.
-        let held = fencing::validate(
-            view,
-            context,
-            self.execution_id,
-            &self.fence,
-            &self.source,
-            Override::Operator,
-            OnExpiry::Mark,
-        )?;
+        let held = fencing::validate(view, context, self.execution_id, &self.fence, &self.source, OnExpiry::Mark)?;
         check_index(&held.execution, self.attempt_index)?;
         // A result that must be sent to a parent in another partition has a lower size limit.
         crate::command::posts::check_result(&held.execution, self.result_payload.as_ref().map_or(0, Bytes::len))?;

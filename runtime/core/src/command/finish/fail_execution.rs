@@ -5,7 +5,7 @@
 
 use super::complete_execution::check_index;
 use crate::backoff::{self, FailureClass};
-use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
+use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Source};
 use crate::command::leases::leasing;
 use crate::command::waits::retried_waits;
 use crate::command::{ExecutionRule, text};
@@ -94,15 +94,7 @@ impl ExecutionRule for FailExecution {
 
         // Check the lease. An operator needs no fence, and an overdue lease is marked as expired although the call
         // fails.
-        let held = fencing::validate(
-            view,
-            context,
-            self.execution_id,
-            &self.fence,
-            &self.source,
-            Override::Operator,
-            OnExpiry::Mark,
-        )?;
+        let held = fencing::validate(view, context, self.execution_id, &self.fence, &self.source, OnExpiry::Mark)?;
         check_index(&held.execution, self.attempt_index)?;
 
         // The handler may have failed only because its group's cancellation reached a child first. Cancel it instead,

@@ -3,7 +3,7 @@
 //! The [stream](crate::stream) carries live output, such as a model's tokens. Each frame is durable, is best-effort, or
 //! patches a JSON summary of the stream. The stream's counters are in its head record.
 
-use super::fencing::{self, OnExpiry, Override, Source};
+use super::fencing::{self, OnExpiry, Source};
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind, ValidationKind};
@@ -133,8 +133,7 @@ impl AppendFrame {
     fn held(&self, view: &mut View<'_>, context: &Context) -> Result<Arc<Execution>, Rejection> {
         let id = self.execution_id;
         let fence = self.fence.into();
-        let held =
-            fencing::validate(view, context, id, &fence, &Source::LeaseHolder, Override::Nobody, OnExpiry::Report);
+        let held = fencing::validate(view, context, id, &fence, &Source::LeaseHolder, OnExpiry::Report);
         held.map(|held| held.execution).map_err(|rejection| match rejection.error {
             EngineError::Contention { .. } => StateKind::StreamClosed.into(),
             EngineError::State { .. } => StateKind::StaleOwnerCannotAppend.into(),

@@ -7,7 +7,7 @@
 //! execution has appended to its output stream, the repeat is a new attempt with a new stream, so that readers do not
 //! see the same output twice.
 
-use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Source};
 use super::leasing;
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
@@ -51,15 +51,7 @@ impl ExecutionRule for Delay {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Delayed, Rejection> {
         // Check the lease. An operator needs no fence, and an overdue lease is marked as expired although the call
         // fails.
-        let held = fencing::validate(
-            view,
-            context,
-            self.execution_id,
-            &self.fence,
-            &self.source,
-            Override::Operator,
-            OnExpiry::Mark,
-        )?;
+        let held = fencing::validate(view, context, self.execution_id, &self.fence, &self.source, OnExpiry::Mark)?;
 
         let mut next = (*held.execution).clone();
         let gives_back = self.delay_until <= context.now;

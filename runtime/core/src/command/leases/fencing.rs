@@ -135,15 +135,6 @@ impl GiveBack {
     }
 }
 
-/// The callers that may act without a fence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Override {
-    /// An operator may; the stored fence is used instead.
-    Operator,
-    /// Nobody.
-    Nobody,
-}
-
 /// The action taken when a command finds an expired lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OnExpiry {
@@ -162,20 +153,20 @@ pub(crate) struct Held {
 }
 
 /// Checks that the execution has a live lease and that the caller holds it. Every write under a lease calls this.
+///
+/// Only an operator may act without a fence.
 pub(crate) fn validate(
     view: &mut View<'_>,
     context: &Context,
     id: ExecutionId,
     fence: &FenceTriple,
     source: &Source,
-    may_override: Override,
     on_lapse: OnExpiry,
 ) -> Result<Held, Rejection> {
-    validate_indexed(view, context, id, fence, None, source, may_override, on_lapse)
+    validate_indexed(view, context, id, fence, None, source, on_lapse)
 }
 
 /// As [`validate`], comparing the attempt index before the fence.
-#[expect(clippy::too_many_arguments, reason = "the validation sequence has that many independent inputs")]
 pub(crate) fn validate_indexed(
     view: &mut View<'_>,
     context: &Context,
@@ -183,13 +174,12 @@ pub(crate) fn validate_indexed(
     fence: &FenceTriple,
     attempt_index: Option<AttemptIndex>,
     source: &Source,
-    may_override: Override,
     on_lapse: OnExpiry,
 ) -> Result<Held, Rejection> {
     let execution = view.execution(id)?;
     let fence = match fence.shape()? {
         Some(fence) => Some(fence),
-        None if may_override == Override::Operator && *source == Source::OperatorOverride => None,
+        None if *source == Source::OperatorOverride => None,
         None => {
             return Err(EngineError::validation(
                 ValidationKind::FenceRequired,

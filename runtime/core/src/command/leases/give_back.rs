@@ -8,7 +8,7 @@
 //! retry of that poll.
 
 pub use super::fencing::GiveBack;
-use super::fencing::{self, Held, OnExpiry, Override, Source};
+use super::fencing::{self, Held, OnExpiry, Source};
 use super::leasing::{self, Rerun};
 use crate::command::finish::expire_execution::{ExpirePhase, expire};
 use crate::command::flow::{FlowView, Halt, On, member_rule};
@@ -43,7 +43,7 @@ pub(crate) fn held(
     id: ExecutionId,
     fence: LeaseFence,
 ) -> Result<Held, Rejection> {
-    fencing::validate(view, context, id, &fence.into(), &Source::LeaseHolder, Override::Nobody, OnExpiry::Report)
+    fencing::validate(view, context, id, &fence.into(), &Source::LeaseHolder, OnExpiry::Report)
 }
 
 impl ExecutionRule for GiveBack {

@@ -4,7 +4,7 @@
 //! its codec, which encrypts values or keeps them in an external store. Such a report is stored separately, and leaves
 //! the handler's own message in place.
 
-use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Source};
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::envelope::WAITS;
@@ -58,15 +58,8 @@ impl ExecutionRule for UpdateProgress {
         }
         text::optional(text::reason, "message", self.message.as_deref())?;
 
-        let held = fencing::validate(
-            view,
-            context,
-            self.execution_id,
-            &self.fence,
-            &Source::LeaseHolder,
-            Override::Nobody,
-            OnExpiry::Report,
-        )?;
+        let held =
+            fencing::validate(view, context, self.execution_id, &self.fence, &Source::LeaseHolder, OnExpiry::Report)?;
 
         let mut next = (*held.execution).clone();
         next.progress.percent = self.percent.or(next.progress.percent);

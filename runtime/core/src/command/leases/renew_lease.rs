@@ -3,7 +3,7 @@
 //! A worker sends this regularly while its handler runs. If the worker dies, its lease expires and another worker
 //! can claim the execution.
 
-use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Source};
 use super::leasing;
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
@@ -49,7 +49,6 @@ impl ExecutionRule for RenewLease {
             &self.fence,
             Some(self.attempt_index),
             &Source::LeaseHolder,
-            Override::Nobody,
             OnExpiry::Mark,
         )?;
 

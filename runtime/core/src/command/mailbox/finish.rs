@@ -11,7 +11,7 @@ use super::ending::{begin, end};
 use super::enrol::check_size;
 use super::{Sender, open, reminders, state};
 use crate::command::create::seeds;
-use crate::command::leases::fencing::{self, OnExpiry, Override};
+use crate::command::leases::fencing::{self, OnExpiry};
 use crate::command::{CommandSource, CreateExecution, CreateOutcome, ExecutionRule, posts};
 use crate::decision::{Context, Rejection};
 use crate::erasure::tell_uuid;
@@ -177,15 +177,7 @@ impl ExecutionRule for FinishMessages {
         if has_finished && fencing::ended_under(&front, &fence) {
             return Ok(finished);
         }
-        let held = fencing::validate(
-            view,
-            context,
-            id,
-            &fence,
-            &CommandSource::LeaseHolder,
-            Override::Nobody,
-            OnExpiry::Mark,
-        )?;
+        let held = fencing::validate(view, context, id, &fence, &CommandSource::LeaseHolder, OnExpiry::Mark)?;
 
         // An operator may have edited the state, or a follower may have been cancelled, while the worker ran.
         let mut mailbox = open(view, &address);

@@ -9,7 +9,7 @@
 use super::writer::{self, JournalWriter};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
 use crate::command::create::seeds;
-use crate::command::leases::fencing::{self, OnExpiry, Override, Source};
+use crate::command::leases::fencing::{self, OnExpiry, Source};
 use crate::command::leases::leasing;
 use crate::command::lost_work::losses;
 use crate::command::waits::{postponed_waits, retried_waits};
@@ -81,8 +81,7 @@ impl AppendSteps {
             return Ok(true);
         }
 
-        let source = &Source::LeaseHolder;
-        fencing::validate(view, context, execution_id, &fence.into(), source, Override::Nobody, OnExpiry::Report)?;
+        fencing::validate(view, context, execution_id, &fence.into(), &Source::LeaseHolder, OnExpiry::Report)?;
         if linger_ms.is_some() {
             return Err(EngineError::invalid_input(
                 "linger_ms: not allowed while the execution is still running; leave it out",

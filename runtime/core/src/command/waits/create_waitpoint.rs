@@ -5,7 +5,7 @@
 //! token out in a notification, such as an email.
 
 use super::waiting::OPEN_WAITPOINTS_MAX;
-use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
+use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Source};
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, EngineError};
@@ -75,7 +75,6 @@ impl ExecutionRule for CreateWaitpoint {
             &self.fence,
             self.attempt_index,
             &Source::LeaseHolder,
-            Override::Nobody,
             OnExpiry::Mark,
         )?;
 

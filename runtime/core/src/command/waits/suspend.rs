@@ -13,7 +13,7 @@ mod notification;
 mod postpone;
 
 use super::waiting::{check_open_waitpoints, close_suspension};
-use crate::command::leases::fencing::{self, FenceTriple, Held, OnExpiry, Override, Source};
+use crate::command::leases::fencing::{self, FenceTriple, Held, OnExpiry, Source};
 use crate::command::leases::leasing;
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
@@ -357,15 +357,8 @@ impl ExecutionRule for Suspend {
             return Ok(Box::new(known.outcome.clone()));
         }
 
-        let mut held = fencing::validate(
-            view,
-            context,
-            self.execution_id,
-            &self.fence,
-            &Source::LeaseHolder,
-            Override::Nobody,
-            OnExpiry::Mark,
-        )?;
+        let mut held =
+            fencing::validate(view, context, self.execution_id, &self.fence, &Source::LeaseHolder, OnExpiry::Mark)?;
         if self.attempt_index.is_some_and(|index| index != held.execution.current_attempt_index()) {
             return Err(EngineError::validation(ValidationKind::InvalidLeaseForSuspend, "another attempt").into());
         }

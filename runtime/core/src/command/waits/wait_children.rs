@@ -5,7 +5,7 @@
 use crate::command::ExecutionRule;
 use crate::command::execution_rule::InFlow;
 use crate::command::leases::delay::Delayed;
-use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Override, Source};
+use crate::command::leases::fencing::{self, FenceTriple, OnExpiry, Source};
 use crate::command::leases::leasing;
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
@@ -36,15 +36,7 @@ impl ExecutionRule for WaitChildren {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Delayed, Rejection> {
-        let held = fencing::validate(
-            view,
-            context,
-            self.execution_id,
-            &self.fence,
-            &self.source,
-            Override::Operator,
-            OnExpiry::Mark,
-        )?;
+        let held = fencing::validate(view, context, self.execution_id, &self.fence, &self.source, OnExpiry::Mark)?;
 
         let mut next = (*held.execution).clone();
         // A proxy may have held up this call, so some of the run's time may be exempt from the timeout.
