@@ -9,7 +9,7 @@ use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};
-use crate::record::{Execution, Holder, RecordKey};
+use crate::record::{Execution, RecordKey};
 use crate::state::{AttemptState, OwnershipState};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -82,14 +82,7 @@ impl ExecutionRule for ClaimExecution {
         grants::require(view, &execution, &self.worker_id, &self.worker_instance_id, now)?;
         lanes::require_open(view, &execution)?;
 
-        let grantee = Grantee {
-            worker_id: self.worker_id.clone(),
-            worker_instance_id: self.worker_instance_id.clone(),
-            holder: Holder::Remote,
-            request_id: None,
-            lease_id: self.lease_id,
-            lease_ttl_ms: self.lease_ttl_ms,
-        };
+        let grantee = Grantee::remote(&self.worker_id, &self.worker_instance_id, self.lease_id, self.lease_ttl_ms);
         let fresh = FreshAttempt {
             attempt_id: self.attempt_id,
             policy_json: self.attempt_policy_json.clone(),

@@ -10,7 +10,7 @@ use crate::command::{ExecutionRule, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::ContentionKind;
 use crate::ids::{AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};
-use crate::record::{Holder, RecordKey};
+use crate::record::RecordKey;
 use crate::state::AttemptState;
 use crate::view::View;
 
@@ -70,14 +70,7 @@ impl ExecutionRule for ClaimResumedExecution {
         grants::require(view, &execution, &self.worker_id, &self.worker_instance_id, now)?;
         lanes::require_open(view, &execution)?;
 
-        let grantee = Grantee {
-            worker_id: self.worker_id.clone(),
-            worker_instance_id: self.worker_instance_id.clone(),
-            holder: Holder::Remote,
-            request_id: None,
-            lease_id: self.lease_id,
-            lease_ttl_ms: self.lease_ttl_ms,
-        };
+        let grantee = Grantee::remote(&self.worker_id, &self.worker_instance_id, self.lease_id, self.lease_ttl_ms);
         leasing::resume_attempt(view, &execution, &grantee, self.remaining_attempt_timeout_ms, "claim_resumed", now)
             .map_err(Rejection::from)
     }

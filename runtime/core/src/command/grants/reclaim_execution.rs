@@ -10,7 +10,7 @@ use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, WorkerId, WorkerInstanceId};
-use crate::record::{Execution, GrantPurpose, Holder};
+use crate::record::{Execution, GrantPurpose};
 use crate::state::{AttemptLifecycle, TerminalOutcome};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -101,14 +101,7 @@ impl ExecutionRule for ReclaimExecution {
         }
         lanes::require_open(view, &execution)?;
 
-        let grantee = Grantee {
-            worker_id: self.worker_id.clone(),
-            worker_instance_id: self.worker_instance_id.clone(),
-            holder: Holder::Remote,
-            request_id: None,
-            lease_id: self.lease_id,
-            lease_ttl_ms: self.lease_ttl_ms,
-        };
+        let grantee = Grantee::remote(&self.worker_id, &self.worker_instance_id, self.lease_id, self.lease_ttl_ms);
         let fresh = FreshAttempt {
             attempt_id: self.attempt_id,
             policy_json: self.attempt_policy_json.clone(),

@@ -103,6 +103,14 @@ pub(crate) struct Grantee {
     pub lease_ttl_ms: u64,
 }
 
+impl Grantee {
+    /// Returns a remote worker that claims without a poll.
+    pub fn remote(worker: &WorkerId, instance: &WorkerInstanceId, lease_id: LeaseId, lease_ttl_ms: u64) -> Self {
+        let (worker_id, worker_instance_id) = (worker.clone(), instance.clone());
+        Self { worker_id, worker_instance_id, holder: Holder::Remote, request_id: None, lease_id, lease_ttl_ms }
+    }
+}
+
 /// The initial values of a new attempt.
 #[derive(Clone, Debug)]
 pub(crate) struct FreshAttempt {
