@@ -45,7 +45,6 @@ mod connection;
 mod dialer;
 mod errors;
 mod idle;
-pub mod inbox;
 mod indexes;
 #[doc(hidden)]
 pub mod inspect;

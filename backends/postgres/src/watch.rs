@@ -136,7 +136,7 @@ async fn keep_listening(context: ListenerContext, shared: Arc<Shared>) {
 }
 
 /// Returns the statement that notifies the listeners of a schema.
-pub(crate) fn notify(schema: &str) -> String {
+fn notify(schema: &str) -> String {
     format!("NOTIFY \"{schema}\"")
 }
 

@@ -32,7 +32,6 @@ mod failures;
 mod file_system;
 mod flush;
 mod idle_checkpoint;
-pub mod inbox;
 mod inspect;
 mod location;
 mod lock;

@@ -5,12 +5,10 @@ use crate::stores::node::{NEVER, PATIENCE, claim, complete, create_args, id, pos
 use leasehold_actors::EngineHandle;
 use leasehold_backend::SystemClock;
 use leasehold_core::ids::ExecutionId;
-use leasehold_postgres::{PostgresBackend, PostgresOptions, inbox};
+use leasehold_postgres::{PostgresBackend, PostgresOptions};
 use leasehold_services::Postgres;
 use sqlx::{Connection, Executor, PgConnection};
 use std::sync::Arc;
-
-const SCHEMA: &str = "leasehold";
 
 /// A node that never looks into the inbox without a hint.
 async fn node(server: &Postgres) -> EngineHandle {
@@ -19,7 +17,17 @@ async fn node(server: &Postgres) -> EngineHandle {
 }
 
 async fn leave(connection: &mut PgConnection) -> ExecutionId {
-    inbox::create(connection, SCHEMA, &create_args(id(1), b"payload".to_vec())).await.unwrap()
+    let id = id(1);
+    let insert = sqlx::query("INSERT INTO leasehold.inbox (partition, execution, create_bytes) VALUES ($1, $2, $3)")
+        .bind(i32::from(id.partition()))
+        .bind(id.uuid())
+        .bind(leasehold_core::inbox::encode(&create_args(id, b"payload".to_vec())).unwrap());
+    insert.execute(connection).await.unwrap();
+    id
+}
+
+async fn announce(connection: &mut PgConnection) {
+    connection.execute("NOTIFY leasehold").await.unwrap();
 }
 
 /// Waits until the execution runs, and ends it.
@@ -38,11 +46,11 @@ async fn what_another_process_commits_and_tells_starts_without_a_sweep() {
         let mut transaction = application.begin().await.unwrap();
         let id = leave(&mut transaction).await;
         if round % 2 == 0 {
-            inbox::announce(&mut transaction, SCHEMA).await.unwrap();
+            announce(&mut transaction).await;
         }
         transaction.commit().await.unwrap();
         if round % 2 == 1 {
-            inbox::announce(&mut application, SCHEMA).await.unwrap();
+            announce(&mut application).await;
         }
         runs(&engine, id).await;
     }
@@ -72,12 +80,12 @@ async fn what_is_told_while_nobody_can_hear_it_starts_when_somebody_can() {
     let mut application = PgConnection::connect(&server.url()).await.unwrap();
     // Word reaches the node, so it listens.
     let id = leave(&mut application).await;
-    inbox::announce(&mut application, SCHEMA).await.unwrap();
+    announce(&mut application).await;
     runs(&engine, id).await;
     let cut = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'";
     tokio::time::timeout(PATIENCE, application.execute(cut)).await.unwrap().unwrap();
     let id = leave(&mut application).await;
-    inbox::announce(&mut application, SCHEMA).await.unwrap();
+    announce(&mut application).await;
     runs(&engine, id).await;
     engine.shutdown().await;
 }

@@ -1,6 +1,6 @@
 //! Runs the shared store suite on PostgreSQL.
 
-use crate::support::{Engine, TestSchema};
+use crate::support::{Engine, TestSchema, insert_create};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{ManualClock, NodeRow};
 use leasehold_backend_suite::{Older, START, SqlTestStore, TTL_MS};
@@ -77,7 +77,7 @@ impl SqlTestStore for TestSchema {
     }
 
     async fn leave_in_inbox(&self, create: &CreateExecution) {
-        leasehold_postgres::inbox::create(&mut self.raw().await, &self.schema, create).await.unwrap();
+        insert_create(&mut self.raw().await, &self.schema, create).await;
     }
 }
 

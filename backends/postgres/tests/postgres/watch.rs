@@ -1,12 +1,12 @@
 //! Tests notifications from outside writers and other nodes, and the loss of the listening connection.
 
-use crate::support::{TestSchema, engine};
+use crate::support::{TestSchema, engine, insert_create};
 use futures::FutureExt;
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Hints, ManualClock};
 use leasehold_backend_suite::{START, create_command};
-use leasehold_postgres::{PostgresBackend, inbox};
-use sqlx::{Connection, Executor, Row};
+use leasehold_postgres::PostgresBackend;
+use sqlx::{Connection, Executor, PgConnection, Row};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +14,10 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 async fn hint(hints: &mut Hints) {
     tokio::time::timeout(PATIENCE, hints.next()).await.expect("a hint");
+}
+
+async fn announce(connection: &mut PgConnection, schema: &str) {
+    connection.execute(sqlx::AssertSqlSafe(format!("NOTIFY {schema}"))).await.unwrap();
 }
 
 /// Listens, from when it has come to stand.
@@ -45,8 +49,8 @@ async fn word_in_a_transaction_comes_exactly_with_its_commit() {
     for commits in [false, true, false, true] {
         let mut transaction = connection.begin().await.unwrap();
         let id = engine.id(1);
-        inbox::create(&mut transaction, &place.schema, &create_command(id)).await.unwrap();
-        inbox::announce(&mut transaction, &place.schema).await.unwrap();
+        insert_create(&mut transaction, &place.schema, &create_command(id)).await;
+        announce(&mut transaction, &place.schema).await;
         if commits {
             transaction.commit().await.unwrap();
             hint(&mut hints).await;
@@ -68,11 +72,9 @@ async fn word_after_a_commit_comes_at_once_and_needs_no_rights() {
     let role = format!("w_{}", &place.schema[2..]);
     connection.execute(sqlx::AssertSqlSafe(format!("CREATE ROLE {role}; SET ROLE {role}"))).await.unwrap();
     for _ in 0..3 {
-        inbox::announce(&mut connection, &place.schema).await.unwrap();
+        announce(&mut connection, &place.schema).await;
         hint(&mut hints).await;
     }
-    let error = inbox::announce(&mut connection, "no\"schema").await.unwrap_err();
-    assert_eq!(error.code(), "invalid_input");
 }
 
 #[tokio::test]
@@ -88,7 +90,7 @@ async fn an_announcement_reaches_the_other_nodes_of_the_store_and_nobody_else() 
         hint(&mut hints).await;
     }
     // What it says comes back to it before what is said afterwards.
-    inbox::announce(&mut place.raw().await, &place.schema).await.unwrap();
+    announce(&mut place.raw().await, &place.schema).await;
     hint(&mut own).await;
     assert_eq!(own.next().now_or_never(), None);
     assert_eq!(strange.next().now_or_never(), None);
@@ -128,7 +130,7 @@ async fn a_listener_that_is_cut_off_comes_back_and_says_that_it_may_have_missed_
         };
         sqlx::query("SELECT pg_terminate_backend($1)").bind(pid).execute(&mut raw).await.unwrap();
         hint(&mut hints).await;
-        inbox::announce(&mut raw, &place.schema).await.unwrap();
+        announce(&mut raw, &place.schema).await;
         hint(&mut hints).await;
     }
 }

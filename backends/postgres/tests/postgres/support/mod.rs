@@ -2,6 +2,7 @@
 
 use leasehold_backend::{Clock, Entropy, ManualClock, StoreResult, SystemEntropy};
 use leasehold_backend_suite::START;
+use leasehold_core::command::CreateExecution;
 use leasehold_core::ids::ExecutionId;
 use leasehold_postgres::{PostgresBackend, PostgresOptions};
 use sqlx::postgres::PgConnection;
@@ -101,4 +102,14 @@ pub async fn number(raw: &mut PgConnection, query: &'static str) -> i64 {
 pub async fn unpacked(engine: &Engine, raw: &mut PgConnection) {
     engine.clock.advance(1000);
     while number(raw, "SELECT count(*) FROM claims WHERE ids <> '{}'").await > 0 {}
+}
+
+/// Inserts a create into the inbox, as an application does.
+pub async fn insert_create(connection: &mut PgConnection, schema: &str, create: &CreateExecution) {
+    let sql =
+        format!("INSERT INTO {schema}.inbox (partition, execution, create_bytes) SELECT $1, $2, $3 FROM {schema}.meta");
+    let id = create.execution_id;
+    let bytes = leasehold_core::inbox::encode(create).unwrap();
+    let insert = sqlx::query(AssertSqlSafe(sql)).bind(i32::from(id.partition())).bind(id.uuid()).bind(bytes);
+    insert.execute(connection).await.unwrap();
 }
