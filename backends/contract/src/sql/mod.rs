@@ -3,6 +3,7 @@
 mod column;
 pub mod parse;
 mod recorder;
+pub mod rows;
 
 pub use column::{Cells, Column, corrupt};
 pub use recorder::Recorder;

@@ -5,7 +5,7 @@
 //! takeover raises whenever the node gains or loses a partition. A batch updates one such row, however many partitions
 //! it covers. Only takeovers write the rows of partitions.
 
-use super::rows::number;
+use super::number;
 use crate::binds::Binds;
 use leasehold_backend::{Acknowledged, Batch, StoreResult};
 use leasehold_core::partition::Partition;

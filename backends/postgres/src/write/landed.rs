@@ -3,7 +3,7 @@
 //! After a lost response, the engine must know what was applied before it can answer its callers. The committer's row
 //! in `heads` shows it, because each commit increments `seq` there and records which parts it left out.
 
-use super::rows::number;
+use super::number;
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::row::Row;

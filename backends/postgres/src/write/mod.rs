@@ -41,9 +41,9 @@ pub(crate) mod unpack;
 mod values;
 
 pub(crate) use head::COMMITTERS;
+pub(crate) use leasehold_backend::sql::rows::number;
 pub(crate) use ownership_cache::OwnershipCache;
 pub(crate) use packs::Packs;
-pub(crate) use rows::number;
 pub(crate) use shapes::Shapes;
 
 use crate::PostgresBackend;

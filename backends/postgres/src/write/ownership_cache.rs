@@ -7,7 +7,7 @@
 //! that the store has lost a commit.
 
 use super::head::HEADS;
-use super::rows::number;
+use super::number;
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use leasehold_backend::sql::Column;

@@ -16,7 +16,8 @@
 //! outcome ends the epoch. The node may still remember a pack that `unpack` has emptied. It then writes records
 //! that the rows already have, which does no harm.
 
-use super::rows::{EncodedExecution, InPartition, Rows};
+use super::rows::{EncodedExecution, Rows};
+use leasehold_backend::sql::rows::InPartition;
 use leasehold_backend::{Batch, Expected};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;

@@ -209,12 +209,12 @@ pub(super) static SECTIONS: [Section; 23] = [
             ON CONFLICT (execution, partition, idx) DO UPDATE SET record = excluded.record",
         finds: None,
         few: 1,
-        count: |rows| rows.attempts.len(),
+        count: |rows| rows.common.attempts.len(),
         bind: |rows, at, binds| {
-            binds.uuids(rows.attempts[at.clone()].iter().map(|(_, (key, _))| key.execution));
-            binds.partitions(rows.attempts[at.clone()].iter().map(|(partition, _)| *partition));
-            binds.ints(rows.attempts[at.clone()].iter().map(|(_, (key, _))| i64::from(key.index.0)));
-            binds.byte_strings(rows.attempts[at].iter().map(|(_, (_, record))| &record[..]));
+            binds.uuids(rows.common.attempts[at.clone()].iter().map(|(_, (key, _))| key.execution));
+            binds.partitions(rows.common.attempts[at.clone()].iter().map(|(partition, _)| *partition));
+            binds.ints(rows.common.attempts[at.clone()].iter().map(|(_, (key, _))| i64::from(key.index.0)));
+            binds.byte_strings(rows.common.attempts[at].iter().map(|(_, (_, record))| &record[..]));
         },
     },
     Section {
@@ -224,11 +224,11 @@ pub(super) static SECTIONS: [Section; 23] = [
             WHERE a.execution = ANY (ARRAY[x.execution]) AND a.partition = x.partition AND a.idx = x.idx",
         finds: None,
         few: 1,
-        count: |rows| rows.deleted_attempts.len(),
+        count: |rows| rows.common.deleted_attempts.len(),
         bind: |rows, at, binds| {
-            binds.uuids(rows.deleted_attempts[at.clone()].iter().map(|(_, key)| key.execution));
-            binds.partitions(rows.deleted_attempts[at.clone()].iter().map(|(partition, _)| *partition));
-            binds.ints(rows.deleted_attempts[at].iter().map(|(_, key)| i64::from(key.index.0)));
+            binds.uuids(rows.common.deleted_attempts[at.clone()].iter().map(|(_, key)| key.execution));
+            binds.partitions(rows.common.deleted_attempts[at.clone()].iter().map(|(partition, _)| *partition));
+            binds.ints(rows.common.deleted_attempts[at].iter().map(|(_, key)| i64::from(key.index.0)));
         },
     },
     Section {
@@ -247,9 +247,9 @@ pub(super) static SECTIONS: [Section; 23] = [
             execution = excluded.execution, expires_at = excluded.expires_at",
         finds: None,
         few: 1,
-        count: |rows| rows.idempotency.len(),
+        count: |rows| rows.common.idempotency.len(),
         bind: |rows, at, binds| {
-            let rows = &rows.idempotency[at];
+            let rows = &rows.common.idempotency[at];
             binds.partitions(rows.iter().map(|(partition, _)| *partition));
             binds.texts(rows.iter().map(|(_, row)| row.key.namespace.as_str()));
             binds.texts(rows.iter().map(|(_, row)| &*row.key.key));
@@ -265,9 +265,9 @@ pub(super) static SECTIONS: [Section; 23] = [
             WHERE i.partition = ANY (ARRAY[x.partition]) AND i.namespace = x.namespace AND i.key = x.key",
         finds: None,
         few: 1,
-        count: |rows| rows.deleted_idempotency.len(),
+        count: |rows| rows.common.deleted_idempotency.len(),
         bind: |rows, at, binds| {
-            let rows = &rows.deleted_idempotency[at];
+            let rows = &rows.common.deleted_idempotency[at];
             binds.partitions(rows.iter().map(|(partition, _)| *partition));
             binds.texts(rows.iter().map(|(_, key)| key.namespace.as_str()));
             binds.texts(rows.iter().map(|(_, key)| &*key.key));
@@ -281,9 +281,9 @@ pub(super) static SECTIONS: [Section; 23] = [
             ON CONFLICT (lane, partition) DO UPDATE SET state = excluded.state, registered_at = excluded.registered_at",
         finds: None,
         few: 1,
-        count: |rows| rows.lanes.len(),
+        count: |rows| rows.common.lanes.len(),
         bind: |rows, at, binds| {
-            let rows = &rows.lanes[at];
+            let rows = &rows.common.lanes[at];
             binds.texts(rows.iter().map(|(_, lane)| lane.lane_id.as_str()));
             binds.partitions(rows.iter().map(|(partition, _)| *partition));
             binds.texts(rows.iter().map(|(_, lane)| lane.state.as_str()));
@@ -297,10 +297,10 @@ pub(super) static SECTIONS: [Section; 23] = [
             WHERE l.lane = ANY (ARRAY[x.lane]) AND l.partition = x.partition",
         finds: None,
         few: 1,
-        count: |rows| rows.deleted_lanes.len(),
+        count: |rows| rows.common.deleted_lanes.len(),
         bind: |rows, at, binds| {
-            binds.texts(rows.deleted_lanes[at.clone()].iter().map(|(_, lane)| lane.as_str()));
-            binds.partitions(rows.deleted_lanes[at].iter().map(|(partition, _)| *partition));
+            binds.texts(rows.common.deleted_lanes[at.clone()].iter().map(|(_, lane)| lane.as_str()));
+            binds.partitions(rows.common.deleted_lanes[at].iter().map(|(partition, _)| *partition));
         },
     },
     Section {
@@ -320,8 +320,8 @@ pub(super) static SECTIONS: [Section; 23] = [
             WHERE k.partition = ANY (ARRAY[x.partition]) AND k.name = x.name RETURNING 1",
         finds: Some("kept"),
         few: FEW,
-        count: |rows| rows.kept.len(),
-        bind: |rows, at, binds| bind_kept(&rows.kept[at], binds),
+        count: |rows| rows.common.kept.len(),
+        bind: |rows, at, binds| bind_kept(&rows.common.kept[at], binds),
     },
     Section {
         name: "kept_deleted",
@@ -330,10 +330,10 @@ pub(super) static SECTIONS: [Section; 23] = [
             WHERE k.partition = ANY (ARRAY[x.partition]) AND k.name = x.name",
         finds: None,
         few: FEW,
-        count: |rows| rows.deleted_kept.len(),
+        count: |rows| rows.common.deleted_kept.len(),
         bind: |rows, at, binds| {
-            binds.partitions(rows.deleted_kept[at.clone()].iter().map(|(partition, _)| *partition));
-            binds.byte_strings(rows.deleted_kept[at].iter().map(|(_, name)| &name[..]));
+            binds.partitions(rows.common.deleted_kept[at.clone()].iter().map(|(partition, _)| *partition));
+            binds.byte_strings(rows.common.deleted_kept[at].iter().map(|(_, name)| &name[..]));
         },
     },
     Section {
@@ -350,9 +350,9 @@ pub(super) static SECTIONS: [Section; 23] = [
             SELECT x.partition, x.epoch, x.number, x.execution, x.at, x.record FROM {x}",
         finds: None,
         few: 1,
-        count: |rows| rows.events.len(),
+        count: |rows| rows.common.events.len(),
         bind: |rows, at, binds| {
-            let rows = &rows.events[at];
+            let rows = &rows.common.events[at];
             binds.partitions(rows.iter().map(|(partition, _)| *partition));
             binds.ints(rows.iter().map(|(_, event)| event.epoch));
             binds.ints(rows.iter().map(|(_, event)| event.number));
@@ -371,9 +371,9 @@ pub(super) static SECTIONS: [Section; 23] = [
             WHERE e.partition = x.partition AND e.epoch = x.epoch AND e.number <= x.number OFFSET 0) AS o))",
         finds: None,
         few: 1,
-        count: |rows| rows.trims.len(),
+        count: |rows| rows.common.trims.len(),
         bind: |rows, at, binds| {
-            let rows = &rows.trims[at];
+            let rows = &rows.common.trims[at];
             binds.partitions(rows.iter().map(|(partition, _)| *partition));
             binds.ints(rows.iter().map(|(_, (epoch, _))| *epoch));
             binds.ints(rows.iter().map(|(_, (_, number))| *number));
@@ -385,7 +385,7 @@ pub(super) static SECTIONS: [Section; 23] = [
         change: "DELETE FROM @inbox AS i USING {x} WHERE i.number = ANY (ARRAY[x.number])",
         finds: None,
         few: 1,
-        count: |rows| rows.inbox.len(),
-        bind: |rows, at, binds| binds.ints(rows.inbox[at].iter().map(|(_, number)| *number)),
+        count: |rows| rows.common.inbox.len(),
+        bind: |rows, at, binds| binds.ints(rows.common.inbox[at].iter().map(|(_, number)| *number)),
     },
 ];

@@ -12,12 +12,13 @@
 
 use super::form::Form;
 use super::head::{ADVANCE, Advance};
-use super::rows::{EncodedExecution, InPartition, Rows};
+use super::rows::{EncodedExecution, Rows};
 use super::sections::{FEW, SECTIONS, Section};
 use super::values::{KEYS, bind_new};
 use crate::binds::Binds;
 use crate::lookup::row_of;
 use leasehold_backend::StoreResult;
+use leasehold_backend::sql::rows::InPartition;
 
 /// The key that determines the statement's text. It has a bit per section, per [`DuplicateCheck`] and for a small
 /// batch. For a small batch, it also holds the row counts of the sections that take several rows.
@@ -188,17 +189,19 @@ impl Shape {
 mod tests {
     use super::*;
     use leasehold_backend::Batch;
+    use leasehold_backend::sql::rows::CommonRows;
     use leasehold_core::ids::NodeId;
     use leasehold_core::partition::Partition;
     use std::collections::BTreeSet;
     use uuid::Uuid;
 
     fn kept(deleted: usize, inbox: usize) -> Rows {
-        Rows {
+        let common = CommonRows {
             deleted_kept: vec![(Partition::flow(0), vec![1]); deleted],
             inbox: (0..inbox).map(|number| (Partition::flow(0), number as i64)).collect(),
-            ..Rows::default()
-        }
+            ..CommonRows::default()
+        };
+        Rows { common, ..Rows::default() }
     }
 
     #[test]

@@ -5,8 +5,9 @@
 //! partition's recent claims are bound as one [pack](super::packs).
 
 use super::form::Column;
-use super::rows::{EncodedExecution, InPartition};
+use super::rows::EncodedExecution;
 use crate::binds::Binds;
+use leasehold_backend::sql::rows::InPartition;
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::index::Queue;
 use leasehold_core::record::{Blob, BlobKey};

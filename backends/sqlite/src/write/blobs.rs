@@ -3,10 +3,10 @@
 //! They are written to `blob_rows`. Those from before format 5 are still in `blobs`, so a delete covers both tables. A
 //! statement's unused rows are `NULL`, and are skipped.
 
-use super::rows::InPartition;
 use crate::binds::Binds;
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};
+use leasehold_backend::sql::rows::InPartition;
 use leasehold_core::record::BlobKey;
 
 /// Writes blobs, over what was there.

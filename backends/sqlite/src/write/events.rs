@@ -3,9 +3,9 @@
 //! A row holds up to 64 events of one commit, and its columns describe the last of them. A statement's unused rows are
 //! `NULL`, and are skipped.
 
-use super::rows::{InPartition, LogRow};
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};
+use leasehold_backend::sql::rows::{InPartition, LogRow};
 
 /// Appends events.
 pub(super) static APPEND: Shape = Shape {

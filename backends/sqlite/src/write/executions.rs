@@ -4,10 +4,11 @@
 //! own queries. Each function returns statements for the [writer's thread](crate::writer). A statement's unused rows
 //! are `NULL`, and are skipped.
 
-use super::rows::{EncodedExecution, InPartition};
+use super::rows::EncodedExecution;
 use crate::binds::Binds;
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};
+use leasehold_backend::sql::rows::InPartition;
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::index::{self, Queue};
 use leasehold_core::record::Execution;

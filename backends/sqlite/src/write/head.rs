@@ -7,14 +7,14 @@
 //! A small commit can run as [one trigger](crate::programs). That cannot leave out a refused partition, so it rolls
 //! back instead.
 
-use super::rows::number;
+use super::number;
 use crate::binds::Binds;
 use crate::texts::{Shape, size_for};
 use crate::writer::{Trip, Writer};
 use leasehold_backend::sql::Column;
 use leasehold_backend::{Batch, Part, StoreResult};
 use leasehold_core::partition::Partition;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Advances the node's head if the node is alive and has the expected sequence number.
@@ -70,7 +70,7 @@ const PARTS_MAX: usize = crate::texts::ROWS_MAX;
 
 /// Begins the transaction and advances the head. Returns the partitions whose parts are refused, or `None` if the node
 /// is dead, unknown or out of sequence.
-pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<Option<HashSet<Partition>>> {
+pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<Option<BTreeSet<Partition>>> {
     let (first, rest) = batch.parts.split_at(batch.parts.len().min(PARTS_MAX));
     let size = size_for(first.len());
     let mut binds = Binds::with_capacity(3 + 3 * size);
@@ -88,7 +88,7 @@ pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<O
         return Ok(None);
     }
 
-    let mut refused = HashSet::new();
+    let mut refused = BTreeSet::new();
     collect(answers, &mut refused)?;
     for parts in rest.chunks(PARTS_MAX) {
         let size = size_for(parts.len());
@@ -132,7 +132,7 @@ fn bind_parts(parts: &[Part], size: usize, binds: &mut Binds) -> StoreResult<()>
 }
 
 /// Adds the partitions that the answers list to `refused`.
-fn collect(answers: Vec<crate::writer::Answer>, refused: &mut HashSet<Partition>) -> StoreResult<()> {
+fn collect(answers: Vec<crate::writer::Answer>, refused: &mut BTreeSet<Partition>) -> StoreResult<()> {
     for row in answers.into_iter().flat_map(|answer| answer.rows) {
         refused.insert(Column::of(&row, "partitions", &"refused").partition(0, "partition")?);
     }
@@ -140,7 +140,7 @@ fn collect(answers: Vec<crate::writer::Answer>, refused: &mut HashSet<Partition>
 }
 
 /// Notes which parts are left out.
-pub(super) async fn note_refused(writer: &mut Writer, batch: &Batch, refused: &HashSet<Partition>) -> StoreResult<()> {
+pub(super) async fn note_refused(writer: &mut Writer, batch: &Batch, refused: &BTreeSet<Partition>) -> StoreResult<()> {
     let list: Vec<String> = refused.iter().map(|partition| partition.number().to_string()).collect();
     let mut binds = Binds::with_capacity(2);
     binds.text(&list.join(","));

@@ -3,9 +3,9 @@
 //! The commit that creates an entry's execution also deletes the entry, so each takes effect once. Commits never insert
 //! there.
 
-use super::rows::InPartition;
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};
+use leasehold_backend::sql::rows::InPartition;
 
 /// Deletes entries. A missing one is not an error.
 pub(super) static LEAVE: Shape = Shape {

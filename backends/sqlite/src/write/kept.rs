@@ -3,9 +3,9 @@
 //! Each is stored as opaque bytes under a name, so a new kind of record needs no new table. A statement's unused rows
 //! are `NULL`, and are skipped.
 
-use super::rows::InPartition;
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};
+use leasehold_backend::sql::rows::InPartition;
 
 /// Writes kept records, over what was there.
 pub(super) static PUT: Shape = Shape {

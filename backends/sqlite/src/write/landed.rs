@@ -3,7 +3,7 @@
 //! The engine must know what was applied before it can answer its callers. The node's row shows it, because each commit
 //! increments the sequence number there.
 
-use super::rows::number;
+use super::number;
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::row::Row;

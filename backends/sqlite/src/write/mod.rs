@@ -48,7 +48,7 @@ mod plans;
 mod rows;
 mod whole;
 
-pub(crate) use rows::number;
+pub(crate) use leasehold_backend::sql::rows::number;
 
 use crate::SqliteBackend;
 use crate::stats::Counters;
@@ -58,7 +58,7 @@ use leasehold_backend::{Batch, Commits, PartOutcome, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_macros::async_impl;
 use rows::Rows;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
 #[async_impl]
 impl Commits for SqliteBackend {
@@ -75,7 +75,7 @@ impl Commits for SqliteBackend {
     async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
         let rows = Rows::of(batch)?;
         let mut writer = self.writer().await?;
-        let mut count = rows.counts().iter().sum();
+        let mut count = rows.counts().sum();
 
         // Try the single statement first. If it has consumed the rows without success, encode them again.
         let mut rows = Some(rows);
@@ -120,7 +120,7 @@ async fn by_trips(
         head::note_refused(writer, batch, &refused).await?;
     }
 
-    let count = rows.counts().iter().sum();
+    let count = rows.counts().sum();
     let mut trips = rows.into_trips(writer);
     writer.append_commit(&mut trips);
     for trip in trips {
@@ -129,7 +129,7 @@ async fn by_trips(
     Ok(Some((batch.parts.iter().map(|part| outcome(&refused, part.expected.partition)).collect(), count)))
 }
 
-fn outcome(refused: &HashSet<Partition>, partition: Partition) -> PartOutcome {
+fn outcome(refused: &BTreeSet<Partition>, partition: Partition) -> PartOutcome {
     if refused.contains(&partition) { PartOutcome::Refused } else { PartOutcome::Applied }
 }
 

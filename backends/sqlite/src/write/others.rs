@@ -3,11 +3,11 @@
 //! Each function returns multi-row statements for the [writer's thread](crate::writer). A statement's unused rows are
 //! `NULL`, and are skipped.
 
-use super::rows::InPartition;
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};
+use leasehold_backend::sql::rows::InPartition;
 use leasehold_core::ids::LaneId;
-use leasehold_core::record::{Attempt, AttemptKey, Idempotency, IdempotencyKey, Lane};
+use leasehold_core::record::{AttemptKey, Idempotency, IdempotencyKey, Lane};
 use std::sync::Arc;
 
 /// Writes attempts, over what was there.
@@ -59,9 +59,8 @@ pub(super) static DELETE_LANES: Shape = Shape {
     tail: "))",
 };
 
-pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<InPartition<(Arc<Attempt>, Vec<u8>)>>) -> Vec<Trip> {
-    writer.trips(&PUT_ATTEMPTS, rows, RowCount::Any, |(partition, (attempt, record)), binds| {
-        let key = attempt.key();
+pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<InPartition<(AttemptKey, Vec<u8>)>>) -> Vec<Trip> {
+    writer.trips(&PUT_ATTEMPTS, rows, RowCount::Any, |(partition, (key, record)), binds| {
         binds.uuid(key.execution);
         binds.partition(partition);
         binds.int(i64::from(key.index.0));

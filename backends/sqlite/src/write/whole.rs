@@ -65,10 +65,10 @@ pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option
 /// Returns the batch's kind, or `None` if it is not small.
 fn kind(batch: &Batch, rows: &Rows) -> Option<Kind> {
     let counts = rows.counts();
-    let small = (1..=PARTS_MAX).contains(&batch.parts.len()) && counts.iter().sum::<usize>() <= ROWS_MAX;
+    let small = (1..=PARTS_MAX).contains(&batch.parts.len()) && counts.clone().sum::<usize>() <= ROWS_MAX;
     // Row counts are rounded up to the statements' standard sizes, so that similar batches share a program.
-    let size = |count: &usize| if *count == 0 { 0 } else { size_for(*count) };
-    small.then(|| std::iter::once(batch.parts.len()).chain(counts.iter().map(size)).collect())
+    let size = |count: usize| if count == 0 { 0 } else { size_for(count) };
+    small.then(|| std::iter::once(batch.parts.len()).chain(counts.map(size)).collect())
 }
 
 /// Returns the statements of the program, each followed by the check of its row count if it has one.
