@@ -6,7 +6,7 @@ use leasehold_contract::{
     CreateExecution, DeleteQuotaPolicy, Executions, ExplainExecution, Looking, QuotaTotal, Quotas, ReadLaneDemand,
     ReadQuotaPolicyLimits, ReconcileQuotaCounters, ResumeQuotaPolicy, Stats, StopQuotaPolicy, Task,
 };
-use leasehold_core::command::limits::{AdjustQuota, QuotaChange, RecountTotal, SetTotal};
+use leasehold_core::command::limits::{AdjustQuota, RecountTotal};
 use leasehold_core::record::RecordKind;
 use leasehold_core::record::limits::OwnTerms;
 use serde_json::json;
@@ -126,9 +126,10 @@ async fn a_total_whose_caller_has_died_counts_more_keys_than_a_page_and_a_recoun
     }
     drain(&node).await;
     let (home, router) = (home(&node), node.engine.router());
-    let adjust = AdjustQuota { home, id: QUOTA, window_seconds: None, rate: None, cap: None, jitter_ms: None };
+    let adjust =
+        AdjustQuota { home, id: QUOTA, window_seconds: None, rate: None, cap: None, jitter_ms: None, total: None };
     let terms = OwnTerms { cap: Some(5), ..OwnTerms::default() };
-    router.submit(SetTotal { home, change: QuotaChange::Adjust(adjust.clone()), terms }).await.unwrap();
+    router.submit(AdjustQuota { total: Some(terms), ..adjust.clone() }).await.unwrap();
     assert_eq!(total(&node).await.active, 260);
     let version = router.submit(adjust).await.unwrap().head.version;
     router.submit(RecountTotal { home, id: QUOTA, version, waiting: 0, active: 7, mends: true }).await.unwrap();

@@ -14,8 +14,8 @@ use leasehold_contract::{
     StopBudget, UpdateBudget, UsageAnswer,
 };
 use leasehold_core::command::limits::{
-    AdjustBudget, ApplyEffects, BudgetChange, CountAmounts, DefineBudget, ResetUsage, SetResetCalendar, SpendBudget,
-    Spending, StopLease, StopLimit,
+    AdjustBudget, ApplyEffects, CalendarChange, CountAmounts, DefineBudget, ResetUsage, SpendBudget, Spending,
+    StopLease, StopLimit,
 };
 use leasehold_core::error::Entity;
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
@@ -60,25 +60,15 @@ fn terms(args: CreateBudget) -> BudgetTerms {
 }
 
 pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> EngineResult<LimitAnswer> {
-    let name = names::check(engine, LimitId::Budget(args.budget_id), args.name.as_deref())?;
+    let name = names::check(LimitId::Budget(args.budget_id), args.name.as_deref())?;
     let CreateBudget { budget_id: id, finish_started, .. } = args;
-    let cron = args.reset_cron.clone();
-    let time_zone = args.reset_time_zone.clone();
-    let home = partition_of(engine, args.budget_id);
+    let calendar = CalendarChange::of(args.reset_cron.clone(), args.reset_time_zone.clone());
     let terms = terms(args);
+    let home = partition_of(engine, id);
+    let define = DefineBudget { home, id, terms: terms.clone(), name, calendar, finish_started };
+    let calendar = define.reset_calendar()?;
 
-    // `SetResetCalendar` wraps the plain command, and adds the calendar and `finish_started`.
-    let define = DefineBudget { home, id, terms: terms.clone() };
-    let (outcome, calendar) = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
-        (engine.router.submit(define).await?, None)
-    } else {
-        let step = SetResetCalendar { home, change: BudgetChange::Define(define), cron, time_zone, finish_started };
-        let calendar = step.has_calendar().then(|| step.calendar(None)).transpose()?;
-        let is_new = engine.router.submit(step).await?;
-        (if is_new { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }, calendar)
-    };
-
-    let mut answer = LimitAnswer::from(outcome);
+    let mut answer = LimitAnswer::from(engine.router.submit(define).await?);
     // An existing budget keeps its terms, so warn about each difference.
     if answer.outcome == LimitOutcome::AlreadySatisfied {
         let stored = load(engine, id).await?;
@@ -86,26 +76,22 @@ pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> 
         answer.warnings.extend(calendar_differences(stored.reset_calendar()?.as_ref(), calendar.as_ref()));
         answer.warnings.extend(finishing_differences(stored.finishes_started(), finish_started == Some(true)));
     }
-
-    // The name is stored last, so that repeating an interrupted create adds it.
-    if let Some(name) = name {
-        engine.router.submit(name).await?;
-    }
     Ok(answer)
 }
 
 pub(crate) async fn update_budget(engine: &EngineHandle, args: UpdateBudget) -> EngineResult<BudgetStatus> {
-    let UpdateBudget { budget_id: id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, .. } = args;
-    let UpdateBudget { stop_work, reset_cron: cron, reset_time_zone: time_zone, finish_started, .. } = args;
-    let home = partition_of(engine, id);
-
-    let adjust = AdjustBudget { home, id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, stop_work };
-    if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
-        return status(&*engine.router.submit(adjust).await?);
-    }
-    let change = BudgetChange::Adjust(adjust);
-    engine.router.submit(SetResetCalendar { home, change, cron, time_zone, finish_started }).await?;
-    status(&*load(engine, id).await?)
+    let adjust = AdjustBudget {
+        home: partition_of(engine, args.budget_id),
+        id: args.budget_id,
+        hard_limits: args.hard_limits,
+        remove_hard_limits: args.remove_hard_limits,
+        soft_limits: args.soft_limits,
+        reset_interval_ms: args.reset_interval_ms,
+        stop_work: args.stop_work,
+        calendar: CalendarChange::of(args.reset_cron, args.reset_time_zone),
+        finish_started: args.finish_started,
+    };
+    status(&*engine.router.submit(adjust).await?)
 }
 
 async fn set_stopped(engine: &EngineHandle, id: BudgetId, stops: bool) -> EngineResult<BudgetStatus> {

@@ -1,11 +1,20 @@
 //! Validates the name of a new limit.
 
-use crate::engine::EngineHandle;
-use leasehold_contract::EngineResult;
-use leasehold_core::command::NameLimit;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::ids::{BudgetId, QuotaPolicyId};
 use leasehold_core::record::limits::LimitId;
 
-/// Rejects an invalid name before anything is stored. Returns the command that stores the name, if there is one.
-pub(super) fn check(engine: &EngineHandle, limit: LimitId, name: Option<&str>) -> EngineResult<Option<NameLimit>> {
-    name.map_or(Ok(None), |name| NameLimit::of(limit, name, &engine.env.options.partitions))
+/// Returns the name to store, or `None` if it is just the id. Fails if the name resolves to a different id.
+pub(super) fn check(limit: LimitId, name: Option<&str>) -> EngineResult<Option<String>> {
+    let Some(name) = name else { return Ok(None) };
+    let id = match limit {
+        LimitId::Budget(_) => BudgetId::resolve(name)?.as_uuid(),
+        LimitId::Quota(_) => QuotaPolicyId::resolve(name)?.as_uuid(),
+    };
+    if id != limit.uuid() {
+        return Err(EngineError::invalid_input(format!(
+            "name: the id derived from {name:?} is {id}, but the request has a different id; use the derived id"
+        )));
+    }
+    Ok(uuid::Uuid::try_parse(name).is_err().then(|| name.to_owned()))
 }

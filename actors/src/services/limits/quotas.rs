@@ -19,9 +19,7 @@ use leasehold_contract::{
     ReadQuotaPolicyLimits, ReconcileQuotaCounters, ReleaseAdmission, ResumeQuotaPolicy, StopQuotaPolicy,
     UpdateQuotaPolicy,
 };
-use leasehold_core::command::limits::{
-    AdjustQuota, ApplyEffects, DefineQuota, QuotaChange, SetTotal, StopLimit, TakeGuard,
-};
+use leasehold_core::command::limits::{AdjustQuota, ApplyEffects, DefineQuota, StopLimit, TakeGuard};
 use leasehold_core::error::Entity;
 use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::record::limits::{Effect, LimitId, OwnTerms, Quota, QuotaTerms, Total};
@@ -71,7 +69,7 @@ fn terms(args: &CreateQuotaPolicy) -> QuotaTerms {
 /// Creates a policy with an optional total and name. An existing policy keeps its terms, and each difference is a
 /// warning.
 pub(crate) async fn create_quota_policy(engine: &EngineHandle, args: CreateQuotaPolicy) -> EngineResult<LimitAnswer> {
-    let name = names::check(engine, LimitId::Quota(args.quota_policy_id), args.name.as_deref())?;
+    let name = names::check(LimitId::Quota(args.quota_policy_id), args.name.as_deref())?;
     let total = OwnTerms {
         window_seconds: args.total_window_seconds,
         rate: args.total_max_requests_per_window,
@@ -82,15 +80,11 @@ pub(crate) async fn create_quota_policy(engine: &EngineHandle, args: CreateQuota
 
     let has_total = total.cap.max(total.rate).max(total.window_seconds) > Some(0);
     let home = partition_of(engine, id);
-    let define = DefineQuota { home, id, terms: given };
-    let outcome = if has_total {
-        let change = QuotaChange::Define(define);
-        let is_created = engine.router.submit(SetTotal { home, change, terms: total }).await?;
+    let define = DefineQuota { home, id, terms: given, name, total: has_total.then_some(total) };
+    let outcome = engine.router.submit(define).await?;
+    if has_total {
         load_after_counting_keys(engine, id).await?;
-        if is_created { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }
-    } else {
-        engine.router.submit(define).await?
-    };
+    }
 
     let mut answer = LimitAnswer::from(outcome);
     // An omitted field is 0, which means no limit. So warn only if the policy limits nothing at all.
@@ -103,11 +97,6 @@ pub(crate) async fn create_quota_policy(engine: &EngineHandle, args: CreateQuota
         answer.warnings.extend(quota_differences(stored.terms, given));
         answer.warnings.extend(total_differences(Total::of(&stored)?.terms, total));
     }
-
-    // The name is stored last, so that repeating an interrupted create adds it.
-    if let Some(name) = name {
-        engine.router.submit(name).await?;
-    }
     Ok(answer)
 }
 
@@ -116,19 +105,15 @@ pub(crate) async fn update_quota_policy(engine: &EngineHandle, args: UpdateQuota
     let home = partition_of(engine, id);
     let rate = args.max_requests_per_window;
     let cap = args.max_concurrent;
-    let adjust = AdjustQuota { home, id, window_seconds, rate, cap, jitter_ms };
     let total = OwnTerms {
         window_seconds: args.total_window_seconds,
         rate: args.total_max_requests_per_window,
         cap: args.total_max_concurrent,
     };
+    let total = (total != OwnTerms::default()).then_some(total);
 
-    let quota: Arc<Quota> = if total == OwnTerms::default() {
-        engine.router.submit(adjust).await?.into()
-    } else {
-        engine.router.submit(SetTotal { home, change: QuotaChange::Adjust(adjust), terms: total }).await?;
-        load_after_counting_keys(engine, id).await?
-    };
+    let adjusted = engine.router.submit(AdjustQuota { home, id, window_seconds, rate, cap, jitter_ms, total }).await?;
+    let quota: Arc<Quota> = if total.is_some() { load_after_counting_keys(engine, id).await? } else { adjusted.into() };
 
     // A higher limit may let waiting executions start.
     refresh_keys(engine, id, REFRESH_PAGES, has_waiters).await;

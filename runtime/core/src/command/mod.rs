@@ -108,8 +108,6 @@ pub use leases::revoke_lease::{RevokeLease, RevokeOutcome};
 #[doc(hidden)]
 pub use leases::store_renewal::{RenewalStored, StoreRenewal};
 #[doc(hidden)]
-pub use limits::name_limit::NameLimit;
-#[doc(hidden)]
 pub use lost_work::keep_losses::ForgetLoss;
 #[doc(hidden)]
 pub use lost_work::losses::NoteLoss;
@@ -182,8 +180,8 @@ use leasehold_operations::{Class, Operation as Row, named};
 use limits::{
     AdjustBudget, AdjustKey, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, CountAmounts, DefineBudget,
     DefineQuota, DeleteLimit, EndReservations, ExpireRecords, FreeSlot, HoldBack, RecountLimit, RecountTotal,
-    ResetUsage, SetResetCalendar, SetTotal, SpendBudget, StopLease, StopLimit, TakeGuard, TakeKeySlots, TakeSlots,
-    TendLimit, TendTotal, TieLease, WakeWaiters,
+    ResetUsage, SpendBudget, StopLease, StopLimit, TakeGuard, TakeKeySlots, TakeSlots, TendLimit, TendTotal, TieLease,
+    WakeWaiters,
 };
 use partition_rule::PartitionRule;
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
@@ -245,7 +243,6 @@ commands! {
         ResetUsage => Box<Budget>, "reset_budget";
         DefineQuota => limits::LimitOutcome, "create_quota_policy";
         AdjustQuota => Box<Quota>, "update_quota_policy";
-        SetTotal => bool, "update_quota_policy";
         TendTotal => (), "tend_limit";
         RecountTotal => Option<bool>, "tend_limit";
         AdjustKey => Box<Quota>, "adjust_quota_key";
@@ -255,8 +252,6 @@ commands! {
         TieLease => (), "apply_effects";
         EndReservations => (), "apply_effects";
         StopLimit => (), "stop_limit";
-        NameLimit => (), "name_limit";
-        SetResetCalendar => bool, "update_budget";
         CheckBudget => Option<limits::Refusal>, "ask_limit";
         TakeSlots => Vec<limits::AdmissionResult>, "ask_limit";
         TakeKeySlots => Vec<limits::AdmissionResult>, "ask_limit";

@@ -17,7 +17,7 @@ fn tokens(amount: u64) -> Amounts {
 
 fn define(w: &mut World, stop_work: StopWork) {
     let terms = BudgetTerms { hard_limits: tokens(1000), stop_work, ..BudgetTerms::default() };
-    w.run(DefineBudget { home: HOME, id: BUDGET, terms }).unwrap();
+    w.run(DefineBudget { home: HOME, id: BUDGET, terms, name: None, calendar: None, finish_started: None }).unwrap();
 }
 
 fn spend(w: &mut World, spending: Spending, amount: u64, key: &str, epoch: u64) -> UsageOutcome {

@@ -136,7 +136,15 @@ fn an_execution_keeps_an_unknown_tag_through_its_ends_and_a_replay() {
 #[test]
 fn a_budget_keeps_an_unknown_tag() {
     let (mut w, limit) = (World::new(), LimitId::Budget(BUDGET));
-    w.run(DefineBudget { home: HOME, id: BUDGET, terms: BudgetTerms::default() }).unwrap();
+    w.run(DefineBudget {
+        home: HOME,
+        id: BUDGET,
+        terms: BudgetTerms::default(),
+        name: None,
+        calendar: None,
+        finish_started: None,
+    })
+    .unwrap();
     w.tag::<Budget>(&limit.key(), |budget| &mut budget.extensions);
     let (hard_limits, soft_limits) = (Amounts::from([("tokens".to_owned(), 9)]), Amounts::new());
     let adjust = AdjustBudget {
@@ -147,6 +155,8 @@ fn a_budget_keeps_an_unknown_tag() {
         soft_limits,
         reset_interval_ms: None,
         stop_work: None,
+        calendar: None,
+        finish_started: None,
     };
     w.keeps_tag(&limit.key(), adjust);
     w.keeps_tag(&limit.key(), spend(Spending::Report));
@@ -159,7 +169,15 @@ fn a_budget_keeps_an_unknown_tag() {
 fn a_reservation_keeps_an_unknown_tag_until_it_is_settled() {
     let (mut w, limit) = (World::new(), LimitId::Budget(BUDGET));
     let key = About::Reservation("key".into()).key(limit);
-    w.run(DefineBudget { home: HOME, id: BUDGET, terms: BudgetTerms::default() }).unwrap();
+    w.run(DefineBudget {
+        home: HOME,
+        id: BUDGET,
+        terms: BudgetTerms::default(),
+        name: None,
+        calendar: None,
+        finish_started: None,
+    })
+    .unwrap();
     w.run(spend(Spending::Reserve(None))).unwrap();
     w.tag::<Reservation>(&key, |reservation| &mut reservation.extensions);
     assert_eq!(w.run(spend(Spending::Reserve(None))).unwrap().0, UsageOutcome::AlreadyApplied);
@@ -173,9 +191,17 @@ fn a_reservation_keeps_an_unknown_tag_until_it_is_settled() {
 fn a_quota_keeps_an_unknown_tag() {
     let (mut w, key) = (World::new(), LimitId::Quota(QUOTA).key());
     let terms = QuotaTerms { window_seconds: 1, ..QuotaTerms::default() };
-    w.run(DefineQuota { home: HOME, id: QUOTA, terms }).unwrap();
+    w.run(DefineQuota { home: HOME, id: QUOTA, terms, name: None, total: None }).unwrap();
     w.tag::<Quota>(&key, |quota| &mut quota.extensions);
-    let adjust = AdjustQuota { home: HOME, id: QUOTA, window_seconds: None, rate: None, cap: Some(2), jitter_ms: None };
+    let adjust = AdjustQuota {
+        home: HOME,
+        id: QUOTA,
+        window_seconds: None,
+        rate: None,
+        cap: Some(2),
+        jitter_ms: None,
+        total: None,
+    };
     w.keeps_tag(&key, adjust);
 }
 

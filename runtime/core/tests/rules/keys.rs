@@ -25,7 +25,7 @@ fn key(name: &str) -> QuotaKey {
 
 fn define(world: &mut World, rate: u64, cap: u64) {
     let terms = QuotaTerms { window_seconds: 600, rate, cap, jitter_ms: 0 };
-    world.run(DefineQuota { home: HOME, id: POLICY, terms }).unwrap();
+    world.run(DefineQuota { home: HOME, id: POLICY, terms, name: None, total: None }).unwrap();
 }
 
 fn limited(rate: u64, cap: u64) -> World {
@@ -133,7 +133,15 @@ fn own_terms_replace_those_of_the_policy_one_by_one_until_they_are_taken_back() 
 
 #[test]
 fn changed_terms_apply_at_the_next_admission_and_reach_waiters_within_a_minute() {
-    let raise = |rate| AdjustQuota { home: HOME, id: POLICY, window_seconds: None, rate, cap: None, jitter_ms: None };
+    let raise = |rate| AdjustQuota {
+        home: HOME,
+        id: POLICY,
+        window_seconds: None,
+        rate,
+        cap: None,
+        jitter_ms: None,
+        total: None,
+    };
     let mut world = limited(1, 0);
     let mut ids = take(&mut world, Some("a"), 3);
     world.run(raise(Some(2))).unwrap();
@@ -221,8 +229,15 @@ fn a_key_gets_a_record_only_at_its_limit_and_a_late_release_frees_no_pooled_slot
 
 #[test]
 fn pooled_slots_count_whatever_gives_their_key_a_record() {
-    const RATE: AdjustQuota =
-        AdjustQuota { home: HOME, id: POLICY, window_seconds: None, rate: Some(9), cap: None, jitter_ms: None };
+    const RATE: AdjustQuota = AdjustQuota {
+        home: HOME,
+        id: POLICY,
+        window_seconds: None,
+        rate: Some(9),
+        cap: None,
+        jitter_ms: None,
+        total: None,
+    };
     let causes: [fn(&mut World); 6] = [
         wait,
         |world| drop(world.run(own(Some(2))).unwrap()),

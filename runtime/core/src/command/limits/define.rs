@@ -7,13 +7,15 @@
 //! `head.created_at` is set only once it is defined. A quota's `cap` is its maximum concurrency.
 
 use super::records::{LimitRecords, ledger_expiry};
+use super::reset_calendar::CalendarChange;
+use super::total::total_terms;
 use crate::error::{EngineError, Entity, ValidationKind};
 use crate::ids::{BudgetId, QuotaPolicyId};
 use crate::log::Notice;
 use crate::partition::Partition;
 use crate::record::limits::{
-    Amounts, Budget, BudgetTerms, DIMENSIONS_MAX, LimitId, Period, Quota, QuotaTerms, ResetCalendar, SLOTS_MAX,
-    StopOrder, StopWork,
+    Amounts, Budget, BudgetTerms, DIMENSIONS_MAX, LimitId, OwnTerms, Period, Quota, QuotaTerms, ResetCalendar,
+    SLOTS_MAX, StopOrder, StopWork,
 };
 use crate::text;
 use std::collections::BTreeSet;
@@ -94,18 +96,37 @@ pub struct DefineBudget {
     pub id: BudgetId,
     /// The definition.
     pub terms: BudgetTerms,
+    /// The name from which the id is derived. It is also given to an existing limit that lacks it.
+    pub name: Option<String>,
+    /// The calendar of its resets, in place of an interval.
+    pub calendar: Option<CalendarChange>,
+    /// True lets executions that have started continue while the budget is exhausted.
+    pub finish_started: Option<bool>,
 }
 
 impl DefineBudget {
+    /// Returns the validated calendar, if one is given.
+    pub fn reset_calendar(&self) -> Result<Option<ResetCalendar>, EngineError> {
+        self.calendar.as_ref().map(|change| change.applied_to(None, self.terms.reset_interval_ms)).transpose()
+    }
+
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let calendar = self.reset_calendar()?;
         let now = records.now;
         let budget = records.budget(self.id);
+        budget.extensions.name_limit(self.name.as_deref())?;
         if budget.head.created_at.is_some() {
             return Ok(LimitOutcome::AlreadySatisfied);
         }
 
         budget.head.created_at = Some(now);
         budget.terms.clone_from(&self.terms);
+        if let Some(calendar) = calendar {
+            budget.extensions.set(&calendar)?;
+        }
+        if let Some(finishes) = self.finish_started {
+            budget.finish_started(finishes)?;
+        }
         budget.schedule(now)?;
         normalise(budget).map(|()| LimitOutcome::Created)
     }
@@ -129,6 +150,10 @@ pub struct AdjustBudget {
     pub reset_interval_ms: Option<u64>,
     /// A new action for executions that breach the budget.
     pub stop_work: Option<StopWork>,
+    /// A new calendar. It replaces an interval.
+    pub calendar: Option<CalendarChange>,
+    /// True lets executions that have started continue while the budget is exhausted.
+    pub finish_started: Option<bool>,
 }
 
 impl AdjustBudget {
@@ -139,9 +164,21 @@ impl AdjustBudget {
         budget.terms.hard_limits.extend(self.hard_limits.clone());
         budget.terms.soft_limits.extend(self.soft_limits.clone());
         budget.terms.stop_work = self.stop_work.unwrap_or(budget.terms.stop_work);
+        if let Some(finishes) = self.finish_started {
+            budget.finish_started(finishes)?;
+        }
 
         let has_calendar = budget.extensions.contains::<ResetCalendar>();
-        if let Some(interval) =
+        if let Some(change) = &self.calendar {
+            let present = budget.reset_calendar()?;
+            let calendar = change.applied_to(present.as_ref(), self.reset_interval_ms.unwrap_or(0))?;
+            // A retry must not reschedule, which could skip a reset that is due.
+            if present.as_ref() != Some(&calendar) {
+                budget.terms.reset_interval_ms = 0;
+                budget.extensions.set(&calendar)?;
+                budget.schedule(now)?;
+            }
+        } else if let Some(interval) =
             self.reset_interval_ms.filter(|ms| has_calendar || *ms != budget.terms.reset_interval_ms)
         {
             budget.extensions.remove::<ResetCalendar>();
@@ -197,18 +234,28 @@ pub struct DefineQuota {
     pub id: QuotaPolicyId,
     /// The definition.
     pub terms: QuotaTerms,
+    /// The name from which the id is derived. It is also given to an existing limit that lacks it.
+    pub name: Option<String>,
+    /// The limits across all of its keys.
+    pub total: Option<OwnTerms>,
 }
 
 impl DefineQuota {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let total = self.total.map(|given| total_terms(given, QuotaTerms::default())).transpose()?;
         let terms = checked(self.terms)?;
         let now = records.now;
         let quota = records.quota(self.id);
+        quota.extensions.name_limit(self.name.as_deref())?;
         if quota.head.created_at.is_some() {
             return Ok(LimitOutcome::AlreadySatisfied);
         }
+
         quota.head.created_at = Some(now);
         quota.terms = terms;
+        if let Some(total) = total {
+            records.set_total(self.id, total)?;
+        }
         Ok(LimitOutcome::Created)
     }
 }
@@ -228,6 +275,8 @@ pub struct AdjustQuota {
     pub cap: Option<u64>,
     /// A new jitter.
     pub jitter_ms: Option<u64>,
+    /// The limits of the total to change. The reply does not show this change.
+    pub total: Option<OwnTerms>,
 }
 
 impl AdjustQuota {
@@ -239,7 +288,13 @@ impl AdjustQuota {
             cap: self.cap.unwrap_or(quota.terms.cap),
             jitter_ms: self.jitter_ms.unwrap_or(quota.terms.jitter_ms),
         })?;
-        Ok(Box::new(quota.clone()))
+        let adjusted = Box::new(quota.clone());
+
+        if let Some(given) = self.total {
+            let total = total_terms(given, records.total(self.id)?.terms)?;
+            records.set_total(self.id, total)?;
+        }
+        Ok(adjusted)
     }
 }
 

@@ -19,7 +19,7 @@ mod define;
 mod keys;
 mod linger;
 mod maintenance;
-pub(super) mod name_limit;
+mod name_limit;
 mod pool;
 mod records;
 mod reservations;
@@ -46,7 +46,7 @@ pub use maintenance::{ApplyEffects, ExpireRecords, RecountLimit, TendLimit};
 #[doc(hidden)]
 pub use reservations::{EndReservations, TieLease};
 #[doc(hidden)]
-pub use reset_calendar::{BudgetChange, SetResetCalendar};
+pub use reset_calendar::CalendarChange;
 pub use slots::{AdmissionOutcome, AdmissionResult, Ask, CheckBudget, Refusal, TakeGuard, TakeSlots};
 #[doc(hidden)]
 pub use spending::{CountAmounts, Counted};
@@ -54,7 +54,7 @@ pub use spending::{SpendBudget, Spending, Spent, UsageOutcome};
 #[doc(hidden)]
 pub use stop::StopLease;
 #[doc(hidden)]
-pub use total::{QuotaChange, RecountTotal, SetTotal, TendTotal};
+pub use total::{RecountTotal, TendTotal};
 
 use super::flow::{FlowView, Halt, On};
 use super::{PartitionRule, Subject};
@@ -88,5 +88,5 @@ macro_rules! partition_rules {
 
 partition_rules!(DefineBudget, AdjustBudget, ResetUsage, DefineQuota, AdjustQuota, DeleteLimit, SpendBudget);
 partition_rules!(CheckBudget, TakeSlots, TakeGuard, ApplyEffects, ExpireRecords, RecountLimit, TendLimit);
-partition_rules!(AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots);
-partition_rules!(RecountTotal, SetTotal, TendTotal);
+partition_rules!(AdjustKey, CountAmounts, EndReservations, StopLimit, TakeKeySlots);
+partition_rules!(RecountTotal, TendTotal);

@@ -1,10 +1,10 @@
-//! Sets, maintains and recounts a quota policy's total: the rate and concurrency limits across all of its keys.
+//! Validates, maintains and recounts a quota policy's total: the rate and concurrency limits across all of its keys.
 //!
 //! Executions wait in the queue of their [quota key](crate::record::limits), such as a customer. A key that could wake
 //! one of them takes a place in the total's queue, so keys take turns. The total's `load` holds the counters, to which
 //! each key contributes its part (see `total_records.rs`).
 
-use super::define::{AdjustQuota, DefineQuota, LimitOutcome, WINDOW_SECONDS_MAX};
+use super::define::WINDOW_SECONDS_MAX;
 use super::maintenance::TendLimit;
 use super::records::LimitRecords;
 use crate::error::{EngineError, ValidationKind};
@@ -13,63 +13,22 @@ use crate::partition::Partition;
 use crate::record::Named;
 use crate::record::limits::{LimitId, OwnTerms, QuotaTerms, SLOTS_MAX, TotalPart, WaitingKey};
 
-/// The creation or the update that sets a total.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub enum QuotaChange {
-    /// A creation. An existing policy keeps its total.
-    Define(DefineQuota),
-    /// An update.
-    Adjust(AdjustQuota),
-}
+/// Merges the given limits into a total's current ones, and validates the result.
+pub(super) fn total_terms(given: OwnTerms, present: QuotaTerms) -> Result<QuotaTerms, EngineError> {
+    let cap = given.cap.unwrap_or(present.cap);
+    let rate = given.rate.unwrap_or(present.rate);
+    let window_seconds = given.window_seconds.unwrap_or(if rate == 0 { 0 } else { present.window_seconds });
 
-/// Creates or changes a quota policy together with its total. Returns true if it created the policy.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub struct SetTotal {
-    /// The partition that decides.
-    pub home: Partition,
-    /// The other arguments.
-    pub change: QuotaChange,
-    /// The limits of the total to change.
-    pub terms: OwnTerms,
-}
-
-impl SetTotal {
-    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<bool, EngineError> {
-        match &self.change {
-            QuotaChange::Define(define) => {
-                let terms = self.applied_to(QuotaTerms::default())?;
-                let is_created = define.rule(records)? == LimitOutcome::Created;
-                if is_created {
-                    records.set_total(define.id, terms)?;
-                }
-                Ok(is_created)
-            }
-            QuotaChange::Adjust(adjust) => {
-                adjust.rule(records)?;
-                let terms = self.applied_to(records.total(adjust.id)?.terms)?;
-                records.set_total(adjust.id, terms).map(|()| false)
-            }
-        }
-    }
-
-    /// Merges the given limits into the current ones, and validates the result.
-    fn applied_to(&self, present: QuotaTerms) -> Result<QuotaTerms, EngineError> {
-        let cap = self.terms.cap.unwrap_or(present.cap);
-        let rate = self.terms.rate.unwrap_or(present.rate);
-        let window_seconds = self.terms.window_seconds.unwrap_or(if rate == 0 { 0 } else { present.window_seconds });
-
-        let detail = if cap > SLOTS_MAX {
-            format!("total_max_concurrent: must be at most {SLOTS_MAX}, but is {cap}")
-        } else if window_seconds > WINDOW_SECONDS_MAX {
-            format!("total_window_seconds: must be at most {WINDOW_SECONDS_MAX}, but is {window_seconds}")
-        } else if window_seconds > 0 && rate == 0 {
-            "total_window_seconds: a window only applies to a rate limit; give total_max_requests_per_window too"
-                .to_owned()
-        } else {
-            return Ok(QuotaTerms { window_seconds, rate, cap, jitter_ms: 0 });
-        };
-        Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
-    }
+    let detail = if cap > SLOTS_MAX {
+        format!("total_max_concurrent: must be at most {SLOTS_MAX}, but is {cap}")
+    } else if window_seconds > WINDOW_SECONDS_MAX {
+        format!("total_window_seconds: must be at most {WINDOW_SECONDS_MAX}, but is {window_seconds}")
+    } else if window_seconds > 0 && rate == 0 {
+        "total_window_seconds: a window only applies to a rate limit; give total_max_requests_per_window too".to_owned()
+    } else {
+        return Ok(QuotaTerms { window_seconds, rate, cap, jitter_ms: 0 });
+    };
+    Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
 }
 
 /// Stores the results of one maintenance pass over a total. A served key with more waiters rejoins the queue's end.

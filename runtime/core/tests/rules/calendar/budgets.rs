@@ -3,8 +3,7 @@
 use super::at;
 use crate::fixture::{World, detail, refused};
 use leasehold_core::command::limits::{
-    AdjustBudget, BudgetChange, DefineBudget, DeleteLimit, ResetUsage, SetResetCalendar, SpendBudget, Spending,
-    TendLimit,
+    AdjustBudget, CalendarChange, DefineBudget, DeleteLimit, LimitOutcome, ResetUsage, SpendBudget, Spending, TendLimit,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::BudgetId;
@@ -17,7 +16,14 @@ const ID: BudgetId = BudgetId::from_uuid(uuid::Uuid::nil());
 const LIMIT: LimitId = LimitId::Budget(ID);
 
 fn define(reset_interval_ms: u64) -> DefineBudget {
-    DefineBudget { home: HOME, id: ID, terms: BudgetTerms { reset_interval_ms, ..BudgetTerms::default() } }
+    DefineBudget {
+        home: HOME,
+        id: ID,
+        terms: BudgetTerms { reset_interval_ms, ..BudgetTerms::default() },
+        name: None,
+        calendar: None,
+        finish_started: None,
+    }
 }
 
 fn adjust(reset_interval_ms: Option<u64>) -> AdjustBudget {
@@ -30,12 +36,21 @@ fn adjust(reset_interval_ms: Option<u64>) -> AdjustBudget {
         soft_limits,
         reset_interval_ms,
         stop_work: None,
+        calendar: None,
+        finish_started: None,
     }
 }
 
-fn set(w: &mut World, change: BudgetChange, cron: Option<&str>, zone: Option<&str>) -> Result<bool, EngineError> {
-    let cron = cron.map(Into::into);
-    w.run(SetResetCalendar { home: HOME, change, cron, time_zone: zone.map(Into::into), finish_started: None })
+fn calendar(cron: Option<&str>, zone: Option<&str>) -> Option<CalendarChange> {
+    CalendarChange::of(cron.map(Into::into), zone.map(Into::into))
+}
+
+fn create(w: &mut World, interval: u64, cron: Option<&str>, zone: Option<&str>) -> Result<LimitOutcome, EngineError> {
+    w.run(DefineBudget { calendar: calendar(cron, zone), ..define(interval) })
+}
+
+fn update(w: &mut World, cron: Option<&str>, zone: Option<&str>) {
+    w.run(AdjustBudget { calendar: calendar(cron, zone), ..adjust(None) }).unwrap();
 }
 
 fn budget(w: &World) -> Arc<Budget> {
@@ -45,7 +60,7 @@ fn budget(w: &World) -> Arc<Budget> {
 fn monthly() -> World {
     let mut w = World::new();
     w.now = at("2027-01-20T12:00Z");
-    assert_eq!(set(&mut w, BudgetChange::Define(define(0)), Some("0 0 1 * *"), Some("Europe/Berlin")), Ok(true));
+    assert_eq!(create(&mut w, 0, Some("0 0 1 * *"), Some("Europe/Berlin")), Ok(LimitOutcome::Created));
     w
 }
 
@@ -60,7 +75,7 @@ fn resets_keep_to_the_calendar_after_one_by_hand_and_after_an_outage() {
     ] {
         w.now = at(now);
         // A repeated update does not skip the reset that is due.
-        set(&mut w, BudgetChange::Adjust(adjust(None)), Some("0 0 1 * *"), None).unwrap();
+        update(&mut w, Some("0 0 1 * *"), None);
         let (effects, emptied, audited) = (Vec::new(), None, None);
         w.run(TendLimit { home: HOME, limit: LIMIT, effects, woken: 0, absent: 0, emptied, audited }).unwrap();
         assert_eq!((budget(&w).reset_count, budget(&w).head.due_at), (resets, Some(at(next))), "{now}");
@@ -75,10 +90,10 @@ fn an_update_keeps_the_text_or_the_zone_that_it_does_not_name() {
         (None, Some("Asia/Tokyo"), "2027-01-21T00:00+09"),
         (Some("CRON_TZ=UTC @weekly"), None, "2027-01-24T00:00Z"),
     ] {
-        assert_eq!(set(&mut w, BudgetChange::Adjust(adjust(None)), cron, zone), Ok(false));
+        update(&mut w, cron, zone);
         assert_eq!(budget(&w).next_reset_at, Some(at(next)));
     }
-    assert_eq!(set(&mut w, BudgetChange::Define(define(0)), Some("@hourly"), None), Ok(false));
+    assert_eq!(create(&mut w, 0, Some("@hourly"), None), Ok(LimitOutcome::AlreadySatisfied));
     assert_eq!(budget(&w).reset_calendar().unwrap().unwrap().cron, "@weekly");
 }
 
@@ -87,7 +102,7 @@ fn a_calendar_ends_with_an_interval_and_with_a_deletion() {
     let mut w = monthly();
     assert_eq!(w.run(adjust(Some(0))).unwrap().next_reset_at, None);
     w.run(adjust(Some(5000))).unwrap();
-    set(&mut w, BudgetChange::Adjust(adjust(None)), Some("@daily"), None).unwrap();
+    update(&mut w, Some("@daily"), None);
     assert_eq!((budget(&w).terms.reset_interval_ms, budget(&w).next_reset_at), (0, Some(at("2027-01-21T00:00Z"))));
     // Kept usage makes the record outlive its definition.
     let (spending, amounts) = (Spending::Report, [("tokens".to_owned(), 1)].into());
@@ -111,7 +126,7 @@ fn a_wrong_calendar_creates_no_budget() {
             "reset_cron: @every is not supported; for a fixed interval give reset_interval_ms",
         ),
     ] {
-        let error = refused(set(&mut w, BudgetChange::Define(define(interval)), cron, zone), "invalid_input");
+        let error = refused(create(&mut w, interval, cron, zone), "invalid_input");
         assert!(detail(&error).contains(words), "{error}");
     }
     assert!(!w.records.contains_key(&LIMIT.key()));

@@ -18,9 +18,9 @@ operations! {
         ApplyDueTimers
         StoreRenewal Rebase Admit CreateWaitpoint Suspend DeliverSignal DeliverApprovalSignal ResumeExecution
         CloseWaitpoint ExpireSuspension DefineBudget AdjustBudget ResetUsage DefineQuota AdjustQuota DeleteLimit
-        CountAmounts TieLease EndReservations StopLimit SetResetCalendar
+        CountAmounts TieLease EndReservations StopLimit
         SpendBudget CheckBudget TakeSlots TakeGuard Admitted HoldBack ApplyEffects StopLease WakeWaiters AuditSlots
-        AdjustKey TakeKeySlots SetTotal TendTotal RecountTotal
+        AdjustKey TakeKeySlots TendTotal RecountTotal
         DeclareTasks ExpireDeclaration AwaitHandler
         FinishMessages ReplayKeepingSteps SendMessages ReadMailbox EditActor RemoveActor StopMailbox StartMailbox
         FireReminder LookAtMailbox RemoveReminder EndUnrun NoteLoss ForgetLoss Erase EraseReasons
@@ -33,7 +33,7 @@ operations! {
         OrderShares GiveRound IndexTags RepairTagEntry
         SettleLaneOrder EnlistWorker HeartbeatWorker MarkWorkerDead SweepWorkers ChangeRetention KeepFlow
         RemoveExecutions PurgeExecution RemoveFlow DismissReminders SaveSweep TrimLog Defer RunDeferred Flow Keyring
-        ReceivePosts StartHook NameLimit GrantGrace
+        ReceivePosts StartHook GrantGrace
     }
     FlowCommand FlowReply {
         CreateFlow AddExecutionToFlow StageDependencyEdge ApplyDependencyToChild SetEdgeGroupPolicy ResolveDependency
@@ -71,8 +71,6 @@ enums! {
     ExpireSuspensionOutcome {
         Expired { behavior }, NotFoundCleaned, NotSuspendedCleaned, NoActiveSuspensionCleaned, NotYetDue,
     }
-    QuotaChange { Define { 0 }, Adjust { 0 } }
-    BudgetChange { Define { 0 }, Adjust { 0 } }
     LimitOutcome { Created, AlreadySatisfied, Deleted, Released }
     AdmissionOutcome { Admitted, AlreadyAdmitted, RateExceeded { retry_after_ms }, ConcurrencyExceeded }
     Effect {

@@ -62,7 +62,6 @@ structs! {
     AdvanceJournal { execution_id }
     RecoverChild { execution_id seq }
     StartHook { create failure seed }
-    NameLimit { home limit name }
     FreeSlot { execution_id lease_epoch }
     WaitChildren { execution_id fence source }
     RevokeLease { execution_id expected_lease_id worker_instance_id reason }
@@ -117,15 +116,15 @@ structs! {
     Resumed { public_state }
     CloseWaitpoint { execution_id waitpoint_id because }
     ExpireSuspension { execution_id timeout_signal_id }
-    DefineBudget { home id terms }
-    AdjustBudget { home id hard_limits remove_hard_limits soft_limits reset_interval_ms stop_work }
+    DefineBudget { home id terms name calendar finish_started }
+    AdjustBudget { home id hard_limits remove_hard_limits soft_limits reset_interval_ms stop_work calendar finish_started }
     Budget {
         id head terms generation usage reserved closed breach_count soft_breach_count last_breach reset_count
         next_reset_at kept_until extensions
     }
     ResetUsage { home id }
-    DefineQuota { home id terms }
-    AdjustQuota { home id window_seconds rate cap jitter_ms }
+    DefineQuota { home id terms name total }
+    AdjustQuota { home id window_seconds rate cap jitter_ms total }
     Quota { id head terms window active called called_until audit_at doubts extensions }
     DeleteLimit { home limit }
     SpendBudget { home id spending amounts key execution_id lease_epoch }
@@ -134,12 +133,11 @@ structs! {
     TieLease { 0 }
     EndReservations { home id execution_id lease_epoch }
     StopLimit { home limit stops }
-    SetResetCalendar { home change cron time_zone finish_started }
+    CalendarChange { cron time_zone }
     CheckBudget { home id }
     Refusal { limit cause }
     TakeSlots { home id asks ranks key }
     TakeKeySlots { home takes }
-    SetTotal { home change terms }
     TendTotal { home id places keys absent emptied counted }
     RecountTotal { home id version waiting active mends }
     WaitingKey { policy_id rank number quota_id }
