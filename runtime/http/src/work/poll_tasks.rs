@@ -43,7 +43,8 @@ pub(crate) async fn answer(
 ) -> Result<AssignmentsAnswer, Refusal> {
     let with_json = request.payload_json.unwrap_or(true);
     let tasks = claim(api, worker_id, request, prefetch, closing).await?.into_iter();
-    Ok(tasks.map(|(task, is_unread)| view(api, task, is_unread, with_json)).collect::<Vec<_>>().into())
+    let tasks = tasks.map(|(task, is_unread)| AssignmentView::new(task, api.tag(), is_unread, with_json));
+    Ok(AssignmentsAnswer { tasks: tasks.collect() })
 }
 
 /// Polls the engine. Returns each task with `is_unread`, which is true if the worker must read its suspension itself.
@@ -87,16 +88,6 @@ pub(crate) async fn claim(
     }
     futures::stream::iter(reads).buffer_unordered(READS_AT_ONCE).collect::<()>().await;
     Ok(tasks)
-}
-
-/// Shows a task. Its `suspension` is null if none applies, and absent if the worker must read it.
-fn view(api: &Api, task: Task, is_unread: bool, with_json: bool) -> AssignmentView {
-    let has_none = task.suspension.is_none() && !is_unread;
-    let mut view = AssignmentView::new(task, api.tag(), with_json);
-    if has_none {
-        view.task.deny_suspension();
-    }
-    view
 }
 
 #[cfg(test)]
