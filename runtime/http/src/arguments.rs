@@ -17,9 +17,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 impl Requested for Map<String, Value> {
-    fn when_empty() -> Option<Self> {
-        Some(Self::new())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 /// The arguments of a request, before they have a type.

@@ -44,14 +44,12 @@ pub(crate) trait Requested: DeserializeOwned + Send {
     /// True if the request submits work. Under memory pressure it is then rejected before those of running work.
     const ADDS_WORK: bool = false;
 
+    /// True if an empty body stands for `{}`.
+    const MAY_BE_EMPTY: bool = false;
+
     /// Returns the largest size of its body.
     fn limit(limits: &BodyLimits) -> usize {
         limits.other
-    }
-
-    /// Returns the meaning of an empty body, if it has one.
-    fn when_empty() -> Option<Self> {
-        None
     }
 }
 
@@ -91,7 +89,7 @@ impl<T: Requested> Body<T> {
     pub async fn within(limit: usize, request: Request, api: &Api) -> Result<Self, Refusal> {
         let is_json = is_json(request.headers());
         let bytes = read(request, api, limit, T::ADDS_WORK, T::WHEN_TOO_LARGE).await?;
-        parse_body(&bytes, is_json, T::when_empty).map(Self)
+        parse_body(&bytes, is_json, T::MAY_BE_EMPTY).map(Self)
     }
 }
 
@@ -102,14 +100,12 @@ where
 {
     let is_json = is_json(request.headers());
     let bytes = read(request, api, api.limits.other, false, SEND_LESS).await?;
-    parse_body(&bytes, is_json, R::when_empty)
+    parse_body(&bytes, is_json, R::MAY_BE_EMPTY)
 }
 
-fn parse_body<T: DeserializeOwned>(bytes: &[u8], is_json: bool, when_empty: fn() -> Option<T>) -> Result<T, Refusal> {
-    if bytes.is_empty()
-        && let Some(request) = when_empty()
-    {
-        return Ok(request);
+fn parse_body<T: DeserializeOwned>(bytes: &[u8], is_json: bool, may_be_empty: bool) -> Result<T, Refusal> {
+    if may_be_empty && bytes.is_empty() {
+        return parse(b"{}");
     }
     if !is_json {
         let error = "invalid JSON: the content type is not application/json";

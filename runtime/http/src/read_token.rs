@@ -20,9 +20,7 @@ pub(crate) static ROW: Operation = row!(streams issue_read_token:
     POST "/v1/executions/{execution_id}/read-token" [needs(Payloads, Execution), reads]);
 
 impl Requested for ReadTokenRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 pub(crate) async fn issue(

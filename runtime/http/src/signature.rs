@@ -37,7 +37,7 @@ impl<T: ToSchema> Part for Query<T> {
 impl<T: Requested + ToSchema> Part for Body<T> {
     fn describe(endpoint: &mut Endpoint) {
         endpoint.body = Some(Shape::of::<T>());
-        endpoint.is_body_required = T::when_empty().is_none();
+        endpoint.is_body_required = !T::MAY_BE_EMPTY;
     }
 }
 

@@ -16,9 +16,7 @@ static ROW: Operation = row!(maintenance advance: POST "/v1/test/advance" [needs
 const WAIT_MAX_MS: u64 = 25_000;
 
 impl Requested for AdvanceRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 pub(crate) fn mount(routes: &mut Routes, clock: TestClock) {

@@ -17,9 +17,7 @@ use std::collections::BTreeMap;
 pub(crate) type RawFields = BTreeMap<String, Box<RawValue>>;
 
 impl Requested for RawFields {
-    fn when_empty() -> Option<Self> {
-        Some(Self::new())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 /// The members of a body that submits work.

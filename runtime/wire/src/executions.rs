@@ -225,6 +225,8 @@ pub struct ReplayExecutionRequest {
 }
 
 impl Request<ReplayExecution> for ReplayExecutionRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: ReplayExecution, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         let ReplayExecution { requested_by, reason, force, if_replays, .. } = args;
@@ -239,10 +241,6 @@ impl Request<ReplayExecution> for ReplayExecutionRequest {
             force: self.force,
             if_replays: self.if_replays,
         })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 

@@ -205,6 +205,8 @@ pub struct RevokeLeaseRequest {
 }
 
 impl Request<RevokeLease> for RevokeLeaseRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: RevokeLease, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         Ok(Self {
@@ -223,10 +225,6 @@ impl Request<RevokeLease> for RevokeLeaseRequest {
             worker_instance_id: fields::parse_optional("worker_instance_id", instance)?,
             reason: self.reason.unwrap_or_else(|| "operator_revoke".to_owned()),
         })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 
@@ -273,6 +271,8 @@ pub struct MarkLeaseExpiredIfDueRequest {
 }
 
 impl Request<MarkLeaseExpired> for MarkLeaseExpiredIfDueRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: MarkLeaseExpired, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         Ok(Self::default())
@@ -280,10 +280,6 @@ impl Request<MarkLeaseExpired> for MarkLeaseExpiredIfDueRequest {
 
     fn read(self, route: &Route) -> EngineResult<MarkLeaseExpired> {
         Ok(MarkLeaseExpired { execution_id: route.execution_id(self.execution_id.as_deref())? })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 
@@ -459,6 +455,8 @@ pub struct UnblockExecutionRequest {
 }
 
 impl Request<UnblockExecution> for UnblockExecutionRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: UnblockExecution, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         Ok(Self { expected_reason: args.expected_reason.as_ref().map(ToString::to_string), execution_id: None })
@@ -469,10 +467,6 @@ impl Request<UnblockExecution> for UnblockExecutionRequest {
             execution_id: route.execution_id(self.execution_id.as_deref())?,
             expected_reason: self.expected_reason.as_deref().map(reason).transpose()?,
         })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 

@@ -105,7 +105,7 @@ impl Endpoint {
 
     /// Like [`Self::typed`], for a request `R` that converts to the parameters `P`.
     pub fn converted<R: Request<P> + ToSchema, P, O: ToSchema>(self) -> Self {
-        Self { is_body_required: R::when_empty().is_none(), ..self.typed::<R, O>() }
+        Self { is_body_required: !R::MAY_BE_EMPTY, ..self.typed::<R, O>() }
     }
 
     /// Sets the answer `O`.

@@ -9,16 +9,14 @@ use uuid::Uuid;
 
 /// The body or the query of an operation with the parameters `P`. Several parameters are a tuple.
 pub trait Request<P>: Sized {
+    /// True if an empty body stands for `{}`.
+    const MAY_BE_EMPTY: bool = false;
+
     /// Builds the request in the client, and appends the parameters of its path in their order.
     fn write(parameters: P, path: &mut Vec<String>) -> EngineResult<Self>;
 
     /// Parses the request in the server.
     fn read(self, route: &Route) -> EngineResult<P>;
-
-    /// Returns the meaning of an empty body, if it has one.
-    fn when_empty() -> Option<Self> {
-        None
-    }
 }
 
 /// What the server adds to a request: the parameters of its path, and new ids.

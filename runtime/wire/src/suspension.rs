@@ -300,6 +300,8 @@ pub struct ResumeExecutionRequest {
 }
 
 impl Request<ResumeExecution> for ResumeExecutionRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: ResumeExecution, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         Ok(Self {
@@ -315,10 +317,6 @@ impl Request<ResumeExecution> for ResumeExecutionRequest {
             trigger: self.trigger_type.as_deref().map_or(Ok(ResumeTrigger::Signal), trigger)?,
             resume_delay_ms: self.resume_delay_ms,
         })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 
@@ -461,6 +459,8 @@ pub struct CloseWaitpointRequest {
 }
 
 impl Request<CloseWaitpoint> for CloseWaitpointRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: CloseWaitpoint, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         path.push(args.waitpoint_id.to_string());
@@ -482,10 +482,6 @@ impl Request<CloseWaitpoint> for CloseWaitpointRequest {
                 Because::Expiry => GiveUp::Expiry,
             },
         })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 

@@ -14,9 +14,7 @@ use leasehold_contract::{PromoteDelayed, PromoteOutcome, RescheduleExecution};
 use leasehold_wire::PromoteDelayedRequest;
 
 impl Requested for PromoteDelayedRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 pub(crate) async fn handle(

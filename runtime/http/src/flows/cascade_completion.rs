@@ -13,9 +13,7 @@ use leasehold_contract::CascadeOutcome;
 use leasehold_wire::{CascadeCompletionRequest, fields};
 
 impl Requested for CascadeCompletionRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 pub(crate) async fn handle(

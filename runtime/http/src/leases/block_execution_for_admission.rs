@@ -14,9 +14,7 @@ use leasehold_contract::{AdmissionBlock, BlockExecution, BlockOutcome};
 use leasehold_wire::BlockRequest;
 
 impl Requested for BlockRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 pub(crate) async fn handle(

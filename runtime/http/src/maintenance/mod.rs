@@ -27,9 +27,7 @@ pub(crate) async fn ping(State(api): State<Api>) -> Result<Json<PingAnswer>, Ref
 }
 
 impl Requested for ShutdownPrepareRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 pub(crate) async fn shutdown_prepare(

@@ -11,9 +11,7 @@ use leasehold_contract::ReplayFlow;
 use leasehold_wire::{ReplayFlowAnswer, ReplayFlowRequest, ReplayedMemberView};
 
 impl Requested for ReplayFlowRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 pub(crate) async fn handle(
