@@ -34,7 +34,7 @@ pub(crate) async fn issue(
     let actor = ReadActor::new(name, key).in_namespace(namespace);
     let ttl = request.ttl_ms.map(Duration::from_millis);
     let signed = api.access.actor_token(&api.caller, &actor, request.fields, ttl).await?;
-    Ok(Unstored(Json(ActorTokenAnswer::new(signed.text, Rfc3339(signed.expires_at), path))))
+    Ok(Unstored(Json(ActorTokenAnswer { token: signed.text, expires_at: Rfc3339(signed.expires_at), path })))
 }
 
 /// Returns a value that may stand in the query or in the body.

@@ -12,12 +12,11 @@ pub(crate) async fn send(api: &Api, trace: &Traced, mut args: SendToActor) -> Re
     let checks: Vec<_> = given.map(|item| checked(item, trace).map(|item| args.items.push(item))).collect();
     let mut outcomes = api.engine.send_to_actor(args).await?.items.into_iter();
     let mut next = || outcomes.next().unwrap_or(Err(EngineError::OutcomeUnknown { op: "send_to_actor" }));
-    let mut answer = SendToActorAnswer::default();
-    answer.items.extend(checks.into_iter().map(|check| match check.and_then(|()| Ok(next()?)) {
+    let items = checks.into_iter().map(|check| match check.and_then(|()| Ok(next()?)) {
         Ok(sent) => SentItem::Sent(sent),
         Err(refusal) => SentItem::Refused { error: Box::new(api.with_cause(refusal).into()) },
-    }));
-    Ok(answer)
+    });
+    Ok(SendToActorAnswer { items: items.collect() })
 }
 
 /// Checks a message as strictly as a create.

@@ -67,7 +67,7 @@ pub(crate) async fn given(row: &Operation, request: Request, api: &Api) -> Resul
         path.extend(query::read::<NamespaceQuery>(&parts.uri)?.0.namespace.map(|name| ("namespace".to_owned(), name)));
     }
     if row.at_address {
-        let AddressQuery { key, namespace, .. } = query::read::<AddressQuery>(&parts.uri)?.0;
+        let AddressQuery { key, namespace } = query::read::<AddressQuery>(&parts.uri)?.0;
         path.extend(
             [("key", key), ("namespace", namespace)]
                 .into_iter()

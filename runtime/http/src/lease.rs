@@ -82,7 +82,7 @@ impl Api {
         let lease = self.held(serde_json::from_value(handle).map_err(unreadable)?)?.payload;
         let (name, value) = match form {
             LeaseFields::Fence => ("fence", json!(lease.fence())),
-            _ => ("lease_epoch", json!(lease.lease_epoch)),
+            LeaseFields::Epoch => ("lease_epoch", json!(lease.lease_epoch)),
         };
         if fields.insert(name.to_owned(), value).is_some_and(|given| !given.is_null()) {
             return Err(Refusal::invalid_input(format!("handle and {name}: give only one of them")));

@@ -29,7 +29,7 @@ pub(crate) async fn issue(
     Body(request): Body<ReadTokenRequest>,
 ) -> Result<Unstored<Json<ReadTokenAnswer>>, Refusal> {
     let signed = api.access.read_token(&api.caller, execution_id, request.ttl_ms.map(Duration::from_millis)).await?;
-    Ok(Unstored(Json(ReadTokenAnswer::new(signed.text, Rfc3339(signed.expires_at)))))
+    Ok(Unstored(Json(ReadTokenAnswer { token: signed.text, expires_at: Rfc3339(signed.expires_at) })))
 }
 
 #[cfg(test)]

@@ -16,7 +16,6 @@ pub enum Class {
 
 /// The rank of an operation by how often people need it. Lists show the tiers in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Tier {
     /// An operation that most applications, workers or operators use.
     Everyday,
@@ -28,7 +27,6 @@ pub enum Tier {
 
 /// The arguments that name a lease. Over HTTP a `handle` may stand for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LeaseFields {
     /// `execution_id` and `fence`.
     Fence,
@@ -38,7 +36,6 @@ pub enum LeaseFields {
 
 /// One row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Operation {
     /// The name of its trait method, span, file and test module.
     pub name: &'static str,

@@ -13,7 +13,6 @@ pub const READ_TOKEN_PATH: &str = "/v1/executions/{execution_id}/read-token";
 
 /// The caller of a request, as the server sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct WhoamiAnswer {
     /// `root` for the server's token, `key`, or `anonymous` on a server without a token.
     pub kind: String,
@@ -52,35 +51,19 @@ pub struct WhoamiAnswer {
 
 /// The request for a read token.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ReadTokenRequest {
     /// The lifetime of the token, from 1,000 to 86,400,000 ms. The default is 900,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
 }
 
-impl ReadTokenRequest {
-    /// Returns the request for a token with this life, or with the default.
-    pub const fn new(ttl_ms: Option<u64>) -> Self {
-        Self { ttl_ms }
-    }
-}
-
 /// A token that can read the output, state and result of one execution.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ReadTokenAnswer {
     /// Send it as a bearer token, or as the parameter `token`. It needs no escaping in a URL.
     pub token: String,
     /// The time from which it is refused with `token_expired`.
     pub expires_at: Rfc3339,
-}
-
-impl ReadTokenAnswer {
-    /// Returns the answer with these values.
-    pub const fn new(token: String, expires_at: Rfc3339) -> Self {
-        Self { token, expires_at }
-    }
 }
 
 impl fmt::Debug for ReadTokenAnswer {

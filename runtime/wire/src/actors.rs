@@ -13,7 +13,6 @@ pub const ACTOR_TOKEN_PATH: &str = "/v1/actors/{name}/read-token";
 
 /// The query of a route that takes the address of a mailbox there or in the body.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct AddressQuery {
     /// The key of the mailbox, unless the body has it.
     pub key: Option<String>,
@@ -23,7 +22,6 @@ pub struct AddressQuery {
 
 /// The response of `send_to_actor`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct SendToActorAnswer {
     /// One for each message, in order. A rejected message has an `error`. An ask that finishes within `wait_ms` has its
     /// `result`, or the `reason` and `category` of its failure.
@@ -33,7 +31,6 @@ pub struct SendToActorAnswer {
 /// The answer about one message.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(untagged)]
-#[non_exhaustive]
 pub enum SentItem {
     /// It is stored.
     Sent(SentMessage),
@@ -71,7 +68,6 @@ impl<'de> Deserialize<'de> for SentItem {
 
 /// The request for a token that reads and watches one actor.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ActorTokenRequest {
     /// The key of the actor, unless the query has it.
     pub key: Option<String>,
@@ -86,7 +82,6 @@ pub struct ActorTokenRequest {
 
 /// A token that opens some fields of one actor's state.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ActorTokenAnswer {
     /// Send it as a bearer token, or as the parameter `token`. It needs no escaping in a URL.
     pub token: String,
@@ -94,13 +89,6 @@ pub struct ActorTokenAnswer {
     pub expires_at: Rfc3339,
     /// The path and the query that watch the actor, without the token.
     pub path: String,
-}
-
-impl ActorTokenAnswer {
-    /// Returns the answer with these values.
-    pub const fn new(token: String, expires_at: Rfc3339, path: String) -> Self {
-        Self { token, expires_at, path }
-    }
 }
 
 /// Leaves out the token.

@@ -59,7 +59,6 @@ pub struct Envelope {
 /// The exact cause of an `invalid_input` or `invalid_policy_json` error, also for one item of a bulk request. Match on
 /// it instead of the message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct Fault {
     /// A stable word, such as `unknown_field`. Later versions may add causes.
     pub cause: String,

@@ -54,7 +54,6 @@ pub enum Content {
 
 /// The query of a route that takes its namespace there or in the body.
 #[derive(Clone, Debug, serde::Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct NamespaceQuery {
     /// The namespace; `default` if absent.
     pub namespace: Option<String>,

@@ -96,7 +96,6 @@ pub const ERASED_HEADER: &str = "leasehold-erased";
 
 /// The query of `get_execution_result`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ResultQuery {
     /// The time to wait for the execution to finish, at most 60,000 ms. The header `Leasehold-State` then has the final
     /// state, and is absent if the execution has not finished. The status is 204 if there is no result. For a completed

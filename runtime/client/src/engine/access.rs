@@ -34,6 +34,6 @@ impl HttpEngine {
     /// It needs the scope `payloads`.
     pub async fn read_token(&self, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<ReadTokenAnswer> {
         let call = Call::route("issue_read_token", Method::POST, READ_TOKEN_PATH, &[&id]).reading();
-        self.call(call.json(&ReadTokenRequest::new(ttl.map(millis)))).await
+        self.call(call.json(&ReadTokenRequest { ttl_ms: ttl.map(millis) })).await
     }
 }

@@ -29,11 +29,8 @@ impl HttpEngine {
         fields: Vec<String>,
         ttl: Option<Duration>,
     ) -> EngineResult<ActorTokenAnswer> {
-        let mut request = ActorTokenRequest::default();
-        request.key = Some(actor.key.clone());
-        request.namespace = super::text(actor.namespace.as_ref());
-        request.fields = fields;
-        request.ttl_ms = ttl.map(millis);
+        let namespace = super::text(actor.namespace.as_ref());
+        let request = ActorTokenRequest { key: Some(actor.key.clone()), namespace, fields, ttl_ms: ttl.map(millis) };
         let call = Call::route("issue_actor_token", Method::POST, ACTOR_TOKEN_PATH, &[&actor.name]).reading();
         self.call(call.json(&request)).await
     }

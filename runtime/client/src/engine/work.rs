@@ -105,8 +105,7 @@ pub(super) async fn wait_result(
 
 /// Sends one request that waits for the result. Returns `None` if the execution has not finished in time.
 async fn wait_result_once(engine: &HttpEngine, id: ExecutionId, wait_ms: u64) -> EngineResult<Option<Ending>> {
-    let mut query = ResultQuery::default();
-    query.wait_ms = Some(wait_ms);
+    let query = ResultQuery { wait_ms: Some(wait_ms) };
     let call = call!(get_execution_result, id).query(&query).waiting(Duration::from_millis(wait_ms));
     let response = engine.servers.respond(&call, engine.times, &engine.error_map).await?;
     let response = response.ok_or_else(EngineError::execution_not_found)?;
