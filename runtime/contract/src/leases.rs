@@ -1,5 +1,6 @@
 //! The arguments and outcomes of the operations that start, renew and end leases.
 
+use crate::named::{self, Named};
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::ClaimedExecution;
@@ -9,6 +10,8 @@ use leasehold_core::ids::{
 };
 use leasehold_core::partition::PartitionKey;
 use leasehold_core::time::TimestampMs;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// The identity of a polling worker and the duration of its leases.
 #[derive(Clone, Debug)]
@@ -53,16 +56,20 @@ pub struct ClaimForWorker {
     pub grant_ttl_ms: u64,
 }
 
-/// Permission to claim one execution.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The response of `claim_for_worker`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ClaimForWorkerAnswer)]
 pub struct ClaimGrant {
     /// The execution.
+    #[serde(flatten, with = "named")]
+    #[schema(value_type = Named)]
     pub execution_id: ExecutionId,
-    /// Its partition.
+    /// The partition of the execution.
     pub partition_key: PartitionKey,
-    /// The grant.
+    /// The opaque name of the grant.
+    #[schema(value_type = String)]
     pub grant_key: GrantKey,
-    /// When the grant expires.
+    /// The time at which the grant expires.
     pub expires_at_ms: TimestampMs,
 }
 
@@ -179,20 +186,23 @@ pub struct ListExpiredLeases {
     pub namespace: Option<Namespace>,
 }
 
-/// One expired lease.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A lease that ran out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = ExpiredLeaseView)]
 pub struct ExpiredLeaseEntry {
     /// The execution.
+    #[serde(flatten, with = "named")]
+    #[schema(value_type = Named)]
     pub execution_id: ExecutionId,
     /// The lease.
     pub lease_id: LeaseId,
-    /// Its epoch.
+    /// Grows with every lease of the execution.
     pub lease_epoch: LeaseEpoch,
-    /// The worker process that held the lease.
+    /// The worker's process.
     pub worker_instance_id: WorkerInstanceId,
-    /// When it ran out.
+    /// The time at which the lease ran out.
     pub expires_at: TimestampMs,
-    /// The attempt it drove.
+    /// The index of the attempt, from 0.
     pub attempt_index: AttemptIndex,
 }
 

@@ -30,6 +30,7 @@ mod leases;
 mod looking;
 mod lookups;
 mod maintenance;
+mod named;
 mod nodes;
 mod operator;
 mod quota_keys;
@@ -82,6 +83,8 @@ pub use leases::{
 pub use looking::*;
 pub use lookups::*;
 pub use maintenance::{Capabilities, Identity, Prepared, Supports, Version};
+#[doc(hidden)]
+pub use named::Named;
 pub use nodes::*;
 pub use operator::{
     DIFFERS_UNKNOWN, ExecutionStatus, MemberStatus, MemberStatusPage, ProgressView, RecentFlow, RecentFlowPage,

@@ -3,10 +3,10 @@
 use crate::fields;
 use crate::lease::LeaseView;
 use crate::request::{Request, Route};
-use crate::values::{Named, tagged};
+use crate::values::tagged;
 use leasehold_contract::{
-    ClaimExecution, ClaimForWorker, ClaimGrant, ClaimResumedExecution, EngineError, EngineResult, GrantIssued,
-    IssueClaimGrant, IssueGrantAndClaim, IssueReclaimGrant, ReclaimClaim, ReclaimExecution, ResumeToken,
+    ClaimExecution, ClaimForWorker, ClaimResumedExecution, EngineError, EngineResult, GrantIssued, IssueClaimGrant,
+    IssueGrantAndClaim, IssueReclaimGrant, ReclaimClaim, ReclaimExecution, ResumeToken,
 };
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::PartitionKey;
@@ -303,42 +303,6 @@ impl From<ClaimForWorker> for ClaimForWorkerRequest {
             lane_id: args.lane_id.to_string(),
             capabilities: args.worker_capabilities.iter().map(str::to_owned).collect(),
             grant_ttl_ms: args.grant_ttl_ms,
-        }
-    }
-}
-
-/// The response of `claim_for_worker`.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct ClaimForWorkerAnswer {
-    /// The execution.
-    #[serde(flatten)]
-    pub execution: Named,
-    /// The partition of the execution.
-    pub partition_key: PartitionKey,
-    /// The opaque name of the grant.
-    pub grant_key: String,
-    /// The time at which the grant expires.
-    pub expires_at_ms: TimestampMs,
-}
-
-impl From<ClaimGrant> for ClaimForWorkerAnswer {
-    fn from(grant: ClaimGrant) -> Self {
-        Self {
-            execution: grant.execution_id.into(),
-            partition_key: grant.partition_key,
-            grant_key: grant.grant_key,
-            expires_at_ms: grant.expires_at_ms,
-        }
-    }
-}
-
-impl From<ClaimForWorkerAnswer> for ClaimGrant {
-    fn from(grant: ClaimForWorkerAnswer) -> Self {
-        Self {
-            execution_id: grant.execution.execution_id,
-            partition_key: grant.partition_key,
-            grant_key: grant.grant_key,
-            expires_at_ms: grant.expires_at_ms,
         }
     }
 }

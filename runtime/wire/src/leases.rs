@@ -5,14 +5,14 @@ use crate::fields;
 use crate::lease::Fence;
 use crate::payload::JsonPayload;
 use crate::request::{Request, Route};
-use crate::values::{Named, read_cursor, tagged};
+use crate::values::{read_cursor, tagged};
 use leasehold_contract::{
     BlockExecution, CompleteExecution, Completed, Delayed, EngineError, EngineResult, ExpiredLeaseEntry,
     ExpiredLeasesPage, FailExecution, ListExpiredLeases, MarkExpiredOutcome, MarkLeaseExpired, RenewLease, Renewed,
     RevokeLease, RevokeOutcome, UnblockExecution, Unblocked,
 };
 use leasehold_core::error::ValidationKind;
-use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId, WorkerInstanceId};
+use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId};
 use leasehold_core::state::BlockingReason;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::wire::intern;
@@ -348,55 +348,11 @@ impl Request<ListExpiredLeases> for ListExpiredLeasesQuery {
     }
 }
 
-/// A lease that ran out.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct ExpiredLeaseView {
-    /// The execution.
-    #[serde(flatten)]
-    pub execution: Named,
-    /// The lease.
-    pub lease_id: LeaseId,
-    /// Grows with every lease of the execution.
-    pub lease_epoch: LeaseEpoch,
-    /// The worker's process.
-    pub worker_instance_id: WorkerInstanceId,
-    /// The time at which the lease ran out.
-    pub expires_at: TimestampMs,
-    /// The index of the attempt, from 0.
-    pub attempt_index: AttemptIndex,
-}
-
-impl From<ExpiredLeaseEntry> for ExpiredLeaseView {
-    fn from(entry: ExpiredLeaseEntry) -> Self {
-        Self {
-            execution: entry.execution_id.into(),
-            lease_id: entry.lease_id,
-            lease_epoch: entry.lease_epoch,
-            worker_instance_id: entry.worker_instance_id,
-            expires_at: entry.expires_at,
-            attempt_index: entry.attempt_index,
-        }
-    }
-}
-
-impl From<ExpiredLeaseView> for ExpiredLeaseEntry {
-    fn from(entry: ExpiredLeaseView) -> Self {
-        Self {
-            execution_id: entry.execution.execution_id,
-            lease_id: entry.lease_id,
-            lease_epoch: entry.lease_epoch,
-            worker_instance_id: entry.worker_instance_id,
-            expires_at: entry.expires_at,
-            attempt_index: entry.attempt_index,
-        }
-    }
-}
-
 /// The response of `list_expired_leases`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListExpiredLeasesAnswer {
     /// The entries of this page.
-    pub entries: Vec<ExpiredLeaseView>,
+    pub entries: Vec<ExpiredLeaseEntry>,
     /// The cursor of the next page; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
@@ -404,7 +360,7 @@ pub struct ListExpiredLeasesAnswer {
 
 impl From<ExpiredLeasesPage> for ListExpiredLeasesAnswer {
     fn from(page: ExpiredLeasesPage) -> Self {
-        Self { entries: page.entries.into_iter().map(Into::into).collect(), next_cursor: page.next.map(lease_cursor) }
+        Self { entries: page.entries, next_cursor: page.next.map(lease_cursor) }
     }
 }
 
@@ -412,10 +368,7 @@ impl TryFrom<ListExpiredLeasesAnswer> for ExpiredLeasesPage {
     type Error = EngineError;
 
     fn try_from(page: ListExpiredLeasesAnswer) -> EngineResult<Self> {
-        Ok(Self {
-            entries: page.entries.into_iter().map(Into::into).collect(),
-            next: page.next_cursor.as_deref().map(read_lease_cursor).transpose()?,
-        })
+        Ok(Self { entries: page.entries, next: page.next_cursor.as_deref().map(read_lease_cursor).transpose()? })
     }
 }
 

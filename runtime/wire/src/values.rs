@@ -9,22 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use utoipa::ToSchema;
 
-/// An execution's id in both spellings, to be flattened into an answer.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Named {
-    /// The execution.
-    pub execution_id: ExecutionId,
-    /// Has no braces, so shells and `curl` leave it alone.
-    #[serde(default)]
-    #[schema(required)]
-    pub id: String,
-}
-
-impl From<ExecutionId> for Named {
-    fn from(execution_id: ExecutionId) -> Self {
-        Self { execution_id, id: execution_id.plain() }
-    }
-}
+pub use leasehold_contract::Named;
 
 /// The timestamps of a response in RFC 3339 format. The response's own `…_at` fields are in milliseconds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]

@@ -14,9 +14,9 @@ use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use leasehold_wire::{
-    BlockRequest, ClaimAnswer, ClaimForWorkerAnswer, ClaimForWorkerRequest, ClaimFromResumeGrantRequest, ClaimRequest,
-    CompleteAnswer, CompleteRequest, DelayAnswer, DelayRequest, FailRequest, Instant, LeaseRequest, RenewAnswer,
-    RenewRequest, ScanEligibleExecutionsAnswer, ScanEligibleExecutionsQuery, partition_number,
+    BlockRequest, ClaimAnswer, ClaimForWorkerRequest, ClaimFromResumeGrantRequest, ClaimRequest, CompleteAnswer,
+    CompleteRequest, DelayAnswer, DelayRequest, FailRequest, Instant, LeaseRequest, RenewAnswer, RenewRequest,
+    ScanEligibleExecutionsAnswer, ScanEligibleExecutionsQuery, partition_number,
 };
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ pub(super) async fn scan_eligible_executions(
 
 pub(super) async fn claim_for_worker(engine: &HttpEngine, args: ClaimForWorker) -> EngineResult<Option<ClaimGrant>> {
     let call = call!(claim_for_worker, args.worker_id).json(&ClaimForWorkerRequest::from(args));
-    Ok(engine.call::<Option<ClaimForWorkerAnswer>>(call).await?.map(Into::into))
+    engine.call(call).await
 }
 
 pub(super) async fn claim_from_resume_grant(engine: &HttpEngine, token: ResumeToken) -> EngineResult<Option<Handle>> {

@@ -14,9 +14,8 @@ use crate::path::Segments;
 use crate::serve::Closing;
 use axum::Extension;
 use axum::extract::State;
-use leasehold_wire::{
-    AssignmentsAnswer, ClaimForWorkerAnswer, ClaimForWorkerRequest, ClaimOrPollRequest, PollTasksRequest,
-};
+use leasehold_contract::ClaimGrant;
+use leasehold_wire::{AssignmentsAnswer, ClaimForWorkerRequest, ClaimOrPollRequest, PollTasksRequest};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -29,7 +28,7 @@ pub(crate) enum ClaimOrPollAnswer {
     /// The response to a request with `credits`.
     Tasks(AssignmentsAnswer),
     /// The response to a request with `grant_ttl_ms`.
-    Grant(ClaimForWorkerAnswer),
+    Grant(ClaimGrant),
 }
 
 pub(crate) async fn handle(

@@ -12,12 +12,11 @@ use crate::path::Segments;
 use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::ClaimForWorker;
+use leasehold_contract::{ClaimForWorker, ClaimGrant};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_wire::{
-    ClaimForWorkerAnswer, ClaimForWorkerRequest, ScanEligibleExecutionsAnswer, ScanEligibleExecutionsQuery, fields,
-    grant_ttl,
+    ClaimForWorkerRequest, ScanEligibleExecutionsAnswer, ScanEligibleExecutionsQuery, fields, grant_ttl,
 };
 
 impl Requested for ClaimForWorkerRequest {}
@@ -26,7 +25,7 @@ pub(crate) async fn claim_for_worker(
     State(api): State<Api>,
     Segments(worker_id): Segments<String>,
     Body(body): Body<ClaimForWorkerRequest>,
-) -> Result<Maybe<ClaimForWorkerAnswer>, Refusal> {
+) -> Result<Maybe<ClaimGrant>, Refusal> {
     let claim = ClaimForWorker {
         lane_id: fields::parse("lane_id", &body.lane_id)?,
         worker_id: fields::worker("worker_id", &worker_id)?,
@@ -34,7 +33,7 @@ pub(crate) async fn claim_for_worker(
         worker_capabilities: fields::offered(&body.capabilities)?,
         grant_ttl_ms: grant_ttl(body.grant_ttl_ms)?,
     };
-    Ok(Maybe(api.engine.claim_for_worker(claim).await?.map(Into::into)))
+    Ok(Maybe(api.engine.claim_for_worker(claim).await?))
 }
 
 pub(crate) async fn scan_eligible_executions(
