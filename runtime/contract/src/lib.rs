@@ -54,6 +54,7 @@ mod throughput;
 mod traits;
 mod transcript;
 mod upkeep;
+mod word;
 mod work;
 mod workers;
 

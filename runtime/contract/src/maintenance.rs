@@ -1,11 +1,14 @@
 //! The outcomes of the operations that prepare, inspect and shut down the engine.
 
-use serde::Serialize;
+use crate::word::{Word, word};
+use leasehold_core::wire::intern;
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+use utoipa::ToSchema;
 
 /// The response of `prepare`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum Prepared {
     /// Nothing had to be done.
     NoOp,
@@ -17,7 +20,7 @@ pub enum Prepared {
 }
 
 /// A version of three numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Version {
     /// Incompatible changes.
     pub major: u32,
@@ -49,12 +52,15 @@ impl fmt::Display for Version {
     }
 }
 
-/// Which engine on which store.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// The store and the version of an engine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = IdentityView)]
 pub struct Identity {
-    /// The store's family: `sqlite`, `postgres`, `valkey` or `memory`.
-    pub family: &'static str,
-    /// The version of the build.
+    /// `sqlite`, `postgres`, `valkey` or `memory`.
+    #[serde(deserialize_with = "word")]
+    #[schema(value_type = String)]
+    pub family: Word,
+    /// The version of the server.
     pub version: Version,
 }
 
@@ -62,13 +68,21 @@ pub struct Identity {
 /// listed as true never answers `unavailable`.
 pub type Supports = BTreeMap<&'static str, bool>;
 
-/// Answer of `capabilities`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// The response of `capabilities`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = CapabilitiesAnswer)]
 pub struct Capabilities {
-    /// Which engine on which store.
+    /// The store and the version.
     pub identity: Identity,
-    /// The supported features.
+    /// The operations that the engine carries out, by name.
+    #[serde(deserialize_with = "supports")]
+    #[schema(value_type = BTreeMap<String, bool>)]
     pub supports: Supports,
+}
+
+fn supports<'de, D: Deserializer<'de>>(from: D) -> Result<Supports, D::Error> {
+    let given = BTreeMap::<String, bool>::deserialize(from)?;
+    Ok(given.into_iter().map(|(name, offered)| (intern(&name), offered)).collect())
 }
 
 #[cfg(test)]

@@ -7,7 +7,9 @@ use super::HttpEngine;
 use crate::call::Call;
 use futures::future::BoxFuture;
 use hyper::Method;
-use leasehold_contract::{CancelFlowOutcome, CloseWaitpointOutcome, EngineResult, PromoteOutcome, SignalOutcome};
+use leasehold_contract::{
+    CancelFlowOutcome, Capabilities, CloseWaitpointOutcome, EngineResult, PromoteOutcome, SignalOutcome,
+};
 use leasehold_core::command::Duplicates;
 use leasehold_wire as wire;
 use serde_json::Value;
@@ -43,7 +45,7 @@ macro_rules! routes {
 }
 
 routes! {
-    capabilities() -> wire::CapabilitiesAnswer;
+    capabilities() -> Capabilities;
     read_execution_status(execution_id) -> wire::ReadExecutionInfoAnswer;
     describe_execution(execution_id) -> wire::DescribeExecutionAnswer;
     reschedule_execution(execution_id) json(RescheduleExecutionRequest) -> wire::RescheduleExecutionAnswer;

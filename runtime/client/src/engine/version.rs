@@ -5,9 +5,8 @@
 
 use super::HttpEngine;
 use crate::servers::ErrorMap;
-use leasehold_contract::{EngineError, EngineResult, RefusalCause, Version};
+use leasehold_contract::{Capabilities, EngineError, EngineResult, RefusalCause, Version};
 use leasehold_core::error::ValidationKind;
-use leasehold_wire::CapabilitiesAnswer;
 
 impl HttpEngine {
     /// Fetches the values of `capabilities` and `backend_label`, and checks the server's version.
@@ -18,9 +17,9 @@ impl HttpEngine {
     ///
     /// Besides those of any call, `server_too_old` if the server is of an earlier release than this client.
     pub async fn connect(&self) -> EngineResult<()> {
-        let answer: CapabilitiesAnswer = self.call(call!(capabilities)).await?;
+        let answer: Capabilities = self.call(call!(capabilities)).await?;
         let version = answer.identity.version;
-        *self.cached_capabilities() = answer.into();
+        *self.cached_capabilities() = answer;
         check(version)
     }
 
@@ -39,7 +38,7 @@ impl HttpEngine {
     /// Returns `None` if the version cannot be read. That failure is not the caller's, so it skips `map_errors`.
     async fn read_version(&self) -> Option<Version> {
         let body = self.servers.send(&call!(capabilities), self.times, &ErrorMap::default()).await.ok()??;
-        Some(serde_json::from_slice::<CapabilitiesAnswer>(&body).ok()?.identity.version)
+        Some(serde_json::from_slice::<Capabilities>(&body).ok()?.identity.version)
     }
 }
 

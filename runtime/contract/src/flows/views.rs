@@ -1,12 +1,12 @@
 //! Read models of flows.
 
+use crate::word::{Word, word};
 use leasehold_core::flow::{EdgeGroupPolicy, GroupState, PublicFlowState, SlotState, StateCounts};
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, LaneId, Namespace};
 use leasehold_core::record::flow::{Edge, FlowCancellation};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
-use leasehold_core::wire::intern;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
@@ -99,13 +99,6 @@ pub struct EdgeSnapshot {
     #[serde(deserialize_with = "word")]
     #[schema(value_type = String)]
     pub created_by: Word,
-}
-
-/// A constant of the engine. Behind the alias, serde does not try to borrow it from the input.
-type Word = &'static str;
-
-fn word<'de, D: Deserializer<'de>>(from: D) -> Result<Word, D::Error> {
-    String::deserialize(from).map(|word| intern(&word))
 }
 
 impl From<&Edge> for EdgeSnapshot {

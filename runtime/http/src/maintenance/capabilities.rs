@@ -3,10 +3,10 @@
 use crate::api::Api;
 use axum::Json;
 use axum::extract::State;
-use leasehold_wire::CapabilitiesAnswer;
+use leasehold_contract::Capabilities;
 
-pub(crate) async fn handle(State(api): State<Api>) -> Json<CapabilitiesAnswer> {
-    Json(api.engine.capabilities().into())
+pub(crate) async fn handle(State(api): State<Api>) -> Json<Capabilities> {
+    Json(api.engine.capabilities())
 }
 
 #[cfg(test)]
