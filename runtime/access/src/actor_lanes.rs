@@ -26,7 +26,7 @@ const MISS_TRUST_MIN: Duration = Duration::from_secs(1);
 struct Lanes {
     /// The lanes of the tasks that name this actor.
     declared: BTreeSet<LaneId>,
-    /// The lanes of other tasks whose kind is `NAME.METHOD`. Workers before 0.4.0 do not name their actors.
+    /// The lanes of other tasks whose kind is `NAME.METHOD`. A declaration need not name its actor.
     guessed: BTreeSet<LaneId>,
 }
 

@@ -63,14 +63,7 @@ impl ApiKeyView {
     /// Describes a key, or returns `corruption`.
     pub fn of(key: &ApiKey, now: TimestampMs) -> EngineResult<Self> {
         let KeyTerms { is_personal: personal, groups, ceilings, .. } = key.terms()?;
-        let max_priority = ceilings.priority;
-        let max_retention_ms = ceilings.retention_ms;
-        Ok(Self { max_priority, max_retention_ms, personal, groups, ..Self::new(key, now) })
-    }
-
-    /// Describes a key without its ceilings and its person.
-    pub fn new(key: &ApiKey, now: TimestampMs) -> Self {
-        Self {
+        Ok(Self {
             key_id: key.id,
             name: key.name.clone(),
             role: Role::of(key.scopes),
@@ -85,11 +78,11 @@ impl ApiKeyView {
             rotated_at: key.rotated_at.map(Rfc3339),
             old_secret_expires_at: key.former.map(|former| former.until).filter(|until| now < *until).map(Rfc3339),
             last_used_at: key.used_at.map(Rfc3339),
-            max_priority: None,
-            max_retention_ms: None,
-            personal: false,
-            groups: Vec::new(),
-        }
+            max_priority: ceilings.priority,
+            max_retention_ms: ceilings.retention_ms,
+            personal,
+            groups,
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Defines what a node's access control needs from its own engine to check and record callers.
 
-use crate::{EngineError, EngineResult};
+use crate::EngineResult;
 use async_trait::async_trait;
 pub use leasehold_core::access::{ApiKey, SecretDigest, SigningSecret};
 use leasehold_core::access::{ApiKeyId, AuditCall, AuditId, EndedLogins};
@@ -33,23 +33,17 @@ pub trait Keystore: Send + Sync {
     /// A full store takes no entry. The program's log then gets it, and the answer is `None`.
     async fn begin_audit(&self, call: &AuditCall) -> EngineResult<Option<AuditId>>;
 
-    /// Like [`Self::begin_audit`], with the change that the call asks for. The default drops that.
-    async fn begin_audit_with(&self, call: &AuditCall, _detail: Option<&str>) -> EngineResult<Option<AuditId>> {
-        self.begin_audit(call).await
-    }
+    /// Like [`Self::begin_audit`], with the change that the call asks for.
+    async fn begin_audit_with(&self, call: &AuditCall, detail: Option<&str>) -> EngineResult<Option<AuditId>>;
 
     /// Commits the outcome of a call: `ok`, or the code of its error. `id` is the answer of `begin_audit`.
     ///
     /// If it cannot be stored, the program's log gets it.
     async fn end_audit(&self, id: Option<AuditId>, call: &AuditCall, outcome: &str);
 
-    /// Loads the logouts of an API key, or of the root key. The default answers `unavailable`.
-    async fn load_ended_logins(&self, _issuer: Option<ApiKeyId>) -> EngineResult<EndedLogins> {
-        Err(EngineError::Unavailable { op: "load_ended_logins" })
-    }
+    /// Loads the logouts of an API key, or of the root key.
+    async fn load_ended_logins(&self, issuer: Option<ApiKeyId>) -> EngineResult<EndedLogins>;
 
-    /// Commits a logout. The default answers `unavailable`.
-    async fn end_login(&self, _issuer: Option<ApiKeyId>, _expires_at: TimestampMs) -> EngineResult<()> {
-        Err(EngineError::Unavailable { op: "end_login" })
-    }
+    /// Commits a logout.
+    async fn end_login(&self, issuer: Option<ApiKeyId>, expires_at: TimestampMs) -> EngineResult<()>;
 }

@@ -265,13 +265,6 @@ pub struct ReleaseAdmission {
     pub rollback: bool,
 }
 
-impl ReleaseAdmission {
-    /// Leaves every optional field unset.
-    pub const fn new(quota_policy_id: QuotaPolicyId, execution_id: ExecutionId) -> Self {
-        Self { quota_policy_id, execution_id, rollback: false }
-    }
-}
-
 /// Arguments of `delete_quota_policy`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DeleteQuotaPolicy {

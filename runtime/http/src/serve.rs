@@ -21,8 +21,7 @@
 //! a stream's `tail`, 300 s for a flow's `cancel` with `wait`, and 120 s for rotating the signing key. The Rust client
 //! waits at most 25 s per request by default.
 //!
-//! If a proxy blocks `/v1/exchange` or `/v1/placement`, the SDKs fall back to slower routes. They need
-//! `/v1/executions/bulk` for concurrent submits.
+//! The SDKs need a proxy to let `/v1/exchange`, `/v1/placement` and `/v1/executions/bulk` through.
 
 mod connection;
 pub(crate) mod feed;
@@ -170,25 +169,11 @@ pub async fn serve_with(
     serve_on(listener, None, router, limits, shutdown, None::<std::future::Ready<()>>).await
 }
 
-/// Serves like [`serve_with`], but goes on accepting after `shutdown` until `linger` has ended too.
+/// Serves like [`serve_with`]. With `tls` the port speaks only HTTPS.
 ///
-/// `linger` starts when `shutdown` ends. Requests that wait at that moment are answered, and every later answer
-/// closes its connection. Clients of a load balancer therefore move to other servers before this one stops.
-///
-/// # Errors
-///
-/// The listener has no address.
-pub async fn serve_lingering(
-    listener: TcpListener,
-    router: Router,
-    limits: ConnectionLimits,
-    shutdown: impl Future<Output = ()>,
-    linger: impl Future<Output = ()>,
-) -> io::Result<()> {
-    serve_on(listener, None, router, limits, shutdown, Some(linger)).await
-}
-
-/// Serves like [`serve_lingering`], or without `linger` like [`serve_with`]. With `tls` the port speaks only HTTPS.
+/// With `linger`, which starts when `shutdown` ends, the server goes on accepting until that has ended too. Requests
+/// that wait at its start are answered, and every later answer closes its connection. Clients of a load balancer
+/// therefore move to other servers before this one stops.
 ///
 /// # Errors
 ///

@@ -278,8 +278,8 @@ macro_rules! operations { ($then:ident) => { $then! {
             [needs(Work, Lease), and(Payloads), reads, names(unchecked(handle))];
         /// Show the current or the last suspension of an execution.
         ///
-        /// Returns `None` if the execution never waited or does not exist, or if the wait [no longer
-        /// applies](SuspensionView::still_applies) after a retry or a replay. A retry keeps the wait of a workflow.
+        /// Returns `None` if the execution never waited or does not exist, or if the wait does not apply after a retry
+        /// or a replay. A retry keeps the wait of a workflow.
         call read_suspension(execution_id: ExecutionId) -> Option<SuspensionView>:
             GET "/v1/executions/{execution_id}/suspension" by_hand
             [needs(Read, Execution), further_read, redacts, names(Task(&mut execution_id))];

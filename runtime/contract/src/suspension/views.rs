@@ -91,16 +91,8 @@ pub struct SuspensionView {
 impl SuspensionView {
     /// Returns true unless a retry or a replay has begun since, and waits again.
     ///
-    /// This is the rule for a task without steps: a retry keeps the wait only if the payload could not be decoded.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`Reads::list_attempts`].
-    pub async fn still_applies(&self, engine: &dyn Reads, execution_id: ExecutionId) -> EngineResult<bool> {
-        self.is_inherited(engine, execution_id, false).await
-    }
-
-    /// Acts as [`Self::still_applies`], but every retry keeps a wait that is a valid step of a workflow.
+    /// Every retry keeps a wait that is a valid step of a workflow. It keeps any other wait only if the payload could
+    /// not be decoded.
     ///
     /// # Errors
     ///
