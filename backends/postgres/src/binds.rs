@@ -21,6 +21,15 @@ pub(crate) struct Binds {
 }
 
 impl Binds {
+    /// Binds the values in order.
+    pub(crate) fn of(values: &[&dyn Bind]) -> Self {
+        let mut binds = Self::default();
+        for value in values {
+            value.bind(&mut binds);
+        }
+        binds
+    }
+
     /// Starts with room for the values of a small commit.
     pub(crate) fn for_commit() -> Self {
         let mut binds = Self::default();
@@ -151,5 +160,64 @@ impl Binds {
             return Err(sqlx::Error::Encode("a value could not be bound".into()));
         }
         Ok(self.args)
+    }
+}
+
+/// A value for [`Binds::of`], whose Rust type selects its SQL type.
+pub(crate) trait Bind: Sync {
+    fn bind(&self, binds: &mut Binds);
+}
+
+impl Bind for i64 {
+    fn bind(&self, binds: &mut Binds) {
+        binds.int(*self);
+    }
+}
+
+impl Bind for Partition {
+    fn bind(&self, binds: &mut Binds) {
+        binds.partition(*self);
+    }
+}
+
+impl Bind for Uuid {
+    fn bind(&self, binds: &mut Binds) {
+        binds.uuid(*self);
+    }
+}
+
+impl Bind for &str {
+    fn bind(&self, binds: &mut Binds) {
+        binds.text(self);
+    }
+}
+
+impl Bind for Option<i64> {
+    fn bind(&self, binds: &mut Binds) {
+        binds.maybe_int(*self);
+    }
+}
+
+impl Bind for i32 {
+    fn bind(&self, binds: &mut Binds) {
+        binds.small_int(*self);
+    }
+}
+
+impl Bind for bool {
+    fn bind(&self, binds: &mut Binds) {
+        binds.bool(*self);
+    }
+}
+
+impl Bind for &[u8] {
+    fn bind(&self, binds: &mut Binds) {
+        binds.bytes(self);
+    }
+}
+
+impl Bind for &[Partition] {
+    fn bind(&self, binds: &mut Binds) {
+        binds.partitions(self.iter().copied());
     }
 }

@@ -24,8 +24,7 @@ pub(crate) async fn missing(
     let Some(applied) = version.and_then(|version| MIGRATIONS.get(..version as usize)) else { return Ok(Vec::new()) };
 
     let schema = store.texts().schema();
-    let mut binds = Binds::default();
-    binds.text(schema);
+    let binds = Binds::of(&[&schema]);
     let rows = transaction.run(store.texts().get(VALID), binds).await?;
     let valid = rows.iter().map(|row| Column::of(row, "pg_index", &schema).text(0, "relname").map(str::to_owned));
     let valid = valid.collect::<StoreResult<Vec<_>>>()?;

@@ -320,8 +320,7 @@ async fn look_at_server(
     transaction: &mut Transaction<'_>,
 ) -> StoreResult<(Server, SchemaFacts)> {
     let schema = store.texts().schema();
-    let mut binds = Binds::default();
-    binds.text(schema);
+    let binds = Binds::of(&[&schema]);
     let rows = transaction.run(store.texts().get(FACTS), binds).await?;
     let Some(row) = rows.first() else { return Err(corrupt("server", schema, "kind", "the query returned no rows")) };
     let column = Column::of(row, "server", &schema);

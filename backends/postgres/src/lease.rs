@@ -120,14 +120,7 @@ async fn renew(
     ttl_ms: u64,
 ) -> StoreResult<Option<(TimestampMs, Vec<Row>)>> {
     let ttl = number("lease time", ttl_ms)?;
-    let binds = || {
-        let mut binds = Binds::default();
-        binds.maybe_int(store.given_time());
-        binds.int(ttl);
-        binds.uuid(node.as_uuid());
-        binds.maybe_int(store.given_time());
-        binds
-    };
+    let binds = || Binds::of(&[&store.given_time(), &ttl, &node.as_uuid(), &store.given_time()]);
     let rows = store.run_idempotent(pool, statement, binds).await?;
     let Some(row) = rows.first() else { return Ok(None) };
 
@@ -145,13 +138,7 @@ async fn renew(
 
 /// Buries a node over a connection of `pool`. Returns true if the node is dead afterwards.
 pub(crate) async fn bury(store: &PostgresBackend, pool: &Pool, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-    let rows = store.run_idempotent(pool, BURY, || {
-        let mut binds = Binds::default();
-        binds.maybe_int(store.given_time());
-        binds.uuid(node.as_uuid());
-        binds.bool(proven_gone);
-        binds
-    });
+    let rows = store.run_idempotent(pool, BURY, || Binds::of(&[&store.given_time(), &node.as_uuid(), &proven_gone]));
     let rows = rows.await?;
     let Some(row) = rows.first() else { return Err(corrupt("nodes", node, "dead", "the query returned no rows")) };
     Column::of(row, "nodes", &node).bool(0, "dead")

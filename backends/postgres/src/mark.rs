@@ -38,9 +38,7 @@ pub(crate) async fn read_mark(store: &PostgresBackend, transaction: &mut Transac
 }
 
 fn schema_name(store: &PostgresBackend) -> Binds {
-    let mut binds = Binds::default();
-    binds.text(store.texts().schema());
-    binds
+    Binds::of(&[&store.texts().schema()])
 }
 
 fn parse_mark(rows: &[Row]) -> StoreResult<Option<Mark>> {
@@ -57,9 +55,7 @@ pub(crate) async fn adopt(
     let versions = 1..=MIGRATIONS.len() as i32;
     let first_version = versions.take_while(|version| format_of(*version) <= new.identity.born_format).count();
 
-    let mut binds = Binds::default();
-    binds.uuid(new.identity.store_id);
-    binds.int(first_version as i64);
+    let binds = Binds::of(&[&new.identity.store_id, &(first_version as i64)]);
     transaction.run(store.texts().get(ADOPT), binds).await?;
     write_mark(store, transaction, new.mark).await
 }

@@ -45,13 +45,7 @@ const READ_SETTING: &str = "SELECT value FROM @settings WHERE name = ?";
 #[async_impl]
 impl Membership for PostgresBackend {
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
-        let published = self.run_on_ownership(PUBLISH, || {
-            let mut binds = Binds::default();
-            binds.bytes(card);
-            binds.uuid(node.as_uuid());
-            binds
-        });
-        published.await.map(drop)
+        self.run_on_ownership(PUBLISH, || Binds::of(&[&card, &node.as_uuid()])).await.map(drop)
     }
 
     async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
@@ -62,12 +56,7 @@ impl Membership for PostgresBackend {
     }
 
     async fn roster(&self) -> StoreResult<Roster> {
-        let rows = self.read(ROSTER, || {
-            let mut binds = Binds::default();
-            binds.maybe_int(self.given_time());
-            binds
-        });
-        let rows = rows.await?;
+        let rows = self.read(ROSTER, || Binds::of(&[&self.given_time()])).await?;
         let first = rows.first().ok_or_else(|| corrupt("leases", "roster", "now", "the query returned no rows"))?;
         roster(TimestampMs(Column::of(first, "leases", &"roster").int(0, "now")?), &rows)
     }
@@ -99,11 +88,7 @@ impl Membership for PostgresBackend {
     }
 
     async fn read_setting(&self, setting: Setting) -> StoreResult<Option<Vec<u8>>> {
-        let rows = self.read(READ_SETTING, || {
-            let mut binds = Binds::default();
-            binds.text(setting.name());
-            binds
-        });
+        let rows = self.read(READ_SETTING, || Binds::of(&[&setting.name()]));
         value(setting, &rows.await?)
     }
 }

@@ -56,13 +56,7 @@ const OF_OLDER_PROGRAMS: &str = "SELECT n.node, coalesce(l.expires_at, n.expires
 const FORGET_AFTER_MS: i64 = 7 * 86_400_000;
 
 pub(crate) async fn now(store: &PostgresBackend) -> StoreResult<TimestampMs> {
-    let rows = store
-        .run_on_ownership(NOW, || {
-            let mut binds = Binds::default();
-            binds.maybe_int(store.given_time());
-            binds
-        })
-        .await?;
+    let rows = store.run_on_ownership(NOW, || Binds::of(&[&store.given_time()])).await?;
     time_of(&rows)?.ok_or_else(|| corrupt("server", "clock", "now", "the query returned no rows"))
 }
 
@@ -83,13 +77,7 @@ impl Ownership for PostgresBackend {
         self.restart_detector().begin(started);
 
         let rows = self.run_on_ownership(REGISTER, || {
-            let mut binds = Binds::default();
-            binds.maybe_int(self.given_time());
-            binds.int(FORGET_AFTER_MS);
-            binds.uuid(node.as_uuid());
-            binds.int(ttl);
-            binds.int(MIGRATIONS.len() as i64);
-            binds
+            Binds::of(&[&self.given_time(), &FORGET_AFTER_MS, &node.as_uuid(), &ttl, &(MIGRATIONS.len() as i64)])
         });
         rows.await.map(drop)
     }
@@ -137,8 +125,7 @@ pub(crate) async fn of_older_programs(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,
 ) -> StoreResult<Vec<NodeRow>> {
-    let mut binds = Binds::default();
-    binds.int(SWITCHED.into());
+    let binds = Binds::of(&[&i64::from(SWITCHED)]);
     transaction.run(store.texts().get(OF_OLDER_PROGRAMS), binds).await?.iter().map(node_row).collect()
 }
 

@@ -46,8 +46,7 @@ pub(crate) async fn prepare(
 
     // Lock before inspecting, so that only one of several starting nodes creates the store.
     let mut transaction = store.ownership_transaction().await?;
-    let mut binds = Binds::default();
-    binds.text(store.texts().schema());
+    let binds = Binds::of(&[&store.texts().schema()]);
     transaction.run(store.texts().get(LOCK_SCHEMA), binds).await?;
     let (server, contents) = inspect::look(store, &mut transaction, config).await?;
     let broken = triggers::broken(store, &mut transaction, contents.version()).await?;
@@ -114,8 +113,7 @@ pub(crate) async fn apply(
     let path = format!("SET LOCAL search_path TO \"{schema}\"; COMMENT ON SCHEMA \"{schema}\" IS '{MARK}'");
     transaction.run_plain(&path).await.map_err(|error| not_allowed(error, schema))?;
     transaction.run_plain(migration).await.map_err(|error| not_allowed(error, schema))?;
-    let mut binds = Binds::default();
-    binds.int(index as i64 + 1);
+    let binds = Binds::of(&[&(index as i64 + 1)]);
     transaction.run(store.texts().get(APPLIED), binds).await.map(drop)
 }
 
@@ -137,10 +135,11 @@ async fn set_up(
     transaction: &mut Transaction<'_>,
     config: &PartitionConfig,
 ) -> StoreResult<Uuid> {
-    let mut binds = Binds::default();
-    binds.small_int(config.num_flow_partitions.into());
-    binds.small_int(config.num_budget_partitions.into());
-    binds.small_int(config.num_quota_partitions.into());
+    let binds = Binds::of(&[
+        &i32::from(config.num_flow_partitions),
+        &i32::from(config.num_budget_partitions),
+        &i32::from(config.num_quota_partitions),
+    ]);
     let rows = transaction.run(store.texts().get(SET_UP), binds).await?;
     let Some(row) = rows.first() else {
         return Err(corrupt("meta", "store", "store_id", "the query returned no rows"));

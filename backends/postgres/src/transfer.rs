@@ -80,13 +80,7 @@ impl Transfer for PostgresBackend {
         cursor: Option<&[u8]>,
         limit: usize,
     ) -> StoreResult<UpgradeBatch> {
-        let rows = self.read(ALL_KEPT, || {
-            let mut binds = Binds::default();
-            binds.partition(partition);
-            binds.bytes(cursor.unwrap_or_default());
-            binds.int(page(limit));
-            binds
-        });
+        let rows = self.read(ALL_KEPT, || Binds::of(&[&partition, &cursor.unwrap_or_default(), &page(limit)]));
         parse::kept_rows(&rows.await?, partition, page(limit))
     }
 

@@ -41,9 +41,7 @@ pub(crate) async fn broken(
     let format = format!("switched to format ([{}-9]|\\d\\d)", format_of(version.cast_signed()));
     let mut broken = Vec::new();
     for (name, pattern) in [(KEEP_HEADS, "heads"), (REFUSE_OLDER, format.as_str())] {
-        let mut binds = Binds::default();
-        binds.text(name);
-        binds.text(pattern);
+        let binds = Binds::of(&[&name, &pattern]);
         let rows = transaction.run(store.texts().get(FIRING), binds).await?;
         let Some(row) = rows.first() else {
             return Err(corrupt("pg_trigger", name, "count", "the query returned no rows"));

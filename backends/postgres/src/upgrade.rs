@@ -71,16 +71,9 @@ impl Upgrade for PostgresBackend {
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
     ) -> StoreResult<UpgradeBatch> {
-        let rows = self
-            .read(OLD, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.bytes(cursor.unwrap_or(&[*kinds.start()]));
-                binds.bytes(&[kinds.end() + 1]);
-                binds.int(TURN_RECORDS as i64);
-                binds
-            })
-            .await?;
+        let (first, end) = ([*kinds.start()], [*kinds.end() + 1]);
+        let start: &[u8] = cursor.unwrap_or(&first);
+        let rows = self.read(OLD, || Binds::of(&[&partition, &start, &end.as_slice(), &(TURN_RECORDS as i64)])).await?;
         let rows = rows.iter().map(|row| {
             let column = Column::of(row, "kept", &partition);
             Ok((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()))

@@ -26,6 +26,15 @@ pub(crate) struct Binds {
 }
 
 impl Binds {
+    /// Binds the values in order.
+    pub(crate) fn of(values: &[&dyn Bind]) -> Self {
+        let mut binds = Self::with_capacity(values.len());
+        for value in values {
+            value.bind(&mut binds);
+        }
+        binds
+    }
+
     /// Reserves space for this many values.
     pub(crate) fn with_capacity(values: usize) -> Self {
         Self { values: Vec::with_capacity(values), bytes: 0 }
@@ -116,4 +125,44 @@ impl Binds {
         }
         Ok(args)
     }
+}
+
+/// A value for [`Binds::of`], whose Rust type selects its SQL type.
+pub(crate) trait Bind: Sync {
+    fn bind(&self, binds: &mut Binds);
+}
+
+impl Bind for i64 {
+    fn bind(&self, binds: &mut Binds) {
+        binds.int(*self);
+    }
+}
+
+impl Bind for Partition {
+    fn bind(&self, binds: &mut Binds) {
+        binds.partition(*self);
+    }
+}
+
+impl Bind for Uuid {
+    fn bind(&self, binds: &mut Binds) {
+        binds.uuid(*self);
+    }
+}
+
+impl Bind for &str {
+    fn bind(&self, binds: &mut Binds) {
+        binds.text(self);
+    }
+}
+
+impl Bind for &[u8] {
+    fn bind(&self, binds: &mut Binds) {
+        binds.bytes(self.to_vec());
+    }
+}
+
+/// Returns the bytes of a cursor's id. On a first page they are empty, which sorts before every UUID.
+pub(crate) fn id_cursor(after: Option<&Uuid>) -> &[u8] {
+    after.map(|id| id.as_bytes().as_slice()).unwrap_or_default()
 }

@@ -29,9 +29,7 @@ pub(crate) async fn read_mark(connection: &mut SqliteConnection) -> StoreResult<
 /// Turns a store into the target of a move, in the transaction that creates it. The store gets the source's id and
 /// original format, and its mark.
 pub(crate) async fn adopt(writer: &mut Writer, new: NewStore<'_>) -> StoreResult<()> {
-    let mut binds = Binds::default();
-    binds.uuid(new.identity.store_id);
-    binds.int(new.identity.born_format.into());
+    let binds = Binds::of(&[&new.identity.store_id, &i64::from(new.identity.born_format)]);
     writer.run(Trip::new("UPDATE meta SET store_id = ?, born_format = ?", binds)).await?;
     write_mark(writer, new.mark).await
 }
@@ -45,7 +43,6 @@ pub(crate) async fn write_mark(writer: &mut Writer, mark: &Mark) -> StoreResult<
     writer.run(Trip::new(trigger, Binds::default())).await?;
     writer.run_plain("CREATE TABLE leasehold_move (mark TEXT NOT NULL)").await?;
 
-    let mut binds = Binds::default();
-    binds.text(&mark.to_string());
+    let binds = Binds::of(&[&mark.to_string().as_str()]);
     writer.run(Trip::new("INSERT INTO leasehold_move VALUES (?)", binds)).await.map(drop)
 }

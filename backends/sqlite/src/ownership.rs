@@ -68,10 +68,7 @@ impl Ownership for SqliteBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         let now = self.time();
         let mut writer = self.writer().await?;
-        let mut binds = Binds::with_capacity(3);
-        binds.uuid(node.as_uuid());
-        binds.int(now.plus(ttl_ms).0);
-        binds.int(now.minus(FORGET_AFTER_MS).0);
+        let binds = Binds::of(&[&node.as_uuid(), &now.plus(ttl_ms).0, &now.minus(FORGET_AFTER_MS).0]);
         writer.run(Trip::new(REGISTER, binds)).await?;
         self.note_node(node)
     }
@@ -83,9 +80,7 @@ impl Ownership for SqliteBackend {
         let mut writer = self.writer().await?;
         // Read after the wait for the writer, which may have been long.
         let now = self.time();
-        let mut binds = Binds::with_capacity(2);
-        binds.int(now.plus(ttl_ms).0);
-        binds.uuid(node.as_uuid());
+        let binds = Binds::of(&[&now.plus(ttl_ms).0, &node.as_uuid()]);
         let renewed = writer.run_alone(Trip::new(HEARTBEAT, binds)).await?.changes > 0;
         // Heartbeats alone fill the log of an idle store.
         self.wal.check(self, &mut writer, 0).await;
@@ -94,10 +89,7 @@ impl Ownership for SqliteBackend {
 
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
         let mut writer = self.writer().await?;
-        let mut binds = Binds::with_capacity(3);
-        binds.uuid(node.as_uuid());
-        binds.int(i64::from(proven_gone));
-        binds.int(self.time().0);
+        let binds = Binds::of(&[&node.as_uuid(), &i64::from(proven_gone), &self.time().0]);
         let answers = writer.run(Trip::new(BURY, binds)).await?;
         // The third answer is that of the `SELECT`.
         Ok(answers.get(2).is_some_and(|alive| alive.rows.is_empty()))
@@ -126,8 +118,7 @@ impl Ownership for SqliteBackend {
         epoch_floor: u64,
     ) -> StoreResult<Vec<Taken>> {
         let mut writer = self.writer().await?;
-        let mut binds = Binds::with_capacity(1);
-        binds.uuid(node.as_uuid());
+        let binds = Binds::of(&[&node.as_uuid()]);
         let answers = writer.run(Trip::new(TAKER, binds)).await?;
         if answers.get(1).is_none_or(|alive| alive.rows.is_empty()) {
             // A dead node must not own partitions, because they would count as free.

@@ -141,12 +141,13 @@ async fn set_up(store: &SqliteBackend, writer: &mut Writer, config: &PartitionCo
     };
     let random = Column::of(row, "meta", &"store").uuid(0, "store_id")?;
     let store_id = uuid::Builder::from_random_bytes(random.into_bytes()).into_uuid();
-    let mut binds = Binds::with_capacity(5);
-    binds.uuid(store_id);
-    binds.int(i64::from(config.num_flow_partitions));
-    binds.int(i64::from(config.num_budget_partitions));
-    binds.int(i64::from(config.num_quota_partitions));
-    binds.int(store.time().0);
+    let binds = Binds::of(&[
+        &store_id,
+        &i64::from(config.num_flow_partitions),
+        &i64::from(config.num_budget_partitions),
+        &i64::from(config.num_quota_partitions),
+        &store.time().0,
+    ]);
     writer.run(Trip::new(SET_UP, binds)).await?;
     Ok(store_id)
 }

@@ -64,10 +64,7 @@ impl Transfer for SqliteBackend {
         cursor: Option<&[u8]>,
         limit: usize,
     ) -> StoreResult<UpgradeBatch> {
-        let mut binds = Binds::default();
-        binds.partition(partition);
-        binds.bytes(cursor.unwrap_or_default().to_vec());
-        binds.int(page(limit));
+        let binds = Binds::of(&[&partition, &cursor.unwrap_or_default(), &page(limit)]);
         parse::kept_rows(&self.read(ALL_KEPT.into(), binds).await?, partition, page(limit))
     }
 

@@ -48,11 +48,9 @@ impl Upgrade for SqliteBackend {
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
     ) -> StoreResult<UpgradeBatch> {
-        let mut binds = Binds::default();
-        binds.partition(partition);
-        binds.bytes(cursor.unwrap_or(&[*kinds.start()]).to_vec());
-        binds.bytes(vec![kinds.end() + 1]);
-        binds.int(TURN_RECORDS as i64);
+        let (first, end) = ([*kinds.start()], [*kinds.end() + 1]);
+        let start: &[u8] = cursor.unwrap_or(&first);
+        let binds = Binds::of(&[&partition, &start, &end.as_slice(), &(TURN_RECORDS as i64)]);
         let rows = self.read(OLD.into(), binds).await?;
         let rows = rows.iter().map(|row| {
             let column = Column::of(row, "kept", &partition);

@@ -29,29 +29,14 @@ const INBOX_OF: &str = "SELECT number, partition, execution, create_bytes FROM @
 #[async_impl]
 impl Inbox for PostgresBackend {
     async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
-        let rows = self
-            .read(INBOX, || {
-                let mut binds = Binds::default();
-                binds.int(after.unwrap_or(i64::MIN));
-                binds.bool(after.is_none());
-                binds.int(after.unwrap_or(i64::MIN));
-                binds.int(page(limit));
-                binds.int(INBOX_PAGE_BYTES as i64);
-                binds
-            })
-            .await?;
+        let from = after.unwrap_or(i64::MIN);
+        let binds = || Binds::of(&[&from, &after.is_none(), &from, &page(limit), &(INBOX_PAGE_BYTES as i64)]);
+        let rows = self.read(INBOX, binds).await?;
         rows.iter().map(|row| parse::inbox_entry(row)).collect()
     }
 
     async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
-        let rows = self
-            .read(INBOX_OF, || {
-                let mut binds = Binds::default();
-                binds.partition(execution.home());
-                binds.uuid(execution.uuid());
-                binds
-            })
-            .await?;
+        let rows = self.read(INBOX_OF, || Binds::of(&[&execution.home(), &execution.uuid()])).await?;
         rows.first().map(|row| parse::inbox_entry(row)).transpose()
     }
 

@@ -122,14 +122,7 @@ impl JointReads for PostgresBackend {
     ) -> StoreResult<Vec<Vec<Arc<Execution>>>> {
         let requirements = group_text(&group.requirements);
         let rows = self
-            .read(QUEUES, || {
-                let mut binds = Binds::default();
-                binds.partitions(partitions.iter().copied());
-                binds.text(group.lane_id.as_str());
-                binds.text(&requirements);
-                binds.int(page(limit));
-                binds
-            })
+            .read(QUEUES, || Binds::of(&[&partitions, &group.lane_id.as_str(), &requirements.as_str(), &page(limit)]))
             .await?;
         let mut queues = vec![Vec::new(); partitions.len()];
         for row in &rows {

@@ -4,7 +4,6 @@
 //! executions. Finished executions are in `executions_done`, where `score` is the time of completion. In SQL texts,
 //! `@name` is a table in the store's schema.
 
-use super::scans::bind_after;
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::{pack_of, packed_in, present_record, row_of};
@@ -102,33 +101,18 @@ impl Lists for PostgresBackend {
         after: Option<Uuid>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
-        let rows = self
-            .read(EXECUTIONS, || {
-                let mut binds = Binds::default();
-                // The same values for each of the two tables.
-                for _ in 0..2 {
-                    binds.partition(partition);
-                    bind_after(after, &mut binds);
-                    binds.int(page(limit));
-                }
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        // The index can use `id >= ?`. The next condition excludes the cursor itself, except on the first page.
+        let (from, first, limit) = (after.unwrap_or_default(), after.is_none(), page(limit));
+        let binds =
+            || Binds::of(&[&partition, &from, &first, &from, &limit, &partition, &from, &first, &from, &limit, &limit]);
+        let rows = self.read(EXECUTIONS, binds).await?;
         rows.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
     async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
-        let rows = self
-            .read(ENDED, || {
-                let mut binds = Binds::default();
-                binds.int(after.map_or(i64::MIN, |after| after.completed_at.0));
-                binds.partition(after.map_or(Partition::flow(0), |after| after.execution_id.home()));
-                binds.uuid(after.map_or(Uuid::nil(), |after| after.execution_id.uuid()));
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let start = (i64::MIN, ExecutionId::from_parts(0, Uuid::nil()));
+        let (time, id) = after.map_or(start, |after| (after.completed_at.0, after.execution_id));
+        let rows = self.read(ENDED, || Binds::of(&[&time, &id.home(), &id.uuid(), &page(limit)])).await?;
         rows.iter().map(|row| parse::ended(row)).collect()
     }
 
@@ -140,16 +124,7 @@ impl Lists for PostgresBackend {
     ) -> StoreResult<Vec<Arc<Execution>>> {
         let (time, id) = before.unwrap_or((TimestampMs(i64::MAX), ExecutionId::from_parts(u16::MAX, Uuid::max())));
         let sql = if ended { NEWEST_ENDED } else { NEWEST_UNENDED };
-        let rows = self
-            .read(sql, || {
-                let mut binds = Binds::default();
-                binds.int(time.0);
-                binds.partition(id.home());
-                binds.uuid(id.uuid());
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let rows = self.read(sql, || Binds::of(&[&time.0, &id.home(), &id.uuid(), &page(limit)])).await?;
         rows.iter()
             .map(|row| parse::execution(row, Column::of(row, "executions", &"newest").partition(2, "partition")?))
             .collect()
@@ -161,23 +136,9 @@ impl Lists for PostgresBackend {
         after: Option<&ExpiredLeaseCursor>,
         limit: usize,
     ) -> StoreResult<Vec<ExpiredLease>> {
-        let rows = self
-            .read(EXPIRED, || {
-                let mut binds = Binds::default();
-                binds.int(as_of.0);
-                if let Some(after) = after {
-                    binds.int(after.expires_at.0);
-                    binds.partition(after.execution_id.home());
-                    binds.uuid(after.execution_id.uuid());
-                } else {
-                    binds.int(i64::MIN);
-                    binds.partition(Partition::flow(0));
-                    binds.uuid(Uuid::nil());
-                }
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let start = (i64::MIN, ExecutionId::from_parts(0, Uuid::nil()));
+        let (expiry, id) = after.map_or(start, |after| (after.expires_at.0, after.execution_id));
+        let rows = self.read(EXPIRED, || Binds::of(&[&as_of.0, &expiry, &id.home(), &id.uuid(), &page(limit)])).await?;
         rows.iter().map(parse::expired_lease).collect()
     }
 
@@ -187,28 +148,14 @@ impl Lists for PostgresBackend {
         after: Option<AttemptIndex>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Attempt>>> {
-        let rows = self
-            .read(ATTEMPTS, || {
-                let mut binds = Binds::default();
-                binds.uuid(execution.uuid());
-                binds.partition(execution.home());
-                binds.int(after.map_or(-1, |index| i64::from(index.0)));
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let after = after.map_or(-1, |index| i64::from(index.0));
+        let rows =
+            self.read(ATTEMPTS, || Binds::of(&[&execution.uuid(), &execution.home(), &after, &page(limit)])).await?;
         rows.iter().map(|row| Column::of(row, "attempts", &execution).decode(1, "record").map(Arc::new)).collect()
     }
 
     async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>> {
-        let rows = self
-            .read(LANES, || {
-                let mut binds = Binds::default();
-                binds.text(after.map_or("", LaneId::as_str));
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let rows = self.read(LANES, || Binds::of(&[&after.map_or("", LaneId::as_str), &page(limit)])).await?;
         rows.iter().map(|row| Column::of(row, "lanes", &"?").lane(0)).collect()
     }
 
@@ -221,40 +168,18 @@ impl Lists for PostgresBackend {
         let after = after.unwrap_or(EventId { epoch: 0, number: 0 });
         let epoch = number("ownership epoch", after.epoch)?;
         let event = number("event number", after.number)?;
-        let rows = self
-            .read(EVENTS, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.int(epoch);
-                binds.int(event);
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let rows = self.read(EVENTS, || Binds::of(&[&partition, &epoch, &event, &page(limit)])).await?;
         parse::events(&rows, partition, after, limit)
     }
 
     async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>> {
-        let rows = self
-            .read(LAST_EVENT, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.int(i64::try_from(epoch).unwrap_or(i64::MAX));
-                binds
-            })
-            .await?;
+        let rows =
+            self.read(LAST_EVENT, || Binds::of(&[&partition, &i64::try_from(epoch).unwrap_or(i64::MAX)])).await?;
         rows.first().map(|row| parse::event_id(row, partition)).transpose()
     }
 
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-        let rows = self
-            .read(INDEX, || {
-                let mut binds = Binds::default();
-                binds.partition(execution.home());
-                binds.uuid(execution.uuid());
-                binds
-            })
-            .await?;
+        let rows = self.read(INDEX, || Binds::of(&[&execution.home(), &execution.uuid()])).await?;
         if rows.len() > 1 {
             let why = "it is stored as both finished and open";
             return Err(corrupt("executions", execution, "queue", why));

@@ -89,16 +89,7 @@ impl Queues for PostgresBackend {
         // A lane's name is never empty, so the empty string sorts before every group.
         let lane = after.map_or("", |after| after.lane_id.as_str());
         let requirements = after.map(|after| group_text(&after.requirements)).unwrap_or_default();
-        let rows = self
-            .read(GROUPS, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.text(lane);
-                binds.text(&requirements);
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let rows = self.read(GROUPS, || Binds::of(&[&partition, &lane, &requirements.as_str(), &page(limit)])).await?;
         rows.iter().map(|row| group(row, &GroupColumns { lane: 0, requirements: 1, record: 2 })).collect()
     }
 
@@ -113,29 +104,14 @@ impl Queues for PostgresBackend {
         let (rank, id) = after.unwrap_or((i64::MIN, Uuid::nil()));
         let rows = self
             .read(READY, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.text(group.lane_id.as_str());
-                binds.text(&requirements);
-                binds.int(rank);
-                binds.uuid(id);
-                binds.int(page(limit));
-                binds
+                Binds::of(&[&partition, &group.lane_id.as_str(), &requirements.as_str(), &rank, &id, &page(limit)])
             })
             .await?;
         rows.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
     async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
-        let rows = self
-            .read(ELIGIBLE, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.text(lane.as_str());
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let rows = self.read(ELIGIBLE, || Binds::of(&[&partition, &lane.as_str(), &page(limit)])).await?;
         rows.iter()
             .map(|row| {
                 Ok(ExecutionId::from_parts(partition.index, Column::of(row, "executions", &"ready").uuid(0, "id")?))

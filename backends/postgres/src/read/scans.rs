@@ -58,16 +58,7 @@ impl Scans for PostgresBackend {
         limit: usize,
     ) -> StoreResult<Vec<DueEntry>> {
         let (at, id) = after.unwrap_or((TimestampMs(i64::MIN), Uuid::nil()));
-        let rows = self
-            .read(DUE, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.int(at.0);
-                binds.uuid(id);
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let rows = self.read(DUE, || Binds::of(&[&partition, &at.0, &id, &page(limit)])).await?;
         rows.iter().map(|row| parse::due(row)).collect()
     }
 
@@ -77,15 +68,8 @@ impl Scans for PostgresBackend {
         after: Option<Uuid>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
-        let rows = self
-            .read(ACTIVE, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                bind_after(after, &mut binds);
-                binds.int(page(limit));
-                binds
-            })
-            .await?;
+        let from = after.unwrap_or_default();
+        let rows = self.read(ACTIVE, || Binds::of(&[&partition, &from, &after.is_none(), &from, &page(limit)])).await?;
         rows.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
@@ -96,16 +80,7 @@ impl Scans for PostgresBackend {
         limit: usize,
     ) -> StoreResult<KeyPage> {
         let ((namespace, key), limit) = (split_key_cursor(cursor)?, page(limit.max(1)));
-        let rows = self
-            .read(KEYS, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.text(namespace);
-                binds.text(key);
-                binds.int(limit);
-                binds
-            })
-            .await?;
+        let rows = self.read(KEYS, || Binds::of(&[&partition, &namespace, &key, &limit])).await?;
         parse::keys(&rows, partition, limit)
     }
 
@@ -118,14 +93,7 @@ impl Scans for PostgresBackend {
     ) -> StoreResult<Vec<Record>> {
         let names = kept_bounds(range, after)?;
         let rows = self
-            .read(KEPT_MANY, || {
-                let mut binds = Binds::default();
-                binds.partitions(partitions.iter().copied());
-                binds.bytes(&names.start);
-                binds.bytes(&names.end);
-                binds.int(page(limit));
-                binds
-            })
+            .read(KEPT_MANY, || Binds::of(&[&partitions, &names.start.as_slice(), &names.end.as_slice(), &page(limit)]))
             .await?;
         rows.iter().map(|row| parse::kept_with_partition(row, range.kind)).collect()
     }
@@ -139,14 +107,7 @@ impl Scans for PostgresBackend {
     ) -> StoreResult<Vec<Record>> {
         let names = kept_bounds(range, after)?;
         let rows = self
-            .read(KEPT, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.bytes(&names.start);
-                binds.bytes(&names.end);
-                binds.int(page(limit));
-                binds
-            })
+            .read(KEPT, || Binds::of(&[&partition, &names.start.as_slice(), &names.end.as_slice(), &page(limit)]))
             .await?;
         rows.iter()
             .map(|row| {
@@ -155,13 +116,4 @@ impl Scans for PostgresBackend {
             })
             .collect()
     }
-}
-
-/// Binds the values of `id >= ? AND (? OR id <> ?)`. The index can use the first condition. The second excludes the
-/// cursor itself, except on the first page.
-pub(super) fn bind_after(after: Option<Uuid>, binds: &mut Binds) {
-    let bound = after.unwrap_or_default();
-    binds.uuid(bound);
-    binds.bool(after.is_none());
-    binds.uuid(bound);
 }

@@ -57,13 +57,7 @@ impl Audits for PostgresBackend {
         );
         // A pass without a cursor starts before the first partition.
         let (partition, id) = Uuid::from_slice(&from.after).map_or((-1, Uuid::nil()), |id| (from.partition, id));
-        let binds = || {
-            let mut binds = Binds::default();
-            binds.small_int(partition);
-            binds.uuid(id);
-            binds.int(AUDIT_PAGE as i64);
-            binds
-        };
+        let binds = || Binds::of(&[&partition, &id, &(AUDIT_PAGE as i64)]);
         let rows = self.read_text(&self.texts().qualified(&sql).into(), binds).await?;
 
         let mut flaws = Vec::new();
@@ -100,9 +94,7 @@ impl Audits for PostgresBackend {
                 (sql, bind(table, &[(flaw.partition, row)]))
             }
             (FlawKind::Orphan, Some(id), _) => {
-                let mut binds = Binds::default();
-                binds.uuid(id);
-                binds.partition(flaw.partition);
+                let binds = Binds::of(&[&id, &flaw.partition]);
                 (format!("DELETE FROM @{table} AS t WHERE execution = ? AND partition = ? AND NOT {OWNED}"), binds)
             }
             _ => return Ok(false),

@@ -24,13 +24,7 @@ const REPLACE: &str = "UPDATE @events SET record = $4 \
 pub(super) async fn blank_event(store: &PostgresBackend, partition: Partition, id: EventId) -> StoreResult<()> {
     let epoch = number("ownership epoch", id.epoch)?;
     let event = number("event number", id.number)?;
-    let place = |number| {
-        let mut binds = Binds::default();
-        binds.partition(partition);
-        binds.int(epoch);
-        binds.int(number);
-        binds
-    };
+    let place = |number: i64| Binds::of(&[&partition, &epoch, &number]);
     for _ in 0..log::BLANK_TRIES {
         let Some(row) = store.read(ROW, || place(event)).await?.pop() else { return Ok(()) };
         let last = parse::event_id(&row, partition)?;

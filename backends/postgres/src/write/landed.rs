@@ -24,12 +24,7 @@ const TAKE_BACK: &str = "UPDATE @heads SET seq = $3 WHERE node = $1 AND committe
 /// not count the batch and will reuse its number, so the increment is undone.
 pub(crate) async fn landed(store: &PostgresBackend, committer: usize, batch: &Batch) -> StoreResult<Vec<bool>> {
     let seq = number("commit sequence", batch.seq)?;
-    let head = || {
-        let mut binds = Binds::default();
-        binds.uuid(batch.node.as_uuid());
-        binds.small_int(committer as i32);
-        binds
-    };
+    let head = || Binds::of(&[&batch.node.as_uuid(), &(committer as i32)]);
     let rows = store.read(HEAD, head).await?;
     let Some(row) = rows.first() else {
         return Err(StoreError::permanent(format!("node {} is not known to the store", batch.node)));

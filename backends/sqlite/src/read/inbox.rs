@@ -26,17 +26,12 @@ pub(super) const OF: &str = "SELECT number, partition, execution, create_bytes F
 #[async_impl]
 impl Inbox for SqliteBackend {
     async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
-        let mut binds = Binds::with_capacity(3);
-        binds.int(after.unwrap_or(i64::MIN));
-        binds.int(page(limit));
-        binds.int(INBOX_PAGE_BYTES as i64);
+        let binds = Binds::of(&[&after.unwrap_or(i64::MIN), &page(limit), &(INBOX_PAGE_BYTES as i64)]);
         self.read(PAGE.into(), binds).await?.iter().map(|row| parse::inbox_entry(row)).collect()
     }
 
     async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
-        let mut binds = Binds::with_capacity(2);
-        binds.partition(execution.home());
-        binds.uuid(execution.uuid());
+        let binds = Binds::of(&[&execution.home(), &execution.uuid()]);
         self.read(OF.into(), binds).await?.first().map(|row| parse::inbox_entry(row)).transpose()
     }
 

@@ -5,7 +5,7 @@
 //! The column `score` orders an execution within its queue, and is the time of completion for an ended one.
 
 use crate::SqliteBackend;
-use crate::binds::Binds;
+use crate::binds::{Binds, id_cursor};
 use crate::write::number;
 use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::{Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, StoreResult, StoredIndex};
@@ -77,19 +77,14 @@ impl Lists for SqliteBackend {
         after: Option<Uuid>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
-        let mut binds = Binds::with_capacity(3);
-        binds.partition(partition);
-        binds.bytes(after.map_or_else(Vec::new, |id| id.as_bytes().to_vec()));
-        binds.int(page(limit));
+        let binds = Binds::of(&[&partition, &id_cursor(after.as_ref()), &page(limit)]);
         self.read(EXECUTIONS.into(), binds).await?.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
     async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
-        let mut binds = Binds::default();
-        binds.int(after.map_or(i64::MIN, |after| after.completed_at.0));
-        binds.partition(after.map_or(Partition::flow(0), |after| after.execution_id.home()));
-        binds.uuid(after.map_or(Uuid::nil(), |after| after.execution_id.uuid()));
-        binds.int(page(limit));
+        let start = (i64::MIN, ExecutionId::from_parts(0, Uuid::nil()));
+        let (time, id) = after.map_or(start, |after| (after.completed_at.0, after.execution_id));
+        let binds = Binds::of(&[&time, &id.home(), &id.uuid(), &page(limit)]);
         let rows = self.read(ENDED.into(), binds).await?;
         rows.iter().map(|row| parse::ended(row)).collect()
     }
@@ -102,11 +97,7 @@ impl Lists for SqliteBackend {
     ) -> StoreResult<Vec<Arc<Execution>>> {
         let (time, id) = before.unwrap_or((TimestampMs(i64::MAX), ExecutionId::from_parts(u16::MAX, Uuid::max())));
         let sql = if ended { NEWEST_ENDED } else { NEWEST_UNENDED };
-        let mut binds = Binds::default();
-        binds.int(time.0);
-        binds.partition(id.home());
-        binds.uuid(id.uuid());
-        binds.int(page(limit));
+        let binds = Binds::of(&[&time.0, &id.home(), &id.uuid(), &page(limit)]);
         let rows = self.read(sql.into(), binds).await?;
         rows.iter()
             .map(|row| parse::execution(row, Column::of(row, "executions", &"newest").partition(2, "partition")?))
@@ -119,18 +110,9 @@ impl Lists for SqliteBackend {
         after: Option<&ExpiredLeaseCursor>,
         limit: usize,
     ) -> StoreResult<Vec<ExpiredLease>> {
-        let mut binds = Binds::with_capacity(5);
-        binds.int(as_of.0);
-        if let Some(after) = after {
-            binds.int(after.expires_at.0);
-            binds.partition(after.execution_id.home());
-            binds.uuid(after.execution_id.uuid());
-        } else {
-            binds.int(i64::MIN);
-            binds.int(-1);
-            binds.bytes(Vec::new());
-        }
-        binds.int(page(limit));
+        let start = (i64::MIN, ExecutionId::from_parts(0, Uuid::nil()));
+        let (expiry, id) = after.map_or(start, |after| (after.expires_at.0, after.execution_id));
+        let binds = Binds::of(&[&as_of.0, &expiry, &id.home(), &id.uuid(), &page(limit)]);
         let rows = self.read(EXPIRED.into(), binds).await?;
         rows.iter().map(parse::expired_lease).collect()
     }
@@ -141,19 +123,14 @@ impl Lists for SqliteBackend {
         after: Option<AttemptIndex>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Attempt>>> {
-        let mut binds = Binds::with_capacity(4);
-        binds.uuid(execution.uuid());
-        binds.partition(execution.home());
-        binds.int(after.map_or(-1, |index| i64::from(index.0)));
-        binds.int(page(limit));
+        let after = after.map_or(-1, |index| i64::from(index.0));
+        let binds = Binds::of(&[&execution.uuid(), &execution.home(), &after, &page(limit)]);
         let rows = self.read(ATTEMPTS.into(), binds).await?;
         rows.iter().map(|row| Column::of(row, "attempts", &execution).decode(1, "record").map(Arc::new)).collect()
     }
 
     async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>> {
-        let mut binds = Binds::with_capacity(2);
-        binds.text(after.map_or("", LaneId::as_str));
-        binds.int(page(limit));
+        let binds = Binds::of(&[&after.map_or("", LaneId::as_str), &page(limit)]);
         let rows = self.read(LANES.into(), binds).await?;
         rows.iter().map(|row| Column::of(row, "lanes", &"?").lane(0)).collect()
     }
@@ -164,28 +141,22 @@ impl Lists for SqliteBackend {
         after: Option<EventId>,
         limit: usize,
     ) -> StoreResult<Vec<LoggedEvent>> {
-        let mut binds = Binds::with_capacity(4);
         let after = after.unwrap_or(EventId { epoch: 0, number: 0 });
-        binds.partition(partition);
-        binds.int(number("ownership epoch", after.epoch)?);
-        binds.int(number("event number", after.number)?);
-        binds.int(page(limit));
+        let epoch = number("ownership epoch", after.epoch)?;
+        let event = number("event number", after.number)?;
+        let binds = Binds::of(&[&partition, &epoch, &event, &page(limit)]);
         let rows = self.read(EVENTS.into(), binds).await?;
         parse::events(&rows, partition, after, limit)
     }
 
     async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>> {
-        let mut binds = Binds::default();
-        binds.partition(partition);
-        binds.int(i64::try_from(epoch).unwrap_or(i64::MAX));
+        let binds = Binds::of(&[&partition, &i64::try_from(epoch).unwrap_or(i64::MAX)]);
         let rows = self.read(LAST_EVENT.into(), binds).await?;
         rows.first().map(|row| parse::event_id(row, partition)).transpose()
     }
 
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-        let mut binds = Binds::with_capacity(2);
-        binds.partition(execution.home());
-        binds.uuid(execution.uuid());
+        let binds = Binds::of(&[&execution.home(), &execution.uuid()]);
         let rows = self.read(INDEX.into(), binds).await?;
         rows.first().map(|row| parse::stored_index(row, execution)).transpose()
     }

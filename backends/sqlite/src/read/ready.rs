@@ -4,7 +4,7 @@
 //! holds an execution's rank in that queue, lowest first.
 
 use crate::SqliteBackend;
-use crate::binds::Binds;
+use crate::binds::{Binds, id_cursor};
 use crate::row::Row;
 use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::{PAGE_MAX, Queues, ReadyGroup, StoreResult};
@@ -62,17 +62,10 @@ impl Queues for SqliteBackend {
         after: Option<&ReadyGroup>,
         limit: usize,
     ) -> StoreResult<Vec<ReadyGroup>> {
-        let mut binds = Binds::with_capacity(4);
-        binds.partition(partition);
-        if let Some(after) = after {
-            binds.text(after.lane_id.as_str());
-            binds.text(&after.requirements.to_csv());
-        } else {
-            // No lane is empty, so every group follows this one.
-            binds.text("");
-            binds.text("");
-        }
-        binds.int(page(limit));
+        // No lane is empty, so the empty string sorts before every group.
+        let lane = after.map_or("", |after| after.lane_id.as_str());
+        let requirements = after.map(|after| after.requirements.to_csv()).unwrap_or_default();
+        let binds = Binds::of(&[&partition, &lane, &requirements.as_str(), &page(limit)]);
         self.read(GROUPS.into(), binds).await?.iter().map(group).collect()
     }
 
@@ -83,18 +76,10 @@ impl Queues for SqliteBackend {
         after: Option<(i64, Uuid)>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
-        let mut binds = Binds::with_capacity(6);
-        binds.partition(partition);
-        binds.text(group.lane_id.as_str());
-        binds.text(&group.requirements.to_csv());
-        if let Some((score, id)) = after {
-            binds.int(score);
-            binds.uuid(id);
-        } else {
-            binds.int(i64::MIN);
-            binds.bytes(Vec::new());
-        }
-        binds.int(page(limit));
+        let (lane, requirements) = (group.lane_id.as_str(), group.requirements.to_csv());
+        let (score, id) = after.map_or((i64::MIN, None), |(score, id)| (score, Some(id)));
+        let binds =
+            Binds::of(&[&partition, &lane, &requirements.as_str(), &score, &id_cursor(id.as_ref()), &page(limit)]);
         self.read(READY.into(), binds).await?.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
@@ -103,11 +88,7 @@ impl Queues for SqliteBackend {
         let limit = limit.min(PAGE_MAX);
         let mut found: Vec<(i64, Uuid)> = Vec::new();
         for requirements in groups_of(self, partition, lane).await? {
-            let mut binds = Binds::with_capacity(4);
-            binds.partition(partition);
-            binds.text(lane.as_str());
-            binds.text(&requirements.to_csv());
-            binds.int(page(limit));
+            let binds = Binds::of(&[&partition, &lane.as_str(), &requirements.to_csv().as_str(), &page(limit)]);
             for row in self.read(RANKS.into(), binds).await? {
                 let column = Column::of(&row, "executions", &"ready");
                 found.push((column.int(0, "score")?, column.uuid(1, "id")?));
@@ -134,11 +115,8 @@ async fn groups_of(store: &SqliteBackend, partition: Partition, lane: &LaneId) -
     // The query finds only the sets after a cursor, and no cursor precedes the empty set.
     let mut sets = vec![CapabilitySet::EMPTY];
     loop {
-        let mut binds = Binds::with_capacity(4);
-        binds.partition(partition);
-        binds.text(lane.as_str());
-        binds.text(&sets.last().map(CapabilitySet::to_csv).unwrap_or_default());
-        binds.int(page(PAGE_MAX));
+        let after = sets.last().map(CapabilitySet::to_csv).unwrap_or_default();
+        let binds = Binds::of(&[&partition, &lane.as_str(), &after.as_str(), &page(PAGE_MAX)]);
         let rows = store.read(LANE_GROUPS.into(), binds).await?;
         for row in &rows {
             sets.push(group(row)?.requirements);

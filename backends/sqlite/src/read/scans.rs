@@ -5,7 +5,7 @@
 //! id is an empty blob, which sorts before every UUID.
 
 use crate::SqliteBackend;
-use crate::binds::Binds;
+use crate::binds::{Binds, id_cursor};
 use leasehold_backend::sql::{Column, page, parse};
 use leasehold_backend::{DueEntry, KeyPage, Scans, StoreResult, kept_bounds, kept_record, split_key_cursor};
 use leasehold_core::partition::Partition;
@@ -47,16 +47,8 @@ impl Scans for SqliteBackend {
         after: Option<(TimestampMs, Uuid)>,
         limit: usize,
     ) -> StoreResult<Vec<DueEntry>> {
-        let mut binds = Binds::with_capacity(4);
-        binds.partition(partition);
-        if let Some((at, id)) = after {
-            binds.int(at.0);
-            binds.uuid(id);
-        } else {
-            binds.int(i64::MIN);
-            binds.bytes(Vec::new());
-        }
-        binds.int(page(limit));
+        let (at, id) = after.map_or((i64::MIN, None), |(at, id)| (at.0, Some(id)));
+        let binds = Binds::of(&[&partition, &at, &id_cursor(id.as_ref()), &page(limit)]);
         let rows = self.read(DUE.into(), binds).await?;
         rows.iter().map(|row| parse::due(row)).collect()
     }
@@ -67,10 +59,7 @@ impl Scans for SqliteBackend {
         after: Option<Uuid>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
-        let mut binds = Binds::with_capacity(3);
-        binds.partition(partition);
-        binds.bytes(after.map_or_else(Vec::new, |id| id.as_bytes().to_vec()));
-        binds.int(page(limit));
+        let binds = Binds::of(&[&partition, &id_cursor(after.as_ref()), &page(limit)]);
         self.read(ACTIVE.into(), binds).await?.iter().map(|row| parse::execution(row, partition)).collect()
     }
 
@@ -81,11 +70,7 @@ impl Scans for SqliteBackend {
         limit: usize,
     ) -> StoreResult<KeyPage> {
         let ((namespace, key), limit) = (split_key_cursor(cursor)?, page(limit.max(1)));
-        let mut binds = Binds::default();
-        binds.partition(partition);
-        binds.text(namespace);
-        binds.text(key);
-        binds.int(limit);
+        let binds = Binds::of(&[&partition, &namespace, &key, &limit]);
         let rows = self.read(KEYS.into(), binds).await?;
         parse::keys(&rows, partition, limit)
     }
@@ -98,12 +83,9 @@ impl Scans for SqliteBackend {
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
         let names = kept_bounds(range, after)?;
-        let numbers: Vec<_> = partitions.iter().map(|partition| format!("{:8}", partition.number())).collect();
-        let mut binds = Binds::with_capacity(4);
-        binds.text(&numbers.concat());
-        binds.bytes(names.start);
-        binds.bytes(names.end);
-        binds.int(page(limit));
+        let numbers =
+            partitions.iter().map(|partition| format!("{:8}", partition.number())).collect::<Vec<_>>().concat();
+        let binds = Binds::of(&[&numbers.as_str(), &names.start.as_slice(), &names.end.as_slice(), &page(limit)]);
         let rows = self.read(KEPT_MANY.into(), binds).await?;
         rows.iter().map(|row| parse::kept_with_partition(row, range.kind)).collect()
     }
@@ -116,11 +98,7 @@ impl Scans for SqliteBackend {
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
         let names = kept_bounds(range, after)?;
-        let mut binds = Binds::with_capacity(4);
-        binds.partition(partition);
-        binds.bytes(names.start);
-        binds.bytes(names.end);
-        binds.int(page(limit));
+        let binds = Binds::of(&[&partition, &names.start.as_slice(), &names.end.as_slice(), &page(limit)]);
         let rows = self.read(KEPT.into(), binds).await?;
         rows.iter()
             .map(|row| {
