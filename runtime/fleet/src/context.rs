@@ -176,25 +176,12 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
     /// Returns true if the lease is known to be lost.
     pub fn is_lease_lost(&self) -> bool {
-        self.reveal_loss(self.lease.is_lost())
-    }
-
-    /// Records that the handler was told of a lost lease. It may then return early, as if its token were cancelled.
-    fn reveal_loss(&self, is_lost: bool) -> bool {
+        let is_lost = self.lease.is_lost();
         if is_lost {
+            // A handler that knows of the loss may return early, as if its token were cancelled.
             self.lease.is_token_shared.store(true, Ordering::Release);
         }
         is_lost
-    }
-
-    /// Returns true if the lease is held and fewer than three renewals in a row have failed.
-    pub fn is_lease_healthy(&self) -> bool {
-        !self.reveal_loss(!self.lease.is_healthy())
-    }
-
-    /// Returns the number of renewals that have failed in a row.
-    pub fn consecutive_renewal_failures(&self) -> u32 {
-        self.lease.renewal_failures()
     }
 
     /// Returns the engine's time, by which delays and deadlines are measured.

@@ -30,9 +30,6 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// The number of consecutive failed renewals at which a lease counts as unhealthy.
-const UNHEALTHY_AFTER_FAILURES: u32 = 3;
-
 /// The circumstances in which a handler returned, which determine whether its outcome is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Returned {
@@ -282,17 +279,7 @@ impl Lease {
     /// Returns true if the lease has expired and a renewal is in flight or has failed. After a pause of this
     /// process, the fleet renews before giving up: the owner may still accept it.
     pub(crate) fn has_lapsed(&self, now: TimestampMs) -> bool {
-        now >= self.lapses_at() && (self.renewing.load(Ordering::Acquire) || self.renewal_failures() > 0)
-    }
-
-    /// Renewals that failed in a row.
-    pub(crate) fn renewal_failures(&self) -> u32 {
-        self.failures.load(Ordering::Acquire)
-    }
-
-    /// Returns true unless the lease is lost or too many renewals in a row have failed.
-    pub(crate) fn is_healthy(&self) -> bool {
-        self.renewal_failures() < UNHEALTHY_AFTER_FAILURES && !self.is_lost()
+        now >= self.lapses_at() && (self.renewing.load(Ordering::Acquire) || self.failures.load(Ordering::Acquire) > 0)
     }
 
     /// Cancels the token because the fleet stops.
