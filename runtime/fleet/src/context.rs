@@ -270,13 +270,13 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
 /// Counts a call to the engine as in flight until this guard is dropped. The time in such calls is left out when
 /// the fleet judges whether a handler has overrun its timeout.
-struct Calling<'a> {
+pub(crate) struct Calling<'a> {
     pool: &'a Pool,
     lease: &'a Lease,
 }
 
 impl<'a> Calling<'a> {
-    fn begin(pool: &'a Pool, lease: &'a Lease) -> Self {
+    pub fn begin(pool: &'a Pool, lease: &'a Lease) -> Self {
         lease.timing().begin_call(pool.host.steady_now());
         Self { pool, lease }
     }

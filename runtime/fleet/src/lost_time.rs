@@ -7,7 +7,8 @@
 //! back by sending no renewal around the limit, until the lost time has passed too. The lease may expire during
 //! that pause, so only a limited time can be given back. [`crate::timing`] has the details.
 
-use crate::HandlerContext;
+use crate::context::{Calling, HandlerContext};
+use crate::retry::Retrying;
 use std::time::Duration;
 
 impl HandlerContext {
@@ -15,7 +16,11 @@ impl HandlerContext {
     #[doc(hidden)]
     pub async fn losing_time<T>(&self, wait: impl Future<Output = T>) -> T {
         // A task without a timeout has nothing to make up for.
-        let _loss = self.lease.limits.timeout.map(|_| Loss::begin(self));
+        let _guards = self.lease.limits.timeout.map(|_| {
+            // `Calling` keeps the fleet from treating the handler's result as overdue, and `Retrying` postpones the
+            // renewal at which the engine would time the attempt out.
+            (Calling::begin(&self.pool, &self.lease), Retrying::begin(&self.pool, &self.lease, self.host.steady_now()))
+        });
         wait.await
     }
 
@@ -30,29 +35,5 @@ impl HandlerContext {
         // Wait until half of the attempt timeout has passed. Later requests still get a sixth of a lease each,
         // which leaves room for several tries before the lease expires.
         Some(Duration::from_millis(halfway.since(self.host.steady_now())).max(self.pool.options.lease_ttl / 6))
-    }
-}
-
-/// Counts the time until it is dropped as lost, even if the wait is cancelled.
-struct Loss<'a>(&'a HandlerContext);
-
-impl<'a> Loss<'a> {
-    fn begin(context: &'a HandlerContext) -> Self {
-        let now = context.host.steady_now();
-        let mut timing = context.lease.timing();
-        // These are two separate counts. `begin_call` keeps the fleet from treating the handler's result as
-        // overdue, and `retries` postpones the renewal at which the engine would time the attempt out.
-        timing.begin_call(now);
-        timing.retries.begin(now);
-        Self(context)
-    }
-}
-
-impl Drop for Loss<'_> {
-    fn drop(&mut self) {
-        let now = self.0.host.steady_now();
-        let mut timing = self.0.lease.timing();
-        timing.end_call(now);
-        timing.retries.end(now);
     }
 }

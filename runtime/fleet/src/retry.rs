@@ -49,13 +49,13 @@ impl Until {
 
 /// A guard that records in the lease how long its calls spend on retries. The fleet postpones the attempt's timeout
 /// by that time.
-struct Retrying<'a> {
+pub(crate) struct Retrying<'a> {
     pool: &'a Pool,
     lease: &'a Lease,
 }
 
 impl<'a> Retrying<'a> {
-    fn begin(pool: &'a Pool, lease: &'a Lease, sent: TimestampMs) -> Self {
+    pub fn begin(pool: &'a Pool, lease: &'a Lease, sent: TimestampMs) -> Self {
         lease.timing().retries.begin(sent);
         Self { pool, lease }
     }
