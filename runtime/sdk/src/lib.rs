@@ -75,7 +75,7 @@ pub use worker::WorkerBuilder;
 #[cfg(feature = "engine")]
 pub use worker::{ActorHandler, ActorTask, Context};
 pub use worker::{
-    Call, Cancel, Data, FenceOf, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
+    Call, Cancel, Data, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
     Rejection, Reserved, Spend, SpendError, TaskHandler, TaskInfo, TaskOptions, Trace, Upstreams, category,
 };
 pub use worker::{Next, Worker};

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use leasehold_actors::apps::fleet::HandlerContext;
 use leasehold_contract::{ActorTask, Task};
 use leasehold_core::backoff::FailureClass;
-use leasehold_core::ids::LeaseFence;
 use leasehold_fleet::HandlerOutcome;
 use serde::de::DeserializeOwned;
 use std::any::{Any, TypeId, type_name};
@@ -344,17 +343,5 @@ impl Deref for Cancel {
 impl FromCall for Cancel {
     fn from_call(call: &Call) -> Result<Self, Rejection> {
         Ok(Self(call.token().clone()))
-    }
-}
-
-/// The fencing token of the lease. An external system can use it to reject writes from a worker that has lost its
-/// lease. [`TaskInfo`] has the same value in `claimed.fence()`.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FenceOf(pub LeaseFence);
-
-impl FromCall for FenceOf {
-    fn from_call(call: &Call) -> Result<Self, Rejection> {
-        Ok(Self(call.task.claimed.fence()))
     }
 }

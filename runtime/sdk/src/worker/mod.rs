@@ -48,7 +48,7 @@ pub use context::Context;
 pub use error_chain::ErrorContext;
 #[cfg(feature = "engine")]
 pub(crate) use extract::DataMap;
-pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
+pub use extract::{Call, Cancel, Data, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
 pub use frames::Frames;
 pub use handler::{IntoHandler, KindHandler};
 #[cfg(feature = "engine")]

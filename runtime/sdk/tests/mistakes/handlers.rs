@@ -12,7 +12,7 @@ async fn bare_argument(_: u32) {}
 
 async fn borrowed_argument(_: &str) {}
 
-async fn five_arguments(_: TaskInfo, _: Cancel, _: FenceOf, _: Trace, _: Steps) {}
+async fn five_arguments(_: TaskInfo, _: Cancel, _: Frames, _: Trace, _: Steps) {}
 
 async fn holds_rc<T>(_: T) {
     let shared = Rc::new(1);

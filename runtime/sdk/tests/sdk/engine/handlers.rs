@@ -5,7 +5,7 @@ use bytes::Bytes;
 use leasehold_contract::Reads;
 use leasehold_core::state::PublicState;
 use leasehold_sdk::{
-    ActorHandler, ActorTask, Cancel, Context, Data, FailureClass, FenceOf, HandlerError, HandlerOutcome, Json, Payload,
+    ActorHandler, ActorTask, Cancel, Context, Data, FailureClass, HandlerError, HandlerOutcome, Json, Payload,
     PayloadBytes, TaskInfo,
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -29,9 +29,9 @@ async fn echo(PayloadBytes(bytes): PayloadBytes, Data(prefix): Data<String>) -> 
     [prefix.as_bytes(), &bytes].concat()
 }
 
-async fn about(info: TaskInfo, FenceOf(fence): FenceOf, Cancel(token): Cancel) -> String {
+async fn about(info: TaskInfo, Context(context): Context, Cancel(token): Cancel) -> String {
     assert!(!token.is_cancelled());
-    assert_eq!(fence, info.claimed.fence());
+    assert_eq!(context.fence(), info.claimed.fence());
     format!("{} {} {:?}", info.execution_kind, info.claimed.lane_id, info.tags.get("test.team"))
 }
 
