@@ -55,8 +55,6 @@ pub(super) fn held_back<R>(earlier: &[EngineResult<R>]) -> Option<EngineError> {
     Some(error.clone().with_context("this message was not sent, because an earlier send to a mailbox failed"))
 }
 
-impl<T, R> Outbox<T, R> {}
-
 impl<T: Send + 'static, R: Send + 'static> Outbox<T, R> {
     /// Queues an item whose payload has `bytes` bytes. It is sent even if the returned future is dropped. `send` makes
     /// one request, and is used only if the mailbox has no [`Sender`] yet.

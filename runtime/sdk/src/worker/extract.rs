@@ -60,6 +60,8 @@ pub struct Call {
     /// The task to run.
     pub task: Task,
     origin: Origin,
+    /// The context of `origin`, in a type that is the same for embedded and remote workers.
+    plain: leasehold_fleet::HandlerContext,
     data: Arc<DataMap>,
     pub(crate) codec: Codec,
     /// The run, if the handler takes steps.
@@ -68,7 +70,12 @@ pub struct Call {
 
 impl Call {
     pub(crate) fn new(task: Task, origin: Origin, data: Arc<DataMap>, codec: Codec) -> Self {
-        Self { task, origin, data, codec, steps: None }
+        let plain = match &origin {
+            #[cfg(feature = "engine")]
+            Origin::Local(context) => context.erased(),
+            Origin::Remote(context) => context.clone(),
+        };
+        Self { task, origin, plain, data, codec, steps: None }
     }
 
     /// Returns a copy of this call, which shares its run.
@@ -81,10 +88,7 @@ impl Call {
 
     /// Returns the same call in a run with steps.
     pub(crate) fn with_steps(&self, run: Arc<Shared>) -> Self {
-        Self {
-            steps: Some(run),
-            ..Self::new(self.task.clone(), self.origin.clone(), self.data.clone(), self.codec.clone())
-        }
+        Self { steps: Some(run), ..self.duplicate() }
     }
 
     /// Returns the lease and the engine. [`Context`](crate::Context) lists the methods.
@@ -107,40 +111,22 @@ impl Call {
 
     /// Cancelled when the lease is lost or given back, or the worker stops.
     pub fn token(&self) -> &CancellationToken {
-        match &self.origin {
-            #[cfg(feature = "engine")]
-            Origin::Local(context) => context.token(),
-            Origin::Remote(context) => context.token(),
-        }
+        self.plain.token()
     }
 
-    /// Returns the context with its codec, in a type that is the same for embedded and remote workers.
+    /// Returns the context with its codec.
     pub(crate) fn erased(&self) -> Coded {
-        let plain = match &self.origin {
-            #[cfg(feature = "engine")]
-            Origin::Local(context) => context.erased(),
-            Origin::Remote(context) => context.clone(),
-        };
-        Coded { plain, codec: self.codec.clone() }
+        Coded { plain: self.plain.clone(), codec: self.codec.clone() }
     }
 
     /// Returns the mailbox of the task, if it is a message.
     pub(crate) fn actor(&self) -> Option<&ActorTask> {
-        match &self.origin {
-            #[cfg(feature = "engine")]
-            Origin::Local(context) => context.actor(),
-            Origin::Remote(context) => context.actor(),
-        }
+        self.plain.actor()
     }
 
     /// Returns true if the task came with a journal that has entries.
     pub(crate) fn has_entries(&self) -> bool {
-        let steps = match &self.origin {
-            #[cfg(feature = "engine")]
-            Origin::Local(context) => context.steps(),
-            Origin::Remote(context) => context.steps(),
-        };
-        steps.is_some_and(|steps| steps.length > 0)
+        self.plain.steps().is_some_and(|steps| steps.length > 0)
     }
 }
 
