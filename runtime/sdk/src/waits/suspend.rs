@@ -14,7 +14,7 @@ use crate::worker::HandlerError;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{SuspendArgs, SuspendOutcome, SuspensionView};
 use leasehold_core::ids::SuspensionId;
-use leasehold_core::record::{Requester, TimeoutBehavior};
+use leasehold_core::record::{Requester, ResumePolicy, TimeoutBehavior};
 use leasehold_core::suspension::WaitpointBinding;
 use leasehold_core::suspension::note::Notification;
 use leasehold_core::time::TimestampMs;
@@ -71,21 +71,21 @@ fn arguments<T>(
     now: TimestampMs,
     wait: &Wait<T>,
 ) -> Result<SuspendArgs, Halt> {
-    let shape = wait.shape(step);
-    if let Some((Timeout::At(at), _)) = shape.timeout {
+    if let Some((Timeout::At(at), _)) = wait.timeout {
         leasehold_input::instant_ms(at.0).map_err(|error| Halt::Misused(format!("the time of {step}: {error}")))?;
     }
 
+    let (keys, resume_condition) = wait.keys_and_condition(step);
     let fresh = |waitpoint_key| WaitpointBinding::Fresh { waitpoint_id: calls.uuid().into(), waitpoint_key };
     let args = SuspendArgs {
-        waitpoints: shape.keys.into_iter().map(fresh).collect(),
+        waitpoints: keys.into_iter().map(fresh).collect(),
         suspension_id: calls.uuid().into(),
-        resume_condition: shape.condition,
-        resume_policy: shape.policy,
-        reason_code: shape.reason,
+        resume_condition,
+        resume_policy: ResumePolicy { resume_delay_ms: wait.resume_delay_ms, ..ResumePolicy::default() },
+        reason_code: wait.reason.clone(),
         requested_by: Requester::Worker,
-        timeout_at: shape.timeout.map(|(timeout, _)| timeout.at(now)),
-        timeout_behavior: shape.timeout.map_or(TimeoutBehavior::Fail, |(_, behavior)| behavior),
+        timeout_at: wait.timeout.map(|(timeout, _)| timeout.at(now)),
+        timeout_behavior: wait.timeout.map_or(TimeoutBehavior::Fail, |(_, behavior)| behavior),
         note: leasehold_contract::Note { pointer: Some(pointer), ..Default::default() },
         now,
         idempotency_key: None,

@@ -5,7 +5,7 @@ use crate::worker::HandlerError;
 use leasehold_core::approval::SUBJECT_BYTES_MAX;
 use leasehold_core::command::fitted;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
-use leasehold_core::record::{ResumePolicy, SuspendDetails, SuspensionReason, TimeoutBehavior};
+use leasehold_core::record::{SuspendDetails, SuspensionReason, TimeoutBehavior};
 use leasehold_core::suspension::{CompositeBody, CountKind, ResumeCondition, SignalMatcher};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::WaitpointToken;
@@ -126,22 +126,12 @@ pub struct Wait<T = Silent> {
     condition: Condition,
     /// The name that a signal must have to count.
     name: Option<String>,
-    reason: SuspensionReason,
-    timeout: Option<(Timeout, TimeoutBehavior)>,
-    resume_delay_ms: Option<u64>,
+    pub(super) reason: SuspensionReason,
+    pub(super) timeout: Option<(Timeout, TimeoutBehavior)>,
+    pub(super) resume_delay_ms: Option<u64>,
     pub(super) subject: Option<String>,
     pub(super) until_rejected: bool,
     pub(super) tell: T,
-}
-
-/// A wait in the terms of the engine.
-pub(super) struct Shape {
-    /// The keys of its waitpoints, the primary one first.
-    pub keys: Vec<String>,
-    pub condition: ResumeCondition,
-    pub policy: ResumePolicy,
-    pub reason: SuspensionReason,
-    pub timeout: Option<(Timeout, TimeoutBehavior)>,
 }
 
 impl Wait {
@@ -302,15 +292,16 @@ impl<T> Wait<T> {
         self
     }
 
-    /// Translates the wait into the engine's terms. `step` is the key of its waitpoint, unless it names its own keys.
-    pub(super) fn shape(&self, step: &str) -> Shape {
+    /// Returns the keys of the waitpoints, the primary one first, and the condition that ends the wait. `step` is the
+    /// only key, unless the wait names its own.
+    pub(super) fn keys_and_condition(&self, step: &str) -> (Vec<String>, ResumeCondition) {
         let matcher = self.name.clone().map(SignalMatcher::ByName);
         let own = || vec![step.to_owned()];
         let count = |n: u32, count_kind: CountKind, waitpoints: Vec<String>| {
             let body = CompositeBody::Count { n, count_kind, matcher: matcher.clone(), waitpoints };
             ResumeCondition::Composite(body)
         };
-        let (keys, condition) = match &self.condition {
+        match &self.condition {
             Condition::Single => {
                 let matcher = matcher.clone().unwrap_or(SignalMatcher::Wildcard);
                 (own(), ResumeCondition::Single { waitpoint_key: step.to_owned(), matcher })
@@ -319,13 +310,6 @@ impl<T> Wait<T> {
             Condition::Waitpoints(n, keys) => (keys.clone(), count(*n, CountKind::DistinctWaitpoints, keys.clone())),
             Condition::Time => (own(), ResumeCondition::TimeoutOnly),
             Condition::Operator => (own(), ResumeCondition::OperatorOnly),
-        };
-        Shape {
-            keys,
-            condition,
-            policy: ResumePolicy { resume_delay_ms: self.resume_delay_ms, ..ResumePolicy::default() },
-            reason: self.reason.clone(),
-            timeout: self.timeout,
         }
     }
 }
