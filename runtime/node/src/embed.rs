@@ -16,7 +16,6 @@ pub use leasehold_sdk::live::{Gap, LiveActorBuilder, LiveAsk, LiveMethodFn, Live
 #[cfg(feature = "sqlite")]
 pub use leasehold_sqlite::Synchronous;
 
-use crate::heartbeat::HeartbeatThread;
 use crate::runtime::engine_threads;
 use leasehold_actors::Env;
 use leasehold_actors::cluster::ClusterOptions;
@@ -336,11 +335,19 @@ async fn start(
     }
 
     let no_thread = |error| StoreError::refused(format!("The heartbeat thread cannot be started: {error}."));
-    let thread = if heartbeat_has_own_thread { Some(HeartbeatThread::start().await.map_err(no_thread)?) } else { None };
-    env.heartbeat_runtime = thread.as_ref().map(|thread| thread.runtime.clone());
+    let mut thread = None;
+    if heartbeat_has_own_thread {
+        // On a thread of their own, load cannot delay the heartbeats.
+        let started = BackgroundRuntime::start("heartbeat", 1).await.map_err(no_thread)?;
+        env.heartbeat_runtime = Some(thread.insert(started).handle().clone());
+    }
     let engine = EngineHandle::start(env).await?;
     if let Some(thread) = thread {
-        thread.follow(&engine);
+        let ended = engine.ended();
+        tokio::spawn(async move {
+            ended.await;
+            drop(thread);
+        });
     }
 
     let offset_ms = engine.env().time.offset_ms();

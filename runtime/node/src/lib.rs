@@ -156,7 +156,6 @@ pub mod cluster;
 pub mod embed;
 #[cfg(feature = "http")]
 mod health;
-mod heartbeat;
 #[cfg(feature = "http")]
 mod http_api;
 #[cfg(all(doctest, feature = "cli", feature = "memory", feature = "postgres"))]
