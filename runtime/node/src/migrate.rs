@@ -68,13 +68,11 @@ enum MigrateError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error(transparent)]
-    Mistakes(#[from] crate::options::Mistakes),
-    #[error(transparent)]
     NoAddress(#[from] NoAddress),
     #[error("{}", crate::doctor::cause(.0))]
     Store(#[from] StoreError),
     #[error("{0}")]
-    Log(String),
+    Setting(String),
 }
 
 /// The result of inspecting a store: the changes that it needs, and anything that prevents them.
@@ -147,7 +145,7 @@ async fn dispatch(args: &MigrateArgs) -> Result<(), MigrateError> {
         return to::abandon(&config, args.json).await;
     }
 
-    crate::options::check(&config)?;
+    crate::options::check(&config).map_err(MigrateError::Setting)?;
     print_plan(args, &migrate(args, &config).await?);
     Ok(())
 }
@@ -204,7 +202,7 @@ async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateErr
     if !args.dry_run {
         if plan.upgrade.is_some() {
             // The upgrade reports its progress through the log.
-            crate::log::init(&config.log).map_err(MigrateError::Log)?;
+            crate::log::init(&config.log).map_err(MigrateError::Setting)?;
         }
         if let Target::Postgres(options) = &target
             && !plan.triggers.is_empty()

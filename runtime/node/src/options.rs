@@ -24,11 +24,6 @@ pub struct NoAddress {
     example: &'static str,
 }
 
-/// The settings with which the server does not start, shown one to a line.
-#[derive(Debug, Error)]
-#[error("{}", .0.join("\n"))]
-pub struct Mistakes(Vec<String>);
-
 /// Reads the files for TLS between nodes.
 pub fn cluster_tls(cluster: &Cluster) -> Result<Option<Tls>, String> {
     let read = || Tls::from_files(&cluster.tls_cert, &cluster.tls_key, &cluster.tls_ca);
@@ -71,7 +66,7 @@ pub fn partitions(config: &Config) -> PartitionConfig {
 /// # Errors
 ///
 /// A description of each setting with which the server does not start.
-pub fn check(config: &Config) -> Result<Edge, Mistakes> {
+pub fn check(config: &Config) -> Result<Edge, String> {
     let mut mistakes: Vec<_> = unused_store_urls(config).map(|unused| unused.to_string()).collect();
     match store_mistakes(config) {
         Ok(found) => mistakes.extend(found.iter().map(Obstacle::to_string)),
@@ -84,7 +79,7 @@ pub fn check(config: &Config) -> Result<Edge, Mistakes> {
         Ok(edge) if mistakes.is_empty() => return Ok(edge),
         checked => mistakes.extend(checked.err()),
     }
-    Err(Mistakes(mistakes))
+    Err(mistakes.join("\n"))
 }
 
 /// Returns the mistakes for which the store refuses to open, in a server and in an embedded node alike.

@@ -28,8 +28,8 @@ mod cluster;
 mod keys;
 pub(crate) mod process;
 
-use crate::config::{Config, ConfigError, StoreKind};
-use crate::options::{self, NoAddress, ms};
+use crate::config::{Config, StoreKind};
+use crate::options::{self, ms};
 use leasehold::embed::http_defaults;
 use leasehold::{Node, NodeBuilder};
 use leasehold_backend::{Clock, SystemClock};
@@ -43,7 +43,6 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
-use thiserror::Error;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::oneshot;
 
@@ -55,31 +54,6 @@ const OPENING_GRACE: Duration = Duration::from_secs(2);
 
 /// Connections that may wait to be accepted.
 const BACKLOG: u32 = 1024;
-
-/// Why a server does not start, or ends.
-#[derive(Debug, Error)]
-enum ServeError {
-    #[error(transparent)]
-    Config(#[from] ConfigError),
-    #[error(transparent)]
-    Mistakes(#[from] options::Mistakes),
-    #[error("{0}")]
-    Setting(String),
-    #[error("http.listen: {0}: {1}")]
-    Listen(SocketAddr, io::Error),
-    #[error(transparent)]
-    NoAddress(#[from] NoAddress),
-    #[error("{}", plain_message(.0))]
-    Engine(#[from] EngineError),
-    #[error("the store was not ready within {0} ms (store.wait_ms): {1}")]
-    NotReady(u32, String),
-    #[error("cannot install signal handlers: {0}")]
-    Signals(io::Error),
-    #[error("the HTTP server stopped: {0}")]
-    Http(io::Error),
-    #[error("received a second stop signal, and exited before the graceful shutdown had finished")]
-    Impatient,
-}
 
 /// Returns the text of an error for an operator. A store's message is shown without the backend and the error kind.
 pub(crate) fn plain_message(error: &EngineError) -> String {
@@ -100,18 +74,18 @@ pub async fn run(args: ServeArgs) -> ExitCode {
     }
 }
 
-async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
-    let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
+async fn serve(args: &ServeArgs) -> Result<(), String> {
+    let config = Config::load(args.config.as_deref(), std::env::vars_os()).map_err(|error| error.to_string())?;
     let edge = options::check(&config)?;
-    crate::log::init(&config.log).map_err(ServeError::Setting)?;
+    crate::log::init(&config.log)?;
 
     let file_handles = process::raise_handle_limit();
     // Install the handlers now, so that a signal during the opening of the store is not lost.
-    let mut stop = Stop::new().map_err(ServeError::Signals)?;
+    let mut stop = Stop::new().map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let is_restored = config.store.kind == StoreKind::Sqlite && leasehold_sqlite::is_backup(&config.store.path);
     let Some((listener, node)) = open(&config, &mut stop).await? else { return Ok(()) };
     keys::review(node.engine(), &config.access, is_restored).await;
-    let address = listener.local_addr().map_err(|error| ServeError::Listen(config.http.listen, error))?;
+    let address = listener.local_addr().map_err(|error| format!("http.listen: {}: {error}", config.http.listen))?;
     node.engine().label_namespaces(config.metrics.namespaces.clone());
 
     let (mut http, mut extras) = http_defaults(&node);
@@ -146,28 +120,31 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         served
     };
     tokio::select! {
-        served = work => served.map_err(ServeError::Http),
+        served = work => served.map_err(|error| format!("the HTTP server stopped: {error}")),
         // Exiting now is no worse than a crash, which loses no acknowledged work.
-        () = signals => Err(ServeError::Impatient),
+        () = signals => {
+            Err("received a second stop signal, and exited before the graceful shutdown had finished".to_owned())
+        }
     }
 }
 
 /// Binds the port and opens the store, and waits for a store that may still
 /// come up. Returns none when a signal ends the wait.
-async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, Node)>, ServeError> {
+async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, Node)>, String> {
     let clock = SystemClock::default();
     let listen = config.http.listen;
     let wait_ms = config.store.wait_ms;
     let until = clock.monotonic() + Duration::from_millis(wait_ms.into());
     let mut logged = String::new();
 
-    let cannot_listen = |error| ServeError::Listen(listen, error);
+    let cannot_listen = |error: io::Error| format!("http.listen: {listen}: {error}");
     let socket = reserve(listen).map_err(cannot_listen)?;
     let http = socket.local_addr().map_err(cannot_listen)?;
-    let cluster = cluster::listen(&config.cluster, config.http.url(http)).await.map_err(ServeError::Setting)?;
+    let cluster = cluster::listen(&config.cluster, config.http.url(http)).await?;
 
     loop {
-        let builder = cluster.clone().into_iter().fold(options::builder(config)?, NodeBuilder::cluster);
+        let builder = options::builder(config).map_err(|error| error.to_string())?;
+        let builder = cluster.clone().into_iter().fold(builder, NodeBuilder::cluster);
         let mut opening = Box::pin(builder.open());
         let opened = tokio::select! {
             opened = &mut opening => opened,
@@ -183,7 +160,7 @@ async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, N
 
         let cause = match opened {
             Ok(node) => {
-                let is_welcome = cluster::refuse_outsider(&node).await.map_err(ServeError::Setting);
+                let is_welcome = cluster::refuse_outsider(&node).await;
                 return match is_welcome.and_then(|()| socket.listen(BACKLOG).map_err(cannot_listen)) {
                     Ok(listener) => Ok(Some((listener, node))),
                     Err(error) => {
@@ -193,11 +170,11 @@ async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, N
                 };
             }
             Err(EngineError::Transport { kind: BackendErrorKind::Timeout, message, .. }) if wait_ms > 0 => message,
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(plain_message(&error)),
         };
 
         if clock.monotonic() >= until {
-            return Err(ServeError::NotReady(wait_ms, cause));
+            return Err(format!("the store was not ready within {wait_ms} ms (store.wait_ms): {cause}"));
         }
         if cause != logged {
             tracing::warn!(cause, wait_ms, "waiting for the store");

@@ -86,7 +86,7 @@ pub(super) async fn run(config: &Config, url: &str, as_json: bool) -> Result<(),
     let target_config = with_store_at(config, url)?;
     let to = StoreLocation::target(&target_config).await?;
     let from = StoreLocation::source(config).await?;
-    crate::log::init(&config.log).map_err(MigrateError::Log)?;
+    crate::log::init(&config.log).map_err(MigrateError::Setting)?;
 
     let source = from.options.open().await?;
     let moved = async {
