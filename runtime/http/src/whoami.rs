@@ -12,6 +12,7 @@ use leasehold_wire::WhoamiAnswer;
 pub(crate) static ROW: Operation = row!(maintenance whoami: GET "/v1/whoami" [needs(Any, Nothing)]);
 
 pub(crate) async fn handle(State(Api { caller, engine, .. }): State<Api>) -> Result<Json<WhoamiAnswer>, Refusal> {
+    let store_id = engine.store_id().await?;
     let kind = match caller.kind() {
         CallerKind::Root => "root",
         CallerKind::Key => "key",
@@ -30,6 +31,6 @@ pub(crate) async fn handle(State(Api { caller, engine, .. }): State<Api>) -> Res
         groups: caller.is_personal().then(|| caller.groups().to_vec()),
         max_priority: caller.max_priority(),
         max_retention_ms: caller.max_retention_ms(),
-        store_id: engine.store_id().await?,
+        store_id,
     }))
 }

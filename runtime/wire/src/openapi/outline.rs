@@ -126,7 +126,7 @@ pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
     operation["tags"] = match endpoint.tier() {
         Tier::Everyday => endpoint.headings().chain([EVERYDAY]).collect(),
         Tier::Manual => json!([MANUAL]),
-        _ => endpoint.headings().collect(),
+        Tier::Advanced => endpoint.headings().collect(),
     };
 }
 
