@@ -133,11 +133,7 @@ pub trait Lifecycle {
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity>;
 
     /// Reads the format of an existing store, at most [`upgrade::FORMAT`].
-    ///
-    /// The default suits a store that never needs a switch.
-    async fn format(&self) -> StoreResult<u32> {
-        Ok(upgrade::FORMAT)
-    }
+    async fn format(&self) -> StoreResult<u32>;
 
     /// Atomically sets a prepared store to [`upgrade::FORMAT`], marks the nodes of older releases as dead and locks
     /// those releases out. Nodes of this release keep their leases, node info and partitions.
@@ -284,13 +280,7 @@ pub trait Scans {
         range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
-    ) -> StoreResult<Vec<Record>> {
-        let mut records = Vec::new();
-        for partition in partitions {
-            records.extend(self.scan_kept(*partition, range, after, limit).await?);
-        }
-        Ok(records)
-    }
+    ) -> StoreResult<Vec<Record>>;
 
     /// Returns about `limit` idempotency keys of creates, in any order. A key may come twice, and a page may be empty.
     async fn scan_idempotency(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize)
@@ -375,9 +365,7 @@ pub trait Audits {
     ///
     /// This needs no owner: commits only append and trim events, and a row is replaced only while it is as it was read.
     /// An event that is blank or trimmed is left alone.
-    async fn blank_event(&self, _partition: Partition, _id: EventId) -> StoreResult<()> {
-        Err(StoreError::permanent("this store does not support erasing events, so the erasure cannot finish"))
-    }
+    async fn blank_event(&self, partition: Partition, id: EventId) -> StoreResult<()>;
 }
 
 /// Reads the submissions that applications write directly to the store.
