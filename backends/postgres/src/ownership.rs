@@ -14,7 +14,7 @@ use crate::row::Row;
 use crate::schema::{MIGRATIONS, SWITCHED, WITH_LEASES};
 use crate::takeover::Taker;
 use crate::write::number;
-use leasehold_backend::sql::{Column, corrupt};
+use leasehold_backend::sql::{Column, corrupt, parse};
 use leasehold_backend::{Membership, NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -92,7 +92,7 @@ impl Ownership for PostgresBackend {
 
     async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
         let rows = self.read(NODES, Binds::default).await?;
-        rows.iter().map(node_row).collect()
+        rows.iter().map(parse::node).collect()
     }
 
     async fn take_partitions(
@@ -117,7 +117,7 @@ pub(crate) async fn nodes_in(
     version: u32,
 ) -> StoreResult<Vec<NodeRow>> {
     let statement = if version >= WITH_LEASES { NODES } else { OLDER_NODES };
-    transaction.run(store.texts().get(statement), Binds::default()).await?.iter().map(node_row).collect()
+    transaction.run(store.texts().get(statement), Binds::default()).await?.iter().map(parse::node).collect()
 }
 
 /// Returns the unburied nodes of programs that do not know the newest format.
@@ -126,12 +126,5 @@ pub(crate) async fn of_older_programs(
     transaction: &mut Transaction<'_>,
 ) -> StoreResult<Vec<NodeRow>> {
     let binds = Binds::of(&[&i64::from(SWITCHED)]);
-    transaction.run(store.texts().get(OF_OLDER_PROGRAMS), binds).await?.iter().map(node_row).collect()
-}
-
-/// Parses a row of [`NODES`].
-fn node_row(row: &Row) -> StoreResult<NodeRow> {
-    let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
-    let column = Column::of(row, "nodes", &node);
-    Ok(NodeRow { node, expires_at: TimestampMs(column.int(1, "expires_at")?), dead: column.bool(2, "dead")? })
+    transaction.run(store.texts().get(OF_OLDER_PROGRAMS), binds).await?.iter().map(parse::node).collect()
 }

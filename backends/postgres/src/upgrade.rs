@@ -11,7 +11,7 @@ use crate::binds::Binds;
 use crate::pool::Transaction;
 use crate::schema::{MIGRATIONS, UNCONVERTED, WITH_LEASES, shutting_out};
 use crate::{PostgresBackend, inspect, ownership, prepare};
-use leasehold_backend::sql::Column;
+use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Upgrade, UpgradeBatch};
 use leasehold_backend::{NodeRow, StoreError, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -74,11 +74,7 @@ impl Upgrade for PostgresBackend {
         let (first, end) = ([*kinds.start()], [*kinds.end() + 1]);
         let start: &[u8] = cursor.unwrap_or(&first);
         let rows = self.read(OLD, || Binds::of(&[&partition, &start, &end.as_slice(), &(TURN_RECORDS as i64)])).await?;
-        let rows = rows.iter().map(|row| {
-            let column = Column::of(row, "kept", &partition);
-            Ok((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()))
-        });
-        rows.collect::<StoreResult<_>>().map(UpgradeBatch::ordered)
+        parse::kept_rows(&rows, partition, TURN_RECORDS as i64)
     }
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {

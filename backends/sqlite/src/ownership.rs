@@ -11,7 +11,7 @@ use crate::row::Row;
 use crate::texts::{ROWS_MAX, Shape, size_for};
 use crate::write::number;
 use crate::writer::{RowCount, Trip, Writer};
-use leasehold_backend::sql::{Column, corrupt};
+use leasehold_backend::sql::{Column, corrupt, parse};
 use leasehold_backend::{NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -96,18 +96,7 @@ impl Ownership for SqliteBackend {
     }
 
     async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
-        let rows = self.read(NODES.into(), Binds::default()).await?;
-        rows.iter()
-            .map(|row| {
-                let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
-                let column = Column::of(row, "nodes", &node);
-                Ok(NodeRow {
-                    node,
-                    expires_at: TimestampMs(column.int(1, "expires_at")?),
-                    dead: column.int(2, "dead")? != 0,
-                })
-            })
-            .collect()
+        self.read(NODES.into(), Binds::default()).await?.iter().map(parse::node).collect()
     }
 
     async fn take_partitions(

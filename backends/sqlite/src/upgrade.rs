@@ -10,7 +10,7 @@ use crate::prepare::migrate_to;
 use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
 use crate::texts::Shape;
 use crate::writer::RowCount;
-use leasehold_backend::sql::Column;
+use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Upgrade, UpgradeBatch};
 use leasehold_backend::{NodeRow, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -52,11 +52,7 @@ impl Upgrade for SqliteBackend {
         let start: &[u8] = cursor.unwrap_or(&first);
         let binds = Binds::of(&[&partition, &start, &end.as_slice(), &(TURN_RECORDS as i64)]);
         let rows = self.read(OLD.into(), binds).await?;
-        let rows = rows.iter().map(|row| {
-            let column = Column::of(row, "kept", &partition);
-            Ok((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()))
-        });
-        rows.collect::<StoreResult<_>>().map(UpgradeBatch::ordered)
+        parse::kept_rows(&rows, partition, TURN_RECORDS as i64)
     }
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {

@@ -8,11 +8,11 @@
 use super::column::{Cells, Column};
 use crate::upgrade::UpgradeBatch;
 use crate::{
-    DueEntry, Ended, ExpiredLease, InboxEntry, KeyPage, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex, kept_name,
-    kept_record, key_cursor, log,
+    DueEntry, Ended, ExpiredLease, InboxEntry, KeyPage, LoggedEvent, NodeRow, PAGE_MAX, StoreResult, StoredIndex,
+    kept_name, kept_record, key_cursor, log,
 };
 use leasehold_core::event::EventId;
-use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
+use leasehold_core::ids::{ExecutionId, LaneId, Namespace, NodeId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, Lane, Record, RecordKey, RecordKind};
 use leasehold_core::state::LaneState;
@@ -196,6 +196,18 @@ pub fn kept_rows(rows: &[impl Cells], partition: Partition, limit: i64) -> Store
 /// Parses a kept record from its name, its bytes and its partition.
 pub fn kept_with_partition(row: &dyn Cells, kind: RecordKind) -> StoreResult<Record> {
     let partition = Column::of(row, "kept", &"?").partition(2, "partition")?;
+    kept(row, partition, kind)
+}
+
+/// Reads (name, record).
+pub fn kept(row: &dyn Cells, partition: Partition, kind: RecordKind) -> StoreResult<Record> {
     let column = Column::of(row, "kept", &partition);
     kept_record(partition, kind, column.bytes(0, "name")?, column.bytes(1, "record")?)
+}
+
+/// Reads (node, expires_at, dead).
+pub fn node(row: &impl Cells) -> StoreResult<NodeRow> {
+    let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
+    let column = Column::of(row, "nodes", &node);
+    Ok(NodeRow { node, expires_at: TimestampMs(column.int(1, "expires_at")?), dead: column.bool(2, "dead")? })
 }

@@ -49,13 +49,6 @@ pub struct UpgradeBatch {
     pub next: Option<Vec<u8>>,
 }
 
-impl UpgradeBatch {
-    /// Wraps a page that is in the order of names. Only a full page gets a cursor, which is its last name.
-    pub fn ordered(rows: Vec<Row>) -> Self {
-        Self { next: rows.get(TURN_RECORDS - 1).map(|(name, _)| name.clone()), rows }
-    }
-}
-
 /// A record of format 2 and the record that it replaces. One record may become several.
 pub struct Move {
     /// The old name.

@@ -7,10 +7,8 @@
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::packed_in;
-use leasehold_backend::sql::{Column, page, parse};
-use leasehold_backend::{
-    DueEntry, JointReads, KeyPage, Scans, StoreResult, kept_bounds, kept_record, split_key_cursor,
-};
+use leasehold_backend::sql::{page, parse};
+use leasehold_backend::{DueEntry, JointReads, KeyPage, Scans, StoreResult, kept_bounds, split_key_cursor};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
@@ -109,11 +107,6 @@ impl Scans for PostgresBackend {
         let rows = self
             .read(KEPT, || Binds::of(&[&partition, &names.start.as_slice(), &names.end.as_slice(), &page(limit)]))
             .await?;
-        rows.iter()
-            .map(|row| {
-                let column = Column::of(row, "kept", &partition);
-                kept_record(partition, range.kind, column.bytes(0, "name")?, column.bytes(1, "record")?)
-            })
-            .collect()
+        rows.iter().map(|row| parse::kept(row, partition, range.kind)).collect()
     }
 }

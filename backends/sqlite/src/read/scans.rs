@@ -6,8 +6,8 @@
 
 use crate::SqliteBackend;
 use crate::binds::{Binds, id_cursor};
-use leasehold_backend::sql::{Column, page, parse};
-use leasehold_backend::{DueEntry, KeyPage, Scans, StoreResult, kept_bounds, kept_record, split_key_cursor};
+use leasehold_backend::sql::{page, parse};
+use leasehold_backend::{DueEntry, KeyPage, Scans, StoreResult, kept_bounds, split_key_cursor};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
@@ -100,11 +100,6 @@ impl Scans for SqliteBackend {
         let names = kept_bounds(range, after)?;
         let binds = Binds::of(&[&partition, &names.start.as_slice(), &names.end.as_slice(), &page(limit)]);
         let rows = self.read(KEPT.into(), binds).await?;
-        rows.iter()
-            .map(|row| {
-                let column = Column::of(row, "kept", &partition);
-                kept_record(partition, range.kind, column.bytes(0, "name")?, column.bytes(1, "record")?)
-            })
-            .collect()
+        rows.iter().map(|row| parse::kept(row, partition, range.kind)).collect()
     }
 }
