@@ -337,12 +337,8 @@ pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Resul
         ]);
     }
 
-    if page.items.is_empty() {
-        let names = "; --operation expects the name of an operation, such as cancel_execution";
-        output::note(&format!("no entry matches{}", if names_operation { names } else { "" }));
-    } else {
-        output::data(&table.to_string());
-    }
+    let names = "; --operation expects the name of an operation, such as cancel_execution";
+    table.show_or(&format!("no entry matches{}", if names_operation { names } else { "" }));
     render::more("cursor", page.next.as_deref());
     Ok(())
 }

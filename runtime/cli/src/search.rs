@@ -59,11 +59,7 @@ pub(crate) async fn search(server: Server, fields: Value, as_json: bool) -> Resu
         render::show(&found, true);
         return Ok(());
     }
-    if found.items.is_empty() {
-        output::note(&format!("no match among {} executions", found.examined));
-    } else {
-        output::data(&rows(&found.items).to_string());
-    }
+    rows(&found.items).show_or(&format!("no match among {} executions", found.examined));
     if heeds_case {
         output::note(&format!("--error is case-sensitive; put '{IGNORE_CASE}' before the text to ignore case"));
     }
@@ -177,11 +173,7 @@ pub(crate) async fn approvals(server: Server, fields: Value, as_json: bool) -> R
         ]);
     }
 
-    if page.items.is_empty() {
-        output::note("no executions are waiting for approval");
-    } else {
-        output::data(&table.to_string());
-    }
+    table.show_or("no executions are waiting for approval");
     if page.is_partial {
         output::note(
             "the list may be incomplete, because too many executions are suspended; \

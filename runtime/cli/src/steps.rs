@@ -55,11 +55,7 @@ impl StepsArgs {
         if page.floor > 1 {
             output::note(&format!("a restart has deleted the journal entries before entry {}", page.floor));
         }
-        if page.items.is_empty() {
-            output::note(&format!("nothing to show; entries in the journal: {}", page.length));
-        } else {
-            output::data(&table(&page.items).to_string());
-        }
+        table(&page.items).show_or(&format!("nothing to show; entries in the journal: {}", page.length));
         // The end of a reason often holds its remedy.
         let last = page.items.iter().rev().find_map(|entry| Some((entry.seq, readable(entry.reason.as_deref()?))));
         if let Some((seq, reason)) = last.filter(|(_, reason)| reason.chars().count() > TEXT_MAX) {

@@ -1,5 +1,6 @@
 //! Formats text tables.
 
+use crate::output;
 use std::fmt;
 use unicode_width::UnicodeWidthStr;
 
@@ -23,6 +24,11 @@ impl Table {
     /// Appends a row. Control characters are shown, not sent.
     pub fn row<'a>(&mut self, cells: impl IntoIterator<Item = &'a str>) {
         self.rows.push(cells.into_iter().map(printable).collect());
+    }
+
+    /// Prints a table with headings, or the note if it has no other rows.
+    pub(crate) fn show_or(&self, note: &str) {
+        if self.rows.len() > 1 { output::data(&self.to_string()) } else { output::note(note) }
     }
 }
 

@@ -34,11 +34,7 @@ pub(crate) async fn list(server: Server, fields: Value, as_json: bool) -> Result
             task.description.as_deref().unwrap_or_default(),
         ]);
     }
-    if page.items.is_empty() {
-        output::note("no task is declared; a worker declares its tasks when it starts");
-    } else {
-        output::data(&table.to_string());
-    }
+    table.show_or("no task is declared; a worker declares its tasks when it starts");
     render::more("cursor", page.next.as_deref());
     Ok(())
 }

@@ -61,11 +61,7 @@ pub(crate) async fn errors(server: Server, fields: Value, as_json: bool) -> Resu
         ]);
     }
 
-    if page.items.is_empty() {
-        output::note(&format!("no failures since {}", time::minute(page.start_at.0)));
-    } else {
-        output::data(&table.to_string());
-    }
+    table.show_or(&format!("no failures since {}", time::minute(page.start_at.0)));
 
     for (number, group) in (1..).zip(&page.items).take(COMMANDS_MAX) {
         output::note(&printable(&format!("#{number}: {}", next_step(group))));

@@ -159,13 +159,9 @@ impl List {
             table.row(cells.iter().take(columns).map(String::as_str));
         }
 
-        if page.items.is_empty() {
-            output::note(
-                "no actors match; only actors that have a state, messages or reminders, or are paused, are listed",
-            );
-        } else {
-            output::data(&table.to_string());
-        }
+        table.show_or(
+            "no actors match; only actors that have a state, messages or reminders, or are paused, are listed",
+        );
         if self.idle.is_some() && page.items.iter().any(|one| one.changed_at.is_none()) {
             output::note(
                 "`unknown` means that the state last changed before the store was upgraded to format 6, \

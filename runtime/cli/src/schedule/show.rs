@@ -165,11 +165,7 @@ pub(super) fn page(page: &SchedulePage, as_json: bool) {
         let (next, last) = (utc(schedule.next_at), utc(schedule.runs.first().map(|run| run.created_at)));
         table.row([schedule.namespace.as_str(), &schedule.name, &state(schedule), &timing(schedule), &next, &last]);
     }
-    if page.items.is_empty() {
-        output::note("no schedules");
-    } else {
-        output::data(&table.to_string());
-    }
+    table.show_or("no schedules");
     page.items.iter().for_each(warn);
     render::more("cursor", page.next.as_deref());
 }
