@@ -20,8 +20,9 @@ use crate::table::Table;
 use crate::watch::Watch;
 use clap::Args;
 use futures::future::BoxFuture;
-use leasehold_client::{Request, StatusCode};
+use leasehold_client::StatusCode;
 use leasehold_contract::{GetRetention, Keep, Retention, Version};
+use serde::Serialize;
 use serde_json::json;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -51,7 +52,8 @@ pub struct DoctorArgs {
 }
 
 /// The severity of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Verdict {
     /// The check found no problem.
     Ok,
@@ -72,7 +74,7 @@ impl Verdict {
 }
 
 /// The result of one check.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The name of the check, such as `clock`.
     pub check: &'static str,
@@ -106,16 +108,7 @@ pub async fn run(args: &DoctorArgs, mut findings: Vec<Finding>) -> ExitCode {
     findings.extend(examine(args).await);
 
     if args.connection.json {
-        let list: Vec<_> = findings
-            .iter()
-            .map(|found| {
-                json!({
-                    "check": found.check, "verdict": found.verdict.as_str(),
-                    "detail": found.detail, "remedy": found.remedy,
-                })
-            })
-            .collect();
-        output::json(&json!({ "findings": list }));
+        output::json(&json!({ "findings": findings }));
     } else {
         let mut table = Table::new(["CHECK", "VERDICT", "FOUND"]);
         for found in &findings {
@@ -171,8 +164,8 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
 async fn answers(server: &Server, findings: &mut Vec<Finding>) -> bool {
     let url = server.url();
 
-    match in_time(server, Box::pin(async { Ok(server.send(Request::get("/healthz")).await?) })).await {
-        Ok(_) => {
+    match in_time(server, Box::pin(server.check_health())).await {
+        Ok(()) => {
             findings.push(Finding::ok("http", format!("{url} is responding")));
             findings.push(Finding::ok("ownership", "every partition is served and the node's lease is valid"));
         }

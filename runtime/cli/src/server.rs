@@ -203,19 +203,13 @@ impl Server {
         self.ask(self.engine.server_time_ms()).await
     }
 
-    /// Sends a request that is no operation to the first address.
-    pub async fn send(&self, request: Request<'_>) -> Result<Response, ClientError> {
-        let timer = TokioTimer::default();
-        let mut backoff = Backoff::new(self.overload_limit);
-        loop {
-            let response = self.guard(self.clients[0].send(request.clone())).await?;
-            if response.status.is_success() {
-                return Ok(response);
-            }
-            wait_for_retry(&response, &mut backoff, &timer).await?;
-        }
+    /// Asks the first address once whether it is healthy.
+    pub async fn check_health(&self) -> Result<(), CliError> {
+        let response = self.guard(self.clients[0].send(Request::get("/healthz"))).await?;
+        if response.status.is_success() { Ok(()) } else { Err(refused(&response).into()) }
     }
 
+    /// Starts a download from the first address. Retries a 429 for overload.
     pub async fn download(&self, request: Request<'_>) -> Result<Download, ClientError> {
         let timer = TokioTimer::default();
         let mut backoff = Backoff::new(self.overload_limit);
@@ -224,7 +218,12 @@ impl Server {
             if download.status().is_success() {
                 return Ok(download);
             }
-            wait_for_retry(&self.guard(download.finish(DEADLINE_DEFAULT)).await?, &mut backoff, &timer).await?;
+
+            let response = self.guard(download.finish(DEADLINE_DEFAULT)).await?;
+            let Some(error) = response.too_many_requests().filter(is_overload) else { return Err(refused(&response)) };
+            if !backoff.wait(&timer, error.retry_after_ms()).await {
+                return Err(refused(&response));
+            }
         }
     }
 
@@ -238,13 +237,7 @@ impl Server {
     }
 }
 
-/// Waits after a 429 for overload. Returns any other refusal, and a 429 whose time for retries is over.
-async fn wait_for_retry(response: &Response, backoff: &mut Backoff, timer: &TokioTimer) -> Result<(), ClientError> {
-    if let Some(error) = response.too_many_requests().filter(is_overload)
-        && backoff.wait(timer, error.retry_after_ms()).await
-    {
-        return Ok(());
-    }
+fn refused(response: &Response) -> ClientError {
     let envelope = serde_json::from_slice(&response.bytes).unwrap_or_default();
-    Err(ClientError::Refused(Box::new(Refusal { status: response.status, envelope })))
+    ClientError::Refused(Box::new(Refusal { status: response.status, envelope }))
 }
