@@ -100,20 +100,13 @@ impl Message {
     /// Refuses a method or a lane that the actor's live workers lack. Returns a warning if none is known.
     async fn check(&self, server: &Server, lane: Option<LaneId>) -> Result<Option<&'static str>, CliError> {
         let name = &self.target.address.0;
-        let (mut workers, mut list) = (Vec::new(), ListWorkers::default());
-        loop {
-            let page = match server.ask(server.engine.list_workers(list.clone())).await {
-                Err(error) if error.is_forbidden() => {
-                    return Ok(Some("the method name was not checked, because your API key may not list workers"));
-                }
-                page => page?,
-            };
-            workers.extend(page.items);
-            list.cursor = page.next;
-            if list.cursor.is_none() {
-                break;
+        let read = |cursor| server.engine.list_workers(ListWorkers { cursor, ..ListWorkers::default() });
+        let workers = match server.pages(read, |page| (page.items, page.next)).await {
+            Err(error) if error.is_forbidden() => {
+                return Ok(Some("the method name was not checked, because your API key may not list workers"));
             }
-        }
+            workers => workers?,
+        };
 
         let (prefix, kind) = (format!("{name}."), format!("{name}.{}", self.method));
         let kinds = workers.iter().flat_map(|worker| &worker.kinds);
