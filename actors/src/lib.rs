@@ -61,6 +61,5 @@ pub use engine::EngineHandle;
 pub use env::Auditor;
 pub use env::{EngineOptions, Env, WaitpointKey};
 pub use node::NodeStatus;
-#[doc(hidden)]
 pub use services::actors::check::mailbox_flaw;
 pub use shared::hub::{Received, Subscription};

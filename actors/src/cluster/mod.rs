@@ -60,10 +60,8 @@ mod report;
 mod timeouts;
 
 pub(crate) use duty::{duty, first_round};
-#[doc(hidden)]
 pub use node_info::{Hold, NodeInfo, PlacementOverrides, shared_secret};
 pub(crate) use peer::{Peer, ResponseStream};
-#[doc(hidden)]
 pub use protocol::REPORT_ROUTE;
 pub use report::{ClusterReport, LinkReport, LostNode};
 

@@ -21,7 +21,6 @@ const SWAPS_MAX: usize = 16;
 /// The description that a node publishes of itself.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct NodeInfo {
     /// Identifies the process. Unlike the node id, it is the same for all incarnations.
     pub process: Uuid,
@@ -75,7 +74,6 @@ pub struct Hold {
 /// Operators' overrides of the automatic placement. Every node reads them with each heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct PlacementOverrides {
     /// Stops balancing. Leaving, drained and dead nodes still lose their partitions.
     pub hold: Option<Hold>,

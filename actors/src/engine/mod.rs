@@ -39,7 +39,6 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Execution, RecordKey};
 use leasehold_core::state::OwnershipState;
 use leasehold_core::time::TimestampMs;
-#[doc(hidden)]
 pub use parts::Node;
 use rotation::Rotation;
 use std::sync::Arc;

@@ -289,7 +289,6 @@ impl PartitionHandle {
 
 /// The state of a partition between two messages.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct PartitionSnapshot {
     /// True while a load, a commit, a delivery or a step of a flow is under way.
     pub is_busy: bool,

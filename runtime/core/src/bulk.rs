@@ -11,7 +11,6 @@ use crate::search::{Filter, is_end};
 use crate::state::PublicState;
 use crate::text;
 
-#[doc(hidden)]
 pub use crate::record::bulk::{
     BulkAction, BulkJob, BulkRefusal, BulkRoll, BulkState, IncompleteFlows, Order, ReplayProgress, Target,
 };

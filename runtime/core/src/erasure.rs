@@ -262,7 +262,6 @@ impl Record {
 
 impl LogEntry {
     /// Replaces the reasons that people and handlers gave. Returns true if it has changed.
-    #[doc(hidden)]
     pub fn blank(&mut self) -> bool {
         let of_facts = self.event.facts.iter_mut().filter_map(|fact| match fact {
             Fact::Lease { what: LeaseFact::Revoked { reason }, .. } | Fact::CreateRefused { message: reason, .. } => {

@@ -82,14 +82,12 @@ impl Extras {
 
 impl Execution {
     /// Returns the `after_failure` of its policy.
-    #[doc(hidden)]
     pub fn hook(&self) -> Result<Option<Hook>, EngineError> {
         self.extras.get().map_or(Ok(None), Extras::hook)
     }
 
     /// Returns true if the execution has a hook, or started one before its replayed parent spawned it again without
     /// that option.
-    #[doc(hidden)]
     pub fn may_have_hooks(&self) -> bool {
         self.has_extension::<StoredHook>() || self.has_extension::<HookStarted>()
     }

@@ -20,7 +20,6 @@
 
 // Layer: values
 pub mod backoff;
-#[doc(hidden)]
 pub mod calendar;
 pub mod capability;
 mod encoding;
@@ -44,20 +43,15 @@ pub mod trace;
 pub mod access;
 pub mod bulk;
 pub mod catalogue;
-#[doc(hidden)]
 pub mod codec;
-#[doc(hidden)]
 pub mod decision;
-#[doc(hidden)]
 pub mod envelope;
-#[doc(hidden)]
 pub mod erasure;
 pub mod event;
 pub mod flow;
 #[doc(hidden)]
 pub mod full_policy;
 pub mod hook;
-#[doc(hidden)]
 pub mod index;
 pub mod log;
 pub mod mailbox;
@@ -66,7 +60,6 @@ pub mod retention;
 pub mod search;
 pub mod steps;
 pub mod stream;
-#[doc(hidden)]
 pub mod view;
 pub mod wait_view;
 #[doc(hidden)]
@@ -74,13 +67,11 @@ pub mod wire;
 
 // Layer: rules
 pub mod command;
-#[doc(hidden)]
 pub mod inbox;
 pub mod schedule;
 
 // Layer: views
 pub mod approval;
 pub mod explain;
-#[doc(hidden)]
 pub mod invariant;
 pub mod wait_lists;

@@ -34,7 +34,6 @@ mod settings;
 #[cfg(feature = "tcp")]
 mod tcp;
 
-#[doc(hidden)]
 pub use answers::Answers;
 pub use endpoint::Endpoint;
 pub use failure::Failure;
@@ -45,7 +44,6 @@ pub use respond::{Answer, Handler};
 pub use serve::serve;
 pub use settings::{CALL_BYTES_MAX, CALLS_MAX, MESSAGE_BYTES_MAX, QUESTIONS_MAX};
 #[cfg(feature = "tcp")]
-#[doc(hidden)]
 pub use tcp::Reloading;
 #[cfg(feature = "tcp")]
 pub use tcp::{Tcp, Tls, local_address_towards, public_server};

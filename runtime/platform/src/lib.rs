@@ -5,7 +5,6 @@
 //! The engine and the workers take a [`Clock`] and an [`Entropy`] as parameters, so that a simulation can reproduce a
 //! failure from its seed.
 
-#[doc(hidden)]
 pub mod background;
 mod backoff;
 mod clock;

@@ -95,7 +95,6 @@ pub(crate) fn write_metrics(engine: &EngineHandle, samples: &mut SampleSet) {
 
 /// The work and the timers of the live actors on a test node.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Outlook {
     /// The name of an actor that has work now.
     pub busy: Option<String>,

@@ -37,7 +37,6 @@ const READ_AHEAD: usize = 32;
 
 /// The outcome of one turn of trimming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogTrimmed {
     /// The number of entries removed.
     pub removed: u64,

@@ -70,7 +70,6 @@ fn one_line(text: &str, bytes_max: usize) -> String {
 
 /// The change that an audited call asks for, such as a lane's new state.
 #[derive(Clone, Debug, Encode, Decode)]
-#[non_exhaustive]
 pub struct AuditDetail {
     /// The description of the change.
     pub text: String,
@@ -102,7 +101,6 @@ pub struct AuditNotice {
 /// A stored entry of the audit log. Audited calls also appear in the event log, but that cannot be read backwards and
 /// is trimmed sooner, so each entry is a record too.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct AuditEntry {
     /// Its number.
     pub id: AuditId,

@@ -130,7 +130,6 @@ impl Named for ApiKey {
 
 /// Maps the name of an API key to its id, which keeps names unique and lets keys be listed by name.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct ApiKeyName {
     /// The name.
     pub name: String,

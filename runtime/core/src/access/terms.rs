@@ -15,7 +15,6 @@ use utoipa::ToSchema;
 
 /// The highest values that a namespace-scoped API key may give its executions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
-#[non_exhaustive]
 pub struct Ceilings {
     /// The highest priority.
     pub priority: Option<i32>,
@@ -25,7 +24,6 @@ pub struct Ceilings {
 
 /// The settings of an API key that are stored in its `Extensions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct KeyTerms {
     /// True if it stands for one person.
     pub is_personal: bool,

@@ -13,6 +13,5 @@ mod records;
 mod unhandled;
 
 pub use declaration::{DECLARE_TASKS_MAX, DeclareTasks, DeclaredActor, TaskDeclaration, TasksDeclared};
-#[doc(hidden)]
 pub use records::{DeclaredCount, DeclaredKind, DeclaredTask};
 pub use unhandled::{DeclineOutcome, DeclineTask, Handlers, TaskDeclined, Unhandled};

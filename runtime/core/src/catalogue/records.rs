@@ -12,7 +12,6 @@ use bincode::{Decode, Encode};
 
 /// The stored declaration of a task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct DeclaredTask {
     /// The namespace in which it is listed.
     pub namespace: Namespace,

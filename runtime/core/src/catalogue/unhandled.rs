@@ -71,7 +71,6 @@ pub struct Handlers {
 
 /// The wait of an execution that workers have declined for lack of a handler.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct Unhandled {
     /// The time of the first decline in a row.
     pub since: TimestampMs,

@@ -41,48 +41,37 @@ mod partition_rule;
 mod posts;
 mod registry;
 mod retention;
-#[doc(hidden)]
 pub mod schedules;
 mod steps;
 mod timers;
 mod verdict;
 mod waits;
 
-#[doc(hidden)]
 pub use crate::full_policy::duplicates::Duplicates;
 pub use crate::mailbox::{FinishMessages, MessagesFinished, ReplayKeepingSteps};
-#[doc(hidden)]
 pub use crate::record::PRIORITY_MAX;
 pub use crate::steps::{MessageSent, ReplaySteps, SendMessage, StepsWritten};
 pub use crate::subject::Subject;
 pub use crate::text::{DOCUMENT_BYTES_MAX, KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
-#[doc(hidden)]
 pub use access::api_keys::{ApiKeyChange, ChangeApiKey, EndLogin, SeedSigningSecret, StoreApiKey};
-#[doc(hidden)]
 pub use access::audit::{BeginAudit, EndAudit, TrimAudit};
 pub use controls::block_execution::{AdmissionBlock, BlockExecution, BlockOutcome, UnblockExecution, Unblocked};
-#[doc(hidden)]
 pub use controls::bulk::{ActInBulk, BulkTurn, KeepBulk};
 pub use controls::change_priority::{ChangePriority, Changed};
 pub use controls::hold_execution::{HoldExecution, HoldOutcome};
-#[doc(hidden)]
 pub use controls::index_tags::{IndexTags, RepairTagEntry};
 pub use controls::release_hold::{ReleaseHold, ReleaseOutcome};
 pub use controls::replay_execution::{ReplayExecution, Replayed};
 pub use controls::reschedule_execution::{RescheduleExecution, Rescheduled};
 pub use controls::set_execution_tag::{SetExecutionTag, TagSet};
-#[doc(hidden)]
 pub use create::admit::{Admit, AdmitOutcome};
 pub use create::create_execution::{CreateExecution, CreateOutcome, PAYLOAD_BYTES_MAX};
 pub use finish::cancel_execution::{CancelExecution, Cancelled};
-#[doc(hidden)]
 pub use finish::cancel_group::{CancelInGroup, ForgetCutOff, StoreCutOff};
 pub use finish::complete_execution::{CompleteExecution, Completed};
 pub use finish::expire_execution::{ExpireExecution, ExpireOutcome, ExpirePhase};
 pub use finish::fail_execution::{FailExecution, FailOutcome};
-#[doc(hidden)]
 pub use finish::start_hook::StartHook;
-#[doc(hidden)]
 pub use flow::RecountFlow;
 pub use grants::claim_execution::ClaimExecution;
 pub use grants::claim_resumed_execution::ClaimResumedExecution;
@@ -92,11 +81,9 @@ pub use grants::issue_reclaim_grant::{IssueReclaimGrant, IssueReclaimOutcome};
 pub use grants::reclaim_execution::{MAX_RECLAIMS_EXCEEDED, ReclaimExecution, ReclaimOutcome};
 pub use leases::append_frame::{AppendFrame, AppendFrameOutcome};
 pub use leases::claim::{Claim, ClaimOutcome, Skip};
-#[doc(hidden)]
 pub use leases::decline_task::AwaitHandler;
 pub use leases::delay::{Delay, Delayed};
 pub use leases::fencing::{FenceTriple, Source as CommandSource};
-#[doc(hidden)]
 pub use leases::give_back::SettleDelivery;
 pub use leases::give_back::{GiveBack, GivenBack};
 pub use leases::grant_grace::GrantGrace;
@@ -105,49 +92,34 @@ pub use leases::mark_lease_expired_if_due::{MarkExpiredOutcome, MarkLeaseExpired
 pub use leases::progress::{ProgressUpdated, UpdateProgress};
 pub use leases::renew_lease::{RenewLease, Renewed};
 pub use leases::revoke_lease::{RevokeLease, RevokeOutcome};
-#[doc(hidden)]
 pub use leases::store_renewal::{RenewalStored, StoreRenewal};
-#[doc(hidden)]
 pub use lost_work::keep_losses::ForgetLoss;
-#[doc(hidden)]
 pub use lost_work::losses::NoteLoss;
-#[doc(hidden)]
 pub use mailbox::{
     ActorRecords, EditActor, EndUnrun, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, RemoveReminder,
     SendMessages, Sender, StartMailbox, StopMailbox,
 };
 pub use operation::{Minted, Operation};
-#[doc(hidden)]
 pub use posts::ReceivePosts;
-#[doc(hidden)]
 pub use registry::declare_tasks::ExpireDeclaration;
-#[doc(hidden)]
 pub use registry::lane_shares::{GiveRound, OrderShares};
 pub use registry::lanes::{ApplyLaneOrder, LaneOrdered, SetLaneState, SettleLaneOrder};
 pub use registry::workers::{
     EnlistWorker, HeartbeatOutcome, HeartbeatWorker, MarkDeadOutcome, MarkWorkerDead, RegisterOutcome, RegisterWorker,
     SweepWorkers, WORKER_KINDS_MAX, WORKER_TTL_MS,
 };
-#[doc(hidden)]
 pub use retention::erase::{Erase, ErasePart, EraseReasons, EraseStage};
-#[doc(hidden)]
 pub use retention::trim_log::TrimLog;
-#[doc(hidden)]
 pub use retention::{
     ChangeRetention, DismissReminders, FlowChecked, FlowSwept, KeepFlow, PurgeExecution, RemoveExecutions, RemoveFlow,
     RuleChange, SaveSweep, Swept,
 };
-#[doc(hidden)]
 pub use steps::stranded::{ChildStatus, RecoverChild};
 pub use steps::{AdvanceJournal, AppendSteps};
-#[doc(hidden)]
 pub use timers::age::Age;
-#[doc(hidden)]
 pub use timers::apply_due_timers::{ApplyDueTimers, SettleOutcome};
-#[doc(hidden)]
 pub use timers::deferred::{Defer, Ran, RunDeferred};
 pub use timers::promote_delayed::{PromoteDelayed, PromoteOutcome};
-#[doc(hidden)]
 pub use timers::rebase::{Rebase, Rebased};
 pub use verdict::{Decision, Verdict};
 pub use waits::close_waitpoint::{CloseWaitpoint, CloseWaitpointOutcome, GiveUp};
@@ -161,7 +133,6 @@ pub use waits::expire_suspension::{ExpireSuspension, ExpireSuspensionOutcome};
 pub use waits::keyring::{KeyringCommand, KeyringReply, RotateWaitpointHmacSecret, SeedWaitpointHmacSecret};
 pub use waits::resume_execution::{ResumeExecution, Resumed};
 pub use waits::suspend::Suspend;
-#[doc(hidden)]
 pub use waits::wait_children::WaitChildren;
 pub use waits::waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
 

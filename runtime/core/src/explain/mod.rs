@@ -24,17 +24,11 @@ mod steps;
 mod tree;
 
 pub use crate::text::quoted;
-#[doc(hidden)]
 pub use around::{lack_of_workers, lane_stop};
-#[doc(hidden)]
 pub use brief::{due_at, waiting};
-#[doc(hidden)]
 pub use cause::{Cause, Need, Topic};
-#[doc(hidden)]
 pub use mailbox::{actor_command, mailbox_pause};
-#[doc(hidden)]
 pub use review::Review;
-#[doc(hidden)]
 pub use tree::{Tree, has_failed, needs_review};
 
 use crate::capability::CapabilitySet;
@@ -224,7 +218,6 @@ impl Blocker {
 }
 
 /// Returns a call of `leasehold` for a POSIX shell.
-#[doc(hidden)]
 pub fn command_line(words: &[&str]) -> String {
     let words: Vec<_> = words.iter().copied().map(quoted).collect();
     format!("leasehold {}", words.join(" "))
@@ -295,7 +288,6 @@ pub fn explain(execution: &Execution, facts: &Facts) -> Explanation {
 }
 
 /// Explains an execution with its journal and its relatives.
-#[doc(hidden)]
 pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanation {
     let state = execution.vector().public_state();
     let since = Rfc3339(execution.last_transition_at);

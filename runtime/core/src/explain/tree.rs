@@ -19,7 +19,6 @@ use std::sync::Arc;
 
 /// The facts from an execution's journal, its relatives and the catalogue.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Tree {
     /// A summary of its whole journal if [`needs_review`], or of the last entries while it is parked.
     pub review: Review,

@@ -8,7 +8,6 @@ use crate::state::PublicState;
 
 /// Drops the routine events of actor messages without a journal. One that completes on its first attempt logs only its
 /// completion.
-#[doc(hidden)]
 pub fn thin_events(set: &mut ChangeSet) {
     let staged = set.changes.iter().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
     for (old, new) in staged.filter(|(_, new)| new.is_brief() && new.total_attempt_count <= 1) {

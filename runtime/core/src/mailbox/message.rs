@@ -200,7 +200,6 @@ impl Execution {
 
     /// Returns true if the engine may finish it without running it: it repeats an earlier message, or its steps may be
     /// outdated after a yield.
-    #[doc(hidden)]
     pub fn may_end_unrun(&self) -> bool {
         // For any other replay, the replay command checks the steps itself.
         let is_bound = || matches!(self.message(), Ok(Some(message)) if message.version.is_some());

@@ -14,7 +14,6 @@ use uuid::Uuid;
 
 /// The pause of a mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct MailboxPause {
     /// Its start.
     pub since: TimestampMs,
@@ -28,7 +27,6 @@ pub struct MailboxPause {
 
 /// A reminder that has not fired yet, or whose message has not finished.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct ActorReminder {
     /// Its name.
     pub name: String,
@@ -44,7 +42,6 @@ pub struct ActorReminder {
 
 /// The queue of one address. It has a record only while it has messages, a state, reminders or a pause.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Mailbox {
     /// The address.
     pub address: MailboxAddress,
@@ -138,7 +135,6 @@ impl Named for Mailbox {
 
 /// A part of the queue that does not fit into `Mailbox::first`, with up to 128 messages. An empty page is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct MailboxPage {
     /// The mailbox.
     pub address: MailboxAddress,
@@ -173,7 +169,6 @@ impl Named for MailboxPage {
 
 /// An entry in the list of stuck mailboxes, which lets operators find them without reading all mailboxes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct StuckMailbox {
     /// The mailbox.
     pub address: MailboxAddress,
@@ -191,7 +186,6 @@ impl Named for StuckMailbox {
 
 /// The state of an actor.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct ActorState {
     /// The actor.
     pub address: MailboxAddress,

@@ -87,7 +87,6 @@ pub struct BulkRefusal {
 
 /// The flows that have a missing member which a job does not replay.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct IncompleteFlows {
     /// Their number.
     pub count: u64,

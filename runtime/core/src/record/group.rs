@@ -30,7 +30,6 @@ impl Extension for Membership {
 
 impl Execution {
     /// Returns the name of its group, and the time of its root.
-    #[doc(hidden)]
     pub fn group(&self) -> Result<Option<(String, TimestampMs)>, EngineError> {
         Ok(self.extension()?.map(|Membership { name, since }| (name, since.unwrap_or(self.spec.created_at))))
     }
@@ -49,7 +48,6 @@ impl Execution {
 }
 
 /// The last cancel of a group. Each partition of executions has a copy, and so has the system partition.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct GroupCancel {
     /// The namespace of the group.

@@ -93,13 +93,11 @@ impl Execution {
     }
 
     /// Returns its round. An unreadable one counts as none, and is replaced.
-    #[doc(hidden)]
     pub fn round(&self) -> Option<FairRound> {
         self.extension().ok().flatten()
     }
 
     /// Sets or removes its round.
-    #[doc(hidden)]
     pub fn set_round(&mut self, round: Option<FairRound>) -> Result<(), EngineError> {
         self.remove_extension::<FairRound>();
         round.map_or(Ok(()), |round| self.set_extension(&round))

@@ -41,7 +41,6 @@ mod start_deadline;
 mod stored_command;
 mod suspend_dedup;
 mod suspension;
-#[doc(hidden)]
 pub mod tag_index;
 mod timeout_on_call;
 mod timer;
@@ -62,24 +61,18 @@ pub use extras::Extras;
 pub(crate) use grace::{ExcusedLapse, Grace};
 pub use grant::{Grant, GrantPurpose};
 pub use idempotency::{Idempotency, IdempotencyKey};
-#[doc(hidden)]
 pub use intent::{Effect, Intent};
 pub use kind::RecordKind;
 pub use lane::Lane;
 pub(crate) use lane_order::OwesRounds;
-#[doc(hidden)]
 pub use lane_order::{LaneOrder, LaneVersion};
-#[doc(hidden)]
 pub use lane_shares::{FairRound, Fairness, LaneShares};
 pub use lease::{Holder, Lease, renewal_advice_ms};
-#[doc(hidden)]
 pub use loss::{Loss, LossCause, Lost};
 pub use named::{Named, NamedKey};
 pub use names::{RecordRange, ordered};
 pub(crate) use post::{Hop, PostBody, Replay};
-#[doc(hidden)]
 pub use post::{Post, PostMark, PostPosition};
-#[doc(hidden)]
 pub use seed::Seed;
 pub use signal::{
     INLINE_PAYLOAD_BYTES_MAX, Signal, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, SignalPayload,
@@ -92,7 +85,6 @@ pub use suspension::{
     Suspended, Suspension, SuspensionReason, SuspensionTimeout, TimeoutBehavior, Waits, WaitsMark,
 };
 pub(crate) use timeout_on_call::TimeoutOnCall;
-#[doc(hidden)]
 pub use timer::{AT_ONCE, Timer};
 pub use wait::{WaitKey, WaitRecord};
 pub use waitpoint::{Waitpoint, WaitpointOwner, WaitpointState};

@@ -45,7 +45,6 @@ impl Seed {
 
 impl Execution {
     /// Returns the execution's seed. One that the application has submitted has none until its workflow restarts.
-    #[doc(hidden)]
     pub fn seed(&self) -> Result<Option<Seed>, EngineError> {
         self.extension()
     }

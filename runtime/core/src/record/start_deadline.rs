@@ -120,7 +120,6 @@ impl Execution {
 
     // This is the computed deadline, and not the caller's option of the same name.
     /// Returns the time by which its first attempt must start, also after that has happened.
-    #[doc(hidden)]
     pub fn start_by(&self) -> Option<TimestampMs> {
         // The store's index of timers is derived from this value, and that code cannot return an error. An unreadable
         // extension therefore counts as no deadline, which at worst lets the execution start late.
@@ -129,7 +128,6 @@ impl Execution {
 
     /// Returns the time at which the execution expires: its deadline, or its start deadline if that is earlier and it
     /// has not started.
-    #[doc(hidden)]
     pub fn expires_at(&self) -> Option<TimestampMs> {
         let unstarted = if self.started_at.is_none() { self.start_by() } else { None };
         self.deadline_at.into_iter().chain(unstarted).min()

@@ -60,13 +60,11 @@ impl Execution {
     }
 
     /// Returns the time limit of the current lease, if only a renewal enforces it.
-    #[doc(hidden)]
     pub fn timeout_on_call_ms(&self) -> Option<u64> {
         self.timeout_on_call().map(|mark| mark.limit_ms)
     }
 
     /// Returns true if the time limit and any grace have passed, so the worker's next renewal times the attempt out.
-    #[doc(hidden)]
     pub fn times_out_on_call(&self, now: TimestampMs) -> bool {
         self.attempt_timeout_at().is_some_and(|at| at <= now)
             && self.timeout_on_call().is_some_and(|mark| mark.paused_after_ms.is_none())

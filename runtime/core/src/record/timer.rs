@@ -12,7 +12,6 @@ pub const AT_ONCE: TimestampMs = TimestampMs(0);
 /// Its key is its time and its name, so the list of the kind is the index by time. The record that owns a timer keeps
 /// the time, to cancel or replace it.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct Timer {
     /// The date from which it is due.
     pub at: TimestampMs,

@@ -19,7 +19,6 @@ const SERIES_MAX: usize = 32;
 /// Counts the stored executions of a partition that ended up to a given time. A commit that changes one of them also
 /// updates this record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct EndedCounts {
     /// The last time of an end that it covers.
     pub until: TimestampMs,

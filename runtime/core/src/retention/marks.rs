@@ -35,7 +35,6 @@ impl Named for Horizon {
 
 /// Lets a repeated submit of a deleted flow be recognised as a duplicate. It lasts as long as an idempotency key.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct RemovedFlow {
     /// The flow.
     pub flow_id: FlowId,

@@ -77,7 +77,6 @@ impl fmt::Display for Keep {
 
 /// The least time for which failed and expired executions stay, by rule. `None` names the rule of the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct KeptFailures(pub BTreeMap<Option<LaneId>, u64>);
 
 impl Extension for KeptFailures {

@@ -14,18 +14,14 @@ mod target;
 mod times;
 mod warnings;
 
-#[doc(hidden)]
 pub use crate::record::schedule::{
     Address, EarlierSet, PastRun, RunId, RunPolicy, Schedule, ScheduleSet, ScheduleTarget, Timing,
 };
 pub use crate::record::schedule::{CatchUp, Overlap, RunCause, ScheduleCounts};
-#[doc(hidden)]
 pub use definition::{Definition, check_full_name, check_name, check_set};
-#[doc(hidden)]
 pub use target::Target;
 pub use target::{MemberRun, ScheduledEdge, ScheduledExecution, ScheduledFlow, ScheduledMember};
 pub(crate) use target::{marks, member_id};
-#[doc(hidden)]
 pub use times::Times;
 
 use crate::state::wire_enum;

@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 /// The values that all failures of a group share.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Group {
     /// The namespace.
     pub namespace: Namespace,

@@ -162,7 +162,6 @@ pub enum ChildRole {
 
 /// The link from a child to its parent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Parent {
     /// The parent.
     pub id: ExecutionId,

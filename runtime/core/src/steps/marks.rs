@@ -29,7 +29,6 @@ impl Extension for Linger {
 
 /// A step whose undo has ended without success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct KeptStep {
     /// The `seq` of its result.
     pub seq: u64,

@@ -35,19 +35,14 @@ pub use calls::{
 pub use child::ChildRequest;
 pub(crate) use entry::is_of_version_2;
 pub use entry::{EntryKind, NewEntry, StepEntry};
-#[doc(hidden)]
 pub use head::{ChildRole, Journal, NEVER, Parent, timer_key};
 pub(crate) use head::{LastWrite, Span, Unwinding, timer_name};
 pub(crate) use items::items;
-#[doc(hidden)]
 pub use items::task_steps;
-#[doc(hidden)]
 pub use marks::KeptStep;
 pub(crate) use marks::{Awaiting, Linger, Marks, Predecessor};
-#[doc(hidden)]
 pub use posted::PostedSpawn;
 pub(crate) use posted::{BlocksMailbox, Posted, Remains, Tie};
-#[doc(hidden)]
 pub use stored::{MessageKey, PART_BYTES, StepBytes, StoredStep};
 pub use value::{Binary, JsonText};
 

@@ -108,7 +108,6 @@ impl Execution {
     ///
     /// No rule can read both executions, because they may be in different partitions. So the service that handles a
     /// replay calls this before it sends the command.
-    #[doc(hidden)]
     pub fn check_replay_of(&self, child: &Self) -> Result<(), EngineError> {
         let journal = self.journal()?.unwrap_or_default();
         if !child.vector().is_terminal() || !child.parent()?.is_some_and(|link| link.is_heard_by(self, &journal)) {

@@ -14,7 +14,6 @@ impl Execution {
     /// Returns true if a run belongs to the trace of the submit.
     ///
     /// Detached work and restarted workflows can continue for ever, so each of their runs starts a new trace.
-    #[doc(hidden)]
     pub fn continues_trace(&self) -> Result<bool, EngineError> {
         let Some(trace) = self.extras.get().and_then(|extras| extras.trace_context.as_ref()) else { return Ok(false) };
         if self.journal()?.is_some_and(|journal| journal.restarted_at > 0) {

@@ -8,14 +8,12 @@
 
 mod condition;
 mod evaluate;
-#[doc(hidden)]
 pub mod note;
 mod retry;
 mod validate;
 
 pub use condition::{CompositeBody, CountKind, MAX_COMPOSITE_DEPTH, ResumeCondition, SignalMatcher};
 pub use evaluate::{COUNTED_IDS_MAX, Progress, Satisfier, SignalEffect, SignalFields, satisfied};
-#[doc(hidden)]
 pub use retry::survives_retry;
 pub use validate::{
     BINDINGS_MAX, CONDITION_ITEMS_MAX, PAST_TOLERANCE_MS, RESERVED_SIGNAL_NAMES, TIMEOUT_SIGNAL_NAME, WaitpointBinding,

@@ -7,7 +7,6 @@ use crate::backoff::UNDECODABLE_PAYLOAD;
 /// of a workflow that has discarded no step since.
 ///
 /// A workflow's wait is a step, so a retry keeps it. Any other task waits again, unless it could not decode its input.
-#[doc(hidden)]
 pub fn survives_retry(is_valid_step: bool, failure_category: Option<&str>) -> bool {
     is_valid_step || failure_category == Some(UNDECODABLE_PAYLOAD)
 }

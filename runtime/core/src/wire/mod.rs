@@ -74,7 +74,6 @@ pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineErro
 /// # Errors
 ///
 /// Those of [`decode_request`].
-#[doc(hidden)]
 pub fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
     decode(bytes, Skips::Nil).map_err(|error| refused(&error))
 }

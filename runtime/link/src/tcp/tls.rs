@@ -91,7 +91,6 @@ impl Tls {
 /// Reads the pair of a server that asks its clients for no certificate. It speaks TLS 1.2 and 1.3.
 ///
 /// The files and the errors are those of [`Tls::from_files`].
-#[doc(hidden)]
 pub fn public_server(cert: &Path, key: &Path) -> Result<ServerConfig, String> {
     let chain = files::chain(cert)?;
     let private = files::key(key)?;

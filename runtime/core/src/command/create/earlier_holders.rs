@@ -26,7 +26,6 @@ impl Execution {
     /// # Errors
     ///
     /// `corruption`.
-    #[doc(hidden)]
     pub fn earlier_holders(&self) -> Result<Vec<ExecutionId>, EngineError> {
         Ok(self.extension::<EarlierHolders>()?.unwrap_or_default().0)
     }

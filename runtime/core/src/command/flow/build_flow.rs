@@ -136,7 +136,6 @@ impl BuildFlow {
     }
 
     /// Returns the refusal of a declaration whose digest is not the stored one.
-    #[doc(hidden)]
     pub fn id_taken() -> EngineError {
         EngineError::invalid_input("flow_id: another flow has it")
     }

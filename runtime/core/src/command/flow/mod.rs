@@ -37,10 +37,8 @@ pub use cancel_flow::{
 };
 pub use cascade::Limits;
 pub use create_flow::{CreateFlow, CreateFlowOutcome};
-#[doc(hidden)]
 pub use edges::NewEdge;
 pub use eligibility::{EvaluateFlowEligibility, FlowEligibility, ProjectFlowSummary};
-#[doc(hidden)]
 pub use recount::RecountFlow;
 pub use replay_flow::{ReplayFlow, ReplayFlowOutcome, ReplayedMember};
 pub use resolve_dependency::{AdvanceFlow, Advanced, CascadeCompletion, CascadeOutcome, ResolveDependency};

@@ -18,7 +18,6 @@ pub fn request(create: &mut CreateExecution) {
 ///
 /// The end of the wrapper is not removed. A caller that needs only the member's own payload must stop after the first
 /// JSON value.
-#[doc(hidden)]
 pub fn own_payload(create: &CreateExecution) -> &[u8] {
     let inner = create.input_payload.strip_prefix(br#"{"payload":"#);
     inner.filter(|_| create.payload_encoding.as_deref() == Some(ENCODING)).unwrap_or(&create.input_payload[..])

@@ -161,7 +161,6 @@ impl ExecutionRule for SettleDelivery {
 
 impl Execution {
     /// Returns true if no handler can have started before the current lease.
-    #[doc(hidden)]
     pub fn is_first_claim(&self) -> bool {
         // If an extension is corrupt, let the task start. `give_back` reports the corruption.
         self.total_attempt_count == 1 && began_attempt(self).unwrap_or(false)

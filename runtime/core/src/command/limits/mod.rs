@@ -31,29 +31,19 @@ mod stop;
 mod total;
 mod total_records;
 
-#[doc(hidden)]
 pub use admission::{Admitted, AuditSlots, HoldBack, NEEDS_ADMISSION, WakeWaiters};
-#[doc(hidden)]
 pub use define::StopLimit;
 pub use define::{AdjustBudget, AdjustQuota, DefineBudget, DefineQuota, DeleteLimit, LimitOutcome, ResetUsage};
-#[doc(hidden)]
 pub use keys::{AdjustKey, TakeKeySlots};
-#[doc(hidden)]
 pub use linger::FreeSlot;
 pub(super) use linger::{follow_answer, keep_slots, prolong_slot};
-#[doc(hidden)]
 pub use maintenance::{ApplyEffects, ExpireRecords, RecountLimit, TendLimit};
-#[doc(hidden)]
 pub use reservations::{EndReservations, TieLease};
-#[doc(hidden)]
 pub use reset_calendar::CalendarChange;
 pub use slots::{AdmissionOutcome, AdmissionResult, Ask, CheckBudget, Refusal, TakeGuard, TakeSlots};
-#[doc(hidden)]
 pub use spending::{CountAmounts, Counted};
 pub use spending::{SpendBudget, Spending, Spent, UsageOutcome};
-#[doc(hidden)]
 pub use stop::StopLease;
-#[doc(hidden)]
 pub use total::{RecountTotal, TendTotal};
 
 use super::flow::{FlowView, Halt, On};

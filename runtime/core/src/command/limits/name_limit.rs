@@ -15,7 +15,6 @@ impl Extension for LimitName {
 
 impl Extensions {
     /// Returns the name of a budget or a quota policy. An unreadable one counts as none, since no rule depends on it.
-    #[doc(hidden)]
     pub fn limit_name(&self) -> Option<String> {
         self.get::<LimitName>().unwrap_or_default().map(|name| name.0)
     }

@@ -104,7 +104,6 @@ impl Mailbox {
     /// Returns the names of the periodic reminders that last fired at a time that is now in the future.
     ///
     /// That happens after the clock has jumped backward.
-    #[doc(hidden)]
     pub fn reminders_ahead(&self, now: TimestampMs) -> Result<Vec<&str>, EngineError> {
         let mut names = Vec::new();
         for reminder in &self.reminders {

@@ -32,7 +32,6 @@ use uuid::Uuid;
 
 /// A write with the ids of its children.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct AppendSteps {
     /// The write.
     pub write: WriteSteps,

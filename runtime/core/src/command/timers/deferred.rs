@@ -16,7 +16,6 @@ use std::sync::Arc;
 
 /// Cancels timers, sets timers and sends commands in one commit, for a caller that has no rule of its own.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct Defer {
     /// The partition that decides.
     pub home: Partition,
@@ -82,7 +81,6 @@ impl PartitionRule for Defer {
 /// If the inner command is refused, this command succeeds with that refusal as its outcome. An error therefore always
 /// means that the command must be sent again.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct RunDeferred {
     /// The decoded command.
     pub command: Command,

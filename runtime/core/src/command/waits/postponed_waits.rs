@@ -42,7 +42,6 @@ impl Execution {
     /// # Errors
     ///
     /// `corruption` if they cannot be decoded.
-    #[doc(hidden)]
     pub fn postponed_waits(&self) -> Result<Vec<Suspension>, EngineError> {
         Ok(self.extension::<PostponedWaits>()?.unwrap_or_default().0)
     }

@@ -29,7 +29,6 @@ impl Execution {
     /// # Errors
     ///
     /// `corruption` if the list of outdated waits cannot be decoded.
-    #[doc(hidden)]
     pub fn is_valid_step(&self, wait: &Suspension) -> Result<bool, EngineError> {
         let OutdatedWaits(outdated) = self.extension()?.unwrap_or_default();
         Ok(wait.note.is_step && !outdated.contains(&wait.suspension_id))

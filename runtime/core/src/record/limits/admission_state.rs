@@ -65,7 +65,6 @@ pub struct AdmissionState {
 
 /// Marks an execution that keeps its slot, because the handler of an ended lease may still run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Lingering {
     /// The lease.
     pub lease_epoch: LeaseEpoch,

@@ -42,7 +42,6 @@ impl Extension for Period {
 }
 
 /// The times at which a budget resets, in place of an interval.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ResetCalendar {
     /// The cron text, in its clean spelling.
@@ -236,7 +235,6 @@ impl Budget {
     /// # Errors
     ///
     /// `corruption`.
-    #[doc(hidden)]
     pub fn reset_calendar(&self) -> Result<Option<ResetCalendar>, EngineError> {
         self.extensions.get()
     }

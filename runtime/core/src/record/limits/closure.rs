@@ -45,7 +45,6 @@ impl Extension for FinishStarted {
 
 impl Execution {
     /// Returns true if its next run continues or retries an earlier one. A replay is a new start.
-    #[doc(hidden)]
     pub fn is_under_way(&self) -> bool {
         self.attempt.is_some() && self.vector().attempt_state() != AttemptState::PendingReplayAttempt
     }
@@ -82,7 +81,6 @@ impl Budget {
     /// Returns true if this execution may run although the budget is spent.
     ///
     /// One that the budget may have suspended still waits for room, because its next run would only breach it again.
-    #[doc(hidden)]
     pub fn lets_finish(&self, execution: &Execution) -> bool {
         let cause = execution.attempt.as_ref().and_then(|attempt| attempt.suspension_id.as_deref());
         let has_suspended = self.terms.stop_work != StopWork::None && cause == Some("budget_exceeded");

@@ -18,7 +18,6 @@ pub(crate) const LINKS_MAX: usize = 1000;
 
 /// The open reservations of one execution in one budget. It is removed with the last of them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Holdings {
     /// The budget.
     pub budget_id: BudgetId,

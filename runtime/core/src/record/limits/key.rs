@@ -182,7 +182,6 @@ impl Quota {
 
     /// Returns true if this is the full record of a quota key, which then has no pooled slots. A record that was
     /// created only by a late waiter does not know its key.
-    #[doc(hidden)]
     pub fn is_of_key(&self) -> bool {
         self.extensions.contains::<QuotaKey>()
     }

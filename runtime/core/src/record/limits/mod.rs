@@ -27,11 +27,9 @@ mod queue;
 mod quota;
 mod total;
 
-#[doc(hidden)]
 pub use super::{AT_ONCE, Effect, Intent};
 pub use admission_state::{AdmissionState, LimitId, Lingering};
 pub use alarm::{About, Alarm, CALLS_MAX, Head, Timed, Waiter};
-#[doc(hidden)]
 pub use budget::ResetCalendar;
 pub use budget::{Amounts, Breach, Budget, BudgetTerms, Ledger, Receipt, Reservation, Stop, StopWork};
 pub(crate) use budget::{DIMENSIONS_MAX, Period, add};
@@ -40,10 +38,7 @@ pub(crate) use contenders::Contenders;
 pub use effects::effects;
 pub use holdings::Holdings;
 pub(crate) use holdings::{LINKS_MAX, Owner, Ties};
-#[doc(hidden)]
 pub use key::{KeyRange, OwnTerms, QuotaKey};
-#[doc(hidden)]
 pub use pool::{PooledSlot, PooledSlots};
 pub use quota::{AUDIT_MS, Quota, QuotaTerms, SLOTS_MAX, Slot, Slots};
-#[doc(hidden)]
 pub use total::{Total, TotalPart, WaitingKey};

@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 /// The slot of a key without a record.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct PooledSlot {
     /// The id of the key's quota.
     pub quota_id: QuotaPolicyId,
@@ -34,7 +33,6 @@ pub struct PooledSlot {
 
 /// The pooled slots of one policy and one partition's executions.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct PooledSlots {
     /// The quota policy.
     pub policy_id: QuotaPolicyId,
@@ -93,7 +91,6 @@ impl Quota {
     /// # Errors
     ///
     /// `corruption`.
-    #[doc(hidden)]
     pub fn pooled_partitions(&self) -> Result<BTreeSet<u16>, EngineError> {
         Ok(self.extensions.get::<Pages>()?.unwrap_or_default().0)
     }

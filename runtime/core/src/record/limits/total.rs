@@ -127,7 +127,6 @@ impl Total {
 
 impl Quota {
     /// Returns true if this policy stores a total, which may have been removed.
-    #[doc(hidden)]
     pub fn stores_total(&self) -> bool {
         self.extensions.contains::<Stored>()
     }
@@ -137,7 +136,6 @@ impl Quota {
     /// # Errors
     ///
     /// `corruption`.
-    #[doc(hidden)]
     pub fn total(&self) -> Result<Option<Total>, EngineError> {
         Ok(Some(Total::of(self)?).filter(Total::has_limits))
     }
@@ -149,7 +147,6 @@ impl Quota {
     }
 
     /// Returns true if a total decides when its waiters wake.
-    #[doc(hidden)]
     pub fn is_under_total(&self) -> bool {
         self.extensions.contains::<TotalPart>()
     }
@@ -159,7 +156,6 @@ impl Quota {
     /// # Errors
     ///
     /// `corruption`.
-    #[doc(hidden)]
     pub fn total_part(&self) -> Result<TotalPart, EngineError> {
         Ok(self.extensions.get()?.unwrap_or_default())
     }
