@@ -2,9 +2,9 @@
 
 use crate::error::{CliError, invalid};
 use crate::fields::typed;
+use crate::render;
 use crate::server::Server;
 use crate::table::Table;
-use crate::{output, render};
 use leasehold_client::wire::CreateExecutionRequest;
 use leasehold_contract::{ListTasks, TaskEntry, Workers};
 use leasehold_core::full_policy::Policy;
