@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::error::EngineError;
-use crate::ids::LaneId;
 
 const CRC16_POLYNOMIAL: u16 = 0x1021;
 const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
@@ -356,26 +355,10 @@ pub(crate) fn parse_index(text: &str) -> Option<u16> {
     if canonical { text.parse().ok() } else { None }
 }
 
-/// Chooses the partition of *solo* executions, which belong to no flow. It must be a pure function, or a repeated
-/// create would look in a different partition.
-pub trait SoloPartitioner: Send + Sync {
-    /// The flow partition for this lane.
-    fn partition(&self, lane: &LaneId, config: &PartitionConfig) -> u16;
-}
-
-/// Puts all solo executions of a lane into the partition its name hashes to.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LanePartitioner;
-
-impl SoloPartitioner for LanePartitioner {
-    fn partition(&self, lane: &LaneId, config: &PartitionConfig) -> u16 {
-        config.partition_of(PartitionFamily::Flow, lane.as_str().as_bytes()).index
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::{ExecutionId, LaneId};
 
     #[test]
     fn stored_numbers_never_change() {
@@ -463,9 +446,9 @@ mod tests {
     }
 
     #[test]
-    fn the_default_partitioner_keeps_a_lane_together() {
+    fn a_lane_hashes_to_one_partition() {
         let config = PartitionConfig::default();
         let lane = LaneId::new("default");
-        assert_eq!(LanePartitioner.partition(&lane, &config), crc16(b"default") % 256);
+        assert_eq!(ExecutionId::solo(&lane, &config).partition(), crc16(b"default") % 256);
     }
 }

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::text::{canonical_uuid, serde_as_text, shown};
 use super::{FlowId, LaneId, Namespace};
 use crate::error::EngineError;
-use crate::partition::{LanePartitioner, Partition, PartitionConfig, PartitionFamily, SoloPartitioner, parse_index};
+use crate::partition::{Partition, PartitionConfig, PartitionFamily, parse_index};
 
 /// Names an execution and the partition that holds it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode)]
@@ -61,21 +61,15 @@ impl ExecutionId {
         Self::deterministic_solo(lane, config, fresh_uuid())
     }
 
-    /// A fresh id where the given partitioner puts the lane.
-    pub fn solo_with(partitioner: &dyn SoloPartitioner, lane: &LaneId, config: &PartitionConfig) -> Self {
-        Self::from_parts(partitioner.partition(lane, config), fresh_uuid())
-    }
-
     /// Returns the id with this uuid in the partition of the flow. Equal arguments give equal ids as long as the number
     /// of partitions is unchanged.
     pub fn deterministic_for_flow(flow: FlowId, config: &PartitionConfig, uuid: Uuid) -> Self {
         Self::hashed(flow.as_uuid().as_bytes(), *config, uuid)
     }
 
-    /// Returns the id with this uuid in the partition of the lane. It always uses the default partitioner, so that
-    /// equal arguments give equal ids.
+    /// Returns the id with this uuid in the partition of the lane.
     pub fn deterministic_solo(lane: &LaneId, config: &PartitionConfig, uuid: Uuid) -> Self {
-        Self::from_parts(LanePartitioner.partition(lane, config), uuid)
+        Self::hashed(lane.as_str().as_bytes(), *config, uuid)
     }
 
     /// Returns the id with this uuid in the partition that the uuid hashes to. That spreads solo executions evenly,
@@ -236,19 +230,6 @@ mod tests {
         let keyed = ExecutionId::keyed(&Namespace::new("ns"), "order-1", uuid(), &config);
         assert_eq!(keyed.partition(), crc16(b"ns\0order-1") % 100);
         assert_eq!(keyed.uuid(), uuid());
-    }
-
-    #[test]
-    fn a_custom_partitioner_is_asked() {
-        struct Fixed;
-        impl SoloPartitioner for Fixed {
-            fn partition(&self, _lane: &LaneId, _config: &PartitionConfig) -> u16 {
-                42
-            }
-        }
-        let id = ExecutionId::solo_with(&Fixed, &LaneId::new("a"), &PartitionConfig::default());
-        assert_eq!(id.partition(), 42);
-        assert_eq!(id.home().hash_tag(), "{fp:42}");
     }
 
     #[test]
