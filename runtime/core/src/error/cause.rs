@@ -112,11 +112,6 @@ impl EngineError {
         self.refused().filter(|refused| refused.cause == cause)?.value.as_deref()
     }
 
-    /// Returns true if this field was refused as unknown.
-    pub fn is_unknown_field(&self, field: &str) -> bool {
-        self.refusal_cause() == Some(RefusalCause::UnknownField) && self.refused_field() == Some(field)
-    }
-
     /// Sets the cause of a validation error.
     #[must_use]
     pub fn refusing(mut self, field: Option<RefusedField>) -> Self {
