@@ -14,8 +14,7 @@ use leasehold_contract::{
     StopBudget, UpdateBudget, UsageAnswer,
 };
 use leasehold_core::command::limits::{
-    AdjustBudget, ApplyEffects, CalendarChange, CountAmounts, DefineBudget, ResetUsage, SpendBudget, Spending,
-    StopLease, StopLimit,
+    AdjustBudget, ApplyEffects, CalendarChange, DefineBudget, ResetUsage, SpendBudget, Spending, StopLease, StopLimit,
 };
 use leasehold_core::error::Entity;
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
@@ -162,7 +161,7 @@ async fn spend(
     let home = partition_of(engine, id);
     let key = key.unwrap_or_default();
     let spend = SpendBudget { home, id, spending, amounts, key, execution_id, lease_epoch };
-    let counted = *engine.router.submit(CountAmounts { home, spend }).await?;
+    let counted = *engine.router.submit(spend).await?;
 
     if let Some(stop) = counted.stop {
         // An intent will stop the lease too, but the worker could get this response and complete the task first.

@@ -149,10 +149,9 @@ use execution_rule::{ExecutionRule, HasOutcome};
 use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_rule};
 use leasehold_operations::{Class, Operation as Row, named};
 use limits::{
-    AdjustBudget, AdjustKey, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, CountAmounts, DefineBudget,
-    DefineQuota, DeleteLimit, EndReservations, ExpireRecords, FreeSlot, HoldBack, RecountLimit, RecountTotal,
-    ResetUsage, SpendBudget, StopLease, StopLimit, TakeGuard, TakeKeySlots, TakeSlots, TendLimit, TendTotal, TieLease,
-    WakeWaiters,
+    AdjustBudget, AdjustKey, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, DefineBudget, DefineQuota,
+    DeleteLimit, EndReservations, ExpireRecords, FreeSlot, HoldBack, RecountLimit, RecountTotal, ResetUsage,
+    SpendBudget, StopLease, StopLimit, TakeGuard, TakeKeySlots, TakeSlots, TendLimit, TendTotal, TieLease, WakeWaiters,
 };
 use partition_rule::PartitionRule;
 use schedules::{BackfillRuns, ChangeSchedule, DeclareSet, FireSchedule, StoreSchedule, TriggerRun};
@@ -218,8 +217,7 @@ commands! {
         RecountTotal => Option<bool>, "tend_limit";
         AdjustKey => Box<Quota>, "adjust_quota_key";
         DeleteLimit => limits::LimitOutcome, "delete_budget";
-        SpendBudget => limits::Spent, "report_usage";
-        CountAmounts => Box<limits::Counted>, "report_usage";
+        SpendBudget => Box<limits::Counted>, "report_usage";
         TieLease => (), "apply_effects";
         EndReservations => (), "apply_effects";
         StopLimit => (), "stop_limit";

@@ -23,7 +23,7 @@ fn define(w: &mut World, stop_work: StopWork) {
 fn spend(w: &mut World, spending: Spending, amount: u64, key: &str, epoch: u64) -> UsageOutcome {
     let (execution_id, lease_epoch) = (Some(ExecutionId::from_parts(0, Uuid::nil())), Some(LeaseEpoch(epoch)));
     let (amounts, key) = (tokens(amount), key.to_owned());
-    w.run(SpendBudget { home: HOME, id: BUDGET, spending, amounts, key, execution_id, lease_epoch }).unwrap().0
+    w.run(SpendBudget { home: HOME, id: BUDGET, spending, amounts, key, execution_id, lease_epoch }).unwrap().outcome
 }
 
 fn budget(w: &World) -> Arc<Budget> {

@@ -180,9 +180,9 @@ fn a_reservation_keeps_an_unknown_tag_until_it_is_settled() {
     .unwrap();
     w.run(spend(Spending::Reserve(None))).unwrap();
     w.tag::<Reservation>(&key, |reservation| &mut reservation.extensions);
-    assert_eq!(w.run(spend(Spending::Reserve(None))).unwrap().0, UsageOutcome::AlreadyApplied);
+    assert_eq!(w.run(spend(Spending::Reserve(None))).unwrap().outcome, UsageOutcome::AlreadyApplied);
     assert_eq!(extensions_of(&w.reload(&key)), unknown());
-    assert_eq!(w.run(spend(Spending::Settle)).unwrap().0, UsageOutcome::Ok);
+    assert_eq!(w.run(spend(Spending::Settle)).unwrap().outcome, UsageOutcome::Ok);
     let budget = w.records[&limit.key()].named::<Budget>().unwrap();
     assert_eq!((w.records.get(&key), budget.taken("tokens")), (None, 3));
 }

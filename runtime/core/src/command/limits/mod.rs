@@ -41,8 +41,7 @@ pub use maintenance::{ApplyEffects, ExpireRecords, RecountLimit, TendLimit};
 pub use reservations::{EndReservations, TieLease};
 pub use reset_calendar::CalendarChange;
 pub use slots::{AdmissionOutcome, AdmissionResult, Ask, CheckBudget, Refusal, TakeGuard, TakeSlots};
-pub use spending::{CountAmounts, Counted};
-pub use spending::{SpendBudget, Spending, Spent, UsageOutcome};
+pub use spending::{Counted, SpendBudget, Spending, UsageOutcome};
 pub use stop::StopLease;
 pub use total::{RecountTotal, TendTotal};
 
@@ -78,5 +77,5 @@ macro_rules! partition_rules {
 
 partition_rules!(DefineBudget, AdjustBudget, ResetUsage, DefineQuota, AdjustQuota, DeleteLimit, SpendBudget);
 partition_rules!(CheckBudget, TakeSlots, TakeGuard, ApplyEffects, ExpireRecords, RecountLimit, TendLimit);
-partition_rules!(AdjustKey, CountAmounts, EndReservations, StopLimit, TakeKeySlots);
+partition_rules!(AdjustKey, EndReservations, StopLimit, TakeKeySlots);
 partition_rules!(RecountTotal, TendTotal);

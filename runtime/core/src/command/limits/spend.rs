@@ -24,7 +24,7 @@ use super::breach::HardBreach;
 use super::define::check_dimensions;
 use super::records::{DAY_MS, LimitRecords, ledger_expiry, replace};
 use super::reservations;
-use super::spending::{CountAmounts, Counted, SpendBudget, Spending, Spent, UsageOutcome};
+use super::spending::{Counted, SpendBudget, Spending, UsageOutcome};
 use crate::error::{EngineError, Entity};
 use crate::ids::ExecutionId;
 use crate::log::Notice;
@@ -47,14 +47,6 @@ const RETRY_MS: u64 = 1000;
 /// The suggested retry delay for a reservation from a budget that does not exist.
 const MISSING_RETRY_MS: u64 = 5000;
 
-impl CountAmounts {
-    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Counted>, EngineError> {
-        let counted = self.spend.apply(records)?;
-        let warnings = warnings(records.budget(self.spend.id), &self.spend.amounts, counted.retry_at.is_some());
-        Ok(Box::new(Counted { warnings, ..counted }))
-    }
-}
-
 /// Warns about calls that are probably mistakes, such as an unknown budget or a dimension without a limit.
 fn warnings(budget: &Budget, amounts: &Amounts, waits: bool) -> Vec<String> {
     let id = budget.id;
@@ -70,8 +62,10 @@ fn warnings(budget: &Budget, amounts: &Amounts, waits: bool) -> Vec<String> {
 }
 
 impl SpendBudget {
-    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Spent, EngineError> {
-        self.apply(records).map(|counted| Box::new((counted.outcome, counted.stop)))
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Counted>, EngineError> {
+        let counted = self.apply(records)?;
+        let warnings = warnings(records.budget(self.id), &self.amounts, counted.retry_at.is_some());
+        Ok(Box::new(Counted { warnings, ..counted }))
     }
 
     /// Decides the call: skips a retry, looks for a hard breach, and then reserves, counts or refuses the amounts.

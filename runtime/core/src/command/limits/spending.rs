@@ -1,4 +1,4 @@
-//! Defines the commands that count or reserve amounts, and their outcomes.
+//! Defines the command that counts or reserves amounts, and its outcome.
 //!
 //! The amounts are the usage of a [budget](crate::record::limits), such as tokens. A hard limit refuses amounts, and a
 //! soft one only reports that it was passed. `spend.rs` has the rules.
@@ -49,9 +49,6 @@ pub enum Spending {
     Settle,
 }
 
-/// The outcome of [`SpendBudget`], with the order to stop the execution if a hard breach caused one.
-pub type Spent = Box<(UsageOutcome, Option<Stop>)>;
-
 /// Counts or reserves amounts.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SpendBudget {
@@ -71,16 +68,7 @@ pub struct SpendBudget {
     pub lease_epoch: Option<LeaseEpoch>,
 }
 
-/// Counts or reserves amounts like [`SpendBudget`], and also returns a retry time and warnings.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub struct CountAmounts {
-    /// The partition that decides.
-    pub home: Partition,
-    /// The wrapped command. Its own `home` is not used.
-    pub spend: SpendBudget,
-}
-
-/// The outcome of [`CountAmounts`].
+/// The outcome of [`SpendBudget`].
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Counted {
     /// The outcome for the caller.

@@ -18,7 +18,7 @@ operations! {
         ApplyDueTimers
         StoreRenewal Rebase Admit CreateWaitpoint Suspend DeliverSignal DeliverApprovalSignal ResumeExecution
         CloseWaitpoint ExpireSuspension DefineBudget AdjustBudget ResetUsage DefineQuota AdjustQuota DeleteLimit
-        CountAmounts TieLease EndReservations StopLimit
+        TieLease EndReservations StopLimit
         SpendBudget CheckBudget TakeSlots TakeGuard Admitted HoldBack ApplyEffects StopLease WakeWaiters AuditSlots
         AdjustKey TakeKeySlots TendTotal RecountTotal
         DeclareTasks ExpireDeclaration AwaitHandler

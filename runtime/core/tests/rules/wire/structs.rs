@@ -128,7 +128,6 @@ structs! {
     Quota { id head terms window active called called_until audit_at doubts extensions }
     DeleteLimit { home limit }
     SpendBudget { home id spending amounts key execution_id lease_epoch }
-    CountAmounts { home spend }
     Counted { outcome stop retry_at warnings }
     TieLease { 0 }
     EndReservations { home id execution_id lease_epoch }
