@@ -14,7 +14,7 @@ use crate::row::Row;
 use crate::schema::{MIGRATIONS, SWITCHED, WITH_LEASES};
 use crate::takeover::Taker;
 use crate::write::number;
-use leasehold_backend::sql::{Column, corrupt};
+use leasehold_backend::sql::{Column, corrupt, parse};
 use leasehold_backend::{Membership, NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -56,13 +56,7 @@ const OF_OLDER_PROGRAMS: &str = "SELECT n.node, coalesce(l.expires_at, n.expires
 const FORGET_AFTER_MS: i64 = 7 * 86_400_000;
 
 pub(crate) async fn now(store: &PostgresBackend) -> StoreResult<TimestampMs> {
-    let rows = store
-        .run_on_ownership(NOW, || {
-            let mut binds = Binds::default();
-            binds.maybe_int(store.given_time());
-            binds
-        })
-        .await?;
+    let rows = store.run_on_ownership(NOW, || Binds::of(&[&store.given_time()])).await?;
     time_of(&rows)?.ok_or_else(|| corrupt("server", "clock", "now", "the query returned no rows"))
 }
 
@@ -83,13 +77,7 @@ impl Ownership for PostgresBackend {
         self.restart_detector().begin(started);
 
         let rows = self.run_on_ownership(REGISTER, || {
-            let mut binds = Binds::default();
-            binds.maybe_int(self.given_time());
-            binds.int(FORGET_AFTER_MS);
-            binds.uuid(node.as_uuid());
-            binds.int(ttl);
-            binds.int(MIGRATIONS.len() as i64);
-            binds
+            Binds::of(&[&self.given_time(), &FORGET_AFTER_MS, &node.as_uuid(), &ttl, &(MIGRATIONS.len() as i64)])
         });
         rows.await.map(drop)
     }
@@ -104,7 +92,7 @@ impl Ownership for PostgresBackend {
 
     async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
         let rows = self.read(NODES, Binds::default).await?;
-        rows.iter().map(node_row).collect()
+        rows.iter().map(parse::node).collect()
     }
 
     async fn take_partitions(
@@ -129,7 +117,7 @@ pub(crate) async fn nodes_in(
     version: u32,
 ) -> StoreResult<Vec<NodeRow>> {
     let statement = if version >= WITH_LEASES { NODES } else { OLDER_NODES };
-    transaction.run(store.texts().get(statement), Binds::default()).await?.iter().map(node_row).collect()
+    transaction.run(store.texts().get(statement), Binds::default()).await?.iter().map(parse::node).collect()
 }
 
 /// Returns the unburied nodes of programs that do not know the newest format.
@@ -137,14 +125,6 @@ pub(crate) async fn of_older_programs(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,
 ) -> StoreResult<Vec<NodeRow>> {
-    let mut binds = Binds::default();
-    binds.int(SWITCHED.into());
-    transaction.run(store.texts().get(OF_OLDER_PROGRAMS), binds).await?.iter().map(node_row).collect()
-}
-
-/// Parses a row of [`NODES`].
-fn node_row(row: &Row) -> StoreResult<NodeRow> {
-    let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
-    let column = Column::of(row, "nodes", &node);
-    Ok(NodeRow { node, expires_at: TimestampMs(column.int(1, "expires_at")?), dead: column.bool(2, "dead")? })
+    let binds = Binds::of(&[&i64::from(SWITCHED)]);
+    transaction.run(store.texts().get(OF_OLDER_PROGRAMS), binds).await?.iter().map(parse::node).collect()
 }

@@ -2,9 +2,9 @@
 
 use crate::error::{CliError, invalid};
 use crate::fields::typed;
+use crate::render;
 use crate::server::Server;
 use crate::table::Table;
-use crate::{output, render};
 use leasehold_client::wire::CreateExecutionRequest;
 use leasehold_contract::{ListTasks, TaskEntry, Workers};
 use leasehold_core::full_policy::Policy;
@@ -34,11 +34,7 @@ pub(crate) async fn list(server: Server, fields: Value, as_json: bool) -> Result
             task.description.as_deref().unwrap_or_default(),
         ]);
     }
-    if page.items.is_empty() {
-        output::note("no task is declared; a worker declares its tasks when it starts");
-    } else {
-        output::data(&table.to_string());
-    }
+    table.show_or("no task is declared; a worker declares its tasks when it starts");
     render::more("cursor", page.next.as_deref());
     Ok(())
 }

@@ -30,6 +30,7 @@ mod leases;
 mod looking;
 mod lookups;
 mod maintenance;
+mod named;
 mod nodes;
 mod operator;
 mod quota_keys;
@@ -53,6 +54,7 @@ mod throughput;
 mod traits;
 mod transcript;
 mod upkeep;
+mod word;
 mod work;
 mod workers;
 
@@ -82,6 +84,8 @@ pub use leases::{
 pub use looking::*;
 pub use lookups::*;
 pub use maintenance::{Capabilities, Identity, Prepared, Supports, Version};
+#[doc(hidden)]
+pub use named::Named;
 pub use nodes::*;
 pub use operator::{
     DIFFERS_UNKNOWN, ExecutionStatus, MemberStatus, MemberStatusPage, ProgressView, RecentFlow, RecentFlowPage,

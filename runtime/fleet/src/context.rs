@@ -176,25 +176,12 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
     /// Returns true if the lease is known to be lost.
     pub fn is_lease_lost(&self) -> bool {
-        self.reveal_loss(self.lease.is_lost())
-    }
-
-    /// Records that the handler was told of a lost lease. It may then return early, as if its token were cancelled.
-    fn reveal_loss(&self, is_lost: bool) -> bool {
+        let is_lost = self.lease.is_lost();
         if is_lost {
+            // A handler that knows of the loss may return early, as if its token were cancelled.
             self.lease.is_token_shared.store(true, Ordering::Release);
         }
         is_lost
-    }
-
-    /// Returns true if the lease is held and fewer than three renewals in a row have failed.
-    pub fn is_lease_healthy(&self) -> bool {
-        !self.reveal_loss(!self.lease.is_healthy())
-    }
-
-    /// Returns the number of renewals that have failed in a row.
-    pub fn consecutive_renewal_failures(&self) -> u32 {
-        self.lease.renewal_failures()
     }
 
     /// Returns the engine's time, by which delays and deadlines are measured.
@@ -283,13 +270,13 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
 /// Counts a call to the engine as in flight until this guard is dropped. The time in such calls is left out when
 /// the fleet judges whether a handler has overrun its timeout.
-struct Calling<'a> {
+pub(crate) struct Calling<'a> {
     pool: &'a Pool,
     lease: &'a Lease,
 }
 
 impl<'a> Calling<'a> {
-    fn begin(pool: &'a Pool, lease: &'a Lease) -> Self {
+    pub fn begin(pool: &'a Pool, lease: &'a Lease) -> Self {
         lease.timing().begin_call(pool.host.steady_now());
         Self { pool, lease }
     }

@@ -17,9 +17,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 impl Requested for Map<String, Value> {
-    fn when_empty() -> Option<Self> {
-        Some(Self::new())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 /// The arguments of a request, before they have a type.
@@ -69,7 +67,7 @@ pub(crate) async fn given(row: &Operation, request: Request, api: &Api) -> Resul
         path.extend(query::read::<NamespaceQuery>(&parts.uri)?.0.namespace.map(|name| ("namespace".to_owned(), name)));
     }
     if row.at_address {
-        let AddressQuery { key, namespace, .. } = query::read::<AddressQuery>(&parts.uri)?.0;
+        let AddressQuery { key, namespace } = query::read::<AddressQuery>(&parts.uri)?.0;
         path.extend(
             [("key", key), ("namespace", namespace)]
                 .into_iter()

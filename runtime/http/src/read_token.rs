@@ -20,9 +20,7 @@ pub(crate) static ROW: Operation = row!(streams issue_read_token:
     POST "/v1/executions/{execution_id}/read-token" [needs(Payloads, Execution), reads]);
 
 impl Requested for ReadTokenRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 pub(crate) async fn issue(
@@ -31,7 +29,7 @@ pub(crate) async fn issue(
     Body(request): Body<ReadTokenRequest>,
 ) -> Result<Unstored<Json<ReadTokenAnswer>>, Refusal> {
     let signed = api.access.read_token(&api.caller, execution_id, request.ttl_ms.map(Duration::from_millis)).await?;
-    Ok(Unstored(Json(ReadTokenAnswer::new(signed.text, Rfc3339(signed.expires_at)))))
+    Ok(Unstored(Json(ReadTokenAnswer { token: signed.text, expires_at: Rfc3339(signed.expires_at) })))
 }
 
 #[cfg(test)]

@@ -5,14 +5,14 @@ use crate::fields;
 use crate::lease::Fence;
 use crate::payload::JsonPayload;
 use crate::request::{Request, Route};
-use crate::values::{Named, read_cursor, tagged};
+use crate::values::{read_cursor, tagged};
 use leasehold_contract::{
     BlockExecution, CompleteExecution, Completed, Delayed, EngineError, EngineResult, ExpiredLeaseEntry,
     ExpiredLeasesPage, FailExecution, ListExpiredLeases, MarkExpiredOutcome, MarkLeaseExpired, RenewLease, Renewed,
     RevokeLease, RevokeOutcome, UnblockExecution, Unblocked,
 };
 use leasehold_core::error::ValidationKind;
-use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId, WorkerInstanceId};
+use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId};
 use leasehold_core::state::BlockingReason;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::wire::intern;
@@ -205,6 +205,8 @@ pub struct RevokeLeaseRequest {
 }
 
 impl Request<RevokeLease> for RevokeLeaseRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: RevokeLease, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         Ok(Self {
@@ -223,10 +225,6 @@ impl Request<RevokeLease> for RevokeLeaseRequest {
             worker_instance_id: fields::parse_optional("worker_instance_id", instance)?,
             reason: self.reason.unwrap_or_else(|| "operator_revoke".to_owned()),
         })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 
@@ -273,6 +271,8 @@ pub struct MarkLeaseExpiredIfDueRequest {
 }
 
 impl Request<MarkLeaseExpired> for MarkLeaseExpiredIfDueRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: MarkLeaseExpired, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         Ok(Self::default())
@@ -280,10 +280,6 @@ impl Request<MarkLeaseExpired> for MarkLeaseExpiredIfDueRequest {
 
     fn read(self, route: &Route) -> EngineResult<MarkLeaseExpired> {
         Ok(MarkLeaseExpired { execution_id: route.execution_id(self.execution_id.as_deref())? })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 
@@ -352,55 +348,11 @@ impl Request<ListExpiredLeases> for ListExpiredLeasesQuery {
     }
 }
 
-/// A lease that ran out.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct ExpiredLeaseView {
-    /// The execution.
-    #[serde(flatten)]
-    pub execution: Named,
-    /// The lease.
-    pub lease_id: LeaseId,
-    /// Grows with every lease of the execution.
-    pub lease_epoch: LeaseEpoch,
-    /// The worker's process.
-    pub worker_instance_id: WorkerInstanceId,
-    /// The time at which the lease ran out.
-    pub expires_at: TimestampMs,
-    /// The index of the attempt, from 0.
-    pub attempt_index: AttemptIndex,
-}
-
-impl From<ExpiredLeaseEntry> for ExpiredLeaseView {
-    fn from(entry: ExpiredLeaseEntry) -> Self {
-        Self {
-            execution: entry.execution_id.into(),
-            lease_id: entry.lease_id,
-            lease_epoch: entry.lease_epoch,
-            worker_instance_id: entry.worker_instance_id,
-            expires_at: entry.expires_at,
-            attempt_index: entry.attempt_index,
-        }
-    }
-}
-
-impl From<ExpiredLeaseView> for ExpiredLeaseEntry {
-    fn from(entry: ExpiredLeaseView) -> Self {
-        Self {
-            execution_id: entry.execution.execution_id,
-            lease_id: entry.lease_id,
-            lease_epoch: entry.lease_epoch,
-            worker_instance_id: entry.worker_instance_id,
-            expires_at: entry.expires_at,
-            attempt_index: entry.attempt_index,
-        }
-    }
-}
-
 /// The response of `list_expired_leases`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListExpiredLeasesAnswer {
     /// The entries of this page.
-    pub entries: Vec<ExpiredLeaseView>,
+    pub entries: Vec<ExpiredLeaseEntry>,
     /// The cursor of the next page; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
@@ -408,7 +360,7 @@ pub struct ListExpiredLeasesAnswer {
 
 impl From<ExpiredLeasesPage> for ListExpiredLeasesAnswer {
     fn from(page: ExpiredLeasesPage) -> Self {
-        Self { entries: page.entries.into_iter().map(Into::into).collect(), next_cursor: page.next.map(lease_cursor) }
+        Self { entries: page.entries, next_cursor: page.next.map(lease_cursor) }
     }
 }
 
@@ -416,10 +368,7 @@ impl TryFrom<ListExpiredLeasesAnswer> for ExpiredLeasesPage {
     type Error = EngineError;
 
     fn try_from(page: ListExpiredLeasesAnswer) -> EngineResult<Self> {
-        Ok(Self {
-            entries: page.entries.into_iter().map(Into::into).collect(),
-            next: page.next_cursor.as_deref().map(read_lease_cursor).transpose()?,
-        })
+        Ok(Self { entries: page.entries, next: page.next_cursor.as_deref().map(read_lease_cursor).transpose()? })
     }
 }
 
@@ -459,6 +408,8 @@ pub struct UnblockExecutionRequest {
 }
 
 impl Request<UnblockExecution> for UnblockExecutionRequest {
+    const MAY_BE_EMPTY: bool = true;
+
     fn write(args: UnblockExecution, path: &mut Vec<String>) -> EngineResult<Self> {
         path.push(args.execution_id.to_string());
         Ok(Self { expected_reason: args.expected_reason.as_ref().map(ToString::to_string), execution_id: None })
@@ -469,10 +420,6 @@ impl Request<UnblockExecution> for UnblockExecutionRequest {
             execution_id: route.execution_id(self.execution_id.as_deref())?,
             expected_reason: self.expected_reason.as_deref().map(reason).transpose()?,
         })
-    }
-
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
     }
 }
 

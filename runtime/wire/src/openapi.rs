@@ -54,7 +54,6 @@ pub enum Content {
 
 /// The query of a route that takes its namespace there or in the body.
 #[derive(Clone, Debug, serde::Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct NamespaceQuery {
     /// The namespace; `default` if absent.
     pub namespace: Option<String>,
@@ -105,7 +104,7 @@ impl Endpoint {
 
     /// Like [`Self::typed`], for a request `R` that converts to the parameters `P`.
     pub fn converted<R: Request<P> + ToSchema, P, O: ToSchema>(self) -> Self {
-        Self { is_body_required: R::when_empty().is_none(), ..self.typed::<R, O>() }
+        Self { is_body_required: !R::MAY_BE_EMPTY, ..self.typed::<R, O>() }
     }
 
     /// Sets the answer `O`.

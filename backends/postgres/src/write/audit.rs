@@ -7,13 +7,14 @@
 //! In SQL texts, `@name` is a table in the store's schema.
 
 use super::form::Form;
-use super::rows::{EncodedExecution, InPartition};
+use super::rows::EncodedExecution;
 use super::statement::GROUP;
 use super::values::{CHANGING, ENDED, FIXED, KEYS, bind_changing, bind_ended, bind_fixed, bind_keys};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::row_of;
 use crate::row::Row;
+use leasehold_backend::sql::rows::InPartition;
 use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::{AUDIT_PAGE, AuditCursor, AuditPage, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::event::EventId;
@@ -56,13 +57,7 @@ impl Audits for PostgresBackend {
         );
         // A pass without a cursor starts before the first partition.
         let (partition, id) = Uuid::from_slice(&from.after).map_or((-1, Uuid::nil()), |id| (from.partition, id));
-        let binds = || {
-            let mut binds = Binds::default();
-            binds.small_int(partition);
-            binds.uuid(id);
-            binds.int(AUDIT_PAGE as i64);
-            binds
-        };
+        let binds = || Binds::of(&[&partition, &id, &(AUDIT_PAGE as i64)]);
         let rows = self.read_text(&self.texts().qualified(&sql).into(), binds).await?;
 
         let mut flaws = Vec::new();
@@ -99,9 +94,7 @@ impl Audits for PostgresBackend {
                 (sql, bind(table, &[(flaw.partition, row)]))
             }
             (FlawKind::Orphan, Some(id), _) => {
-                let mut binds = Binds::default();
-                binds.uuid(id);
-                binds.partition(flaw.partition);
+                let binds = Binds::of(&[&id, &flaw.partition]);
                 (format!("DELETE FROM @{table} AS t WHERE execution = ? AND partition = ? AND NOT {OWNED}"), binds)
             }
             _ => return Ok(false),

@@ -3,7 +3,7 @@
 //! After a lost response, the engine must know what was applied before it can answer its callers. The committer's row
 //! in `heads` shows it, because each commit increments `seq` there and records which parts it left out.
 
-use super::rows::number;
+use super::number;
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::row::Row;
@@ -24,12 +24,7 @@ const TAKE_BACK: &str = "UPDATE @heads SET seq = $3 WHERE node = $1 AND committe
 /// not count the batch and will reuse its number, so the increment is undone.
 pub(crate) async fn landed(store: &PostgresBackend, committer: usize, batch: &Batch) -> StoreResult<Vec<bool>> {
     let seq = number("commit sequence", batch.seq)?;
-    let head = || {
-        let mut binds = Binds::default();
-        binds.uuid(batch.node.as_uuid());
-        binds.small_int(committer as i32);
-        binds
-    };
+    let head = || Binds::of(&[&batch.node.as_uuid(), &(committer as i32)]);
     let rows = store.read(HEAD, head).await?;
     let Some(row) = rows.first() else {
         return Err(StoreError::permanent(format!("node {} is not known to the store", batch.node)));

@@ -17,13 +17,13 @@ fn tokens(amount: u64) -> Amounts {
 
 fn define(w: &mut World, stop_work: StopWork) {
     let terms = BudgetTerms { hard_limits: tokens(1000), stop_work, ..BudgetTerms::default() };
-    w.run(DefineBudget { home: HOME, id: BUDGET, terms }).unwrap();
+    w.run(DefineBudget { home: HOME, id: BUDGET, terms, name: None, calendar: None, finish_started: None }).unwrap();
 }
 
 fn spend(w: &mut World, spending: Spending, amount: u64, key: &str, epoch: u64) -> UsageOutcome {
     let (execution_id, lease_epoch) = (Some(ExecutionId::from_parts(0, Uuid::nil())), Some(LeaseEpoch(epoch)));
     let (amounts, key) = (tokens(amount), key.to_owned());
-    w.run(SpendBudget { home: HOME, id: BUDGET, spending, amounts, key, execution_id, lease_epoch }).unwrap().0
+    w.run(SpendBudget { home: HOME, id: BUDGET, spending, amounts, key, execution_id, lease_epoch }).unwrap().outcome
 }
 
 fn budget(w: &World) -> Arc<Budget> {
