@@ -62,4 +62,3 @@ pub use env::Auditor;
 pub use env::{EngineOptions, Env, WaitpointKey};
 pub use node::NodeStatus;
 pub use services::actors::check::mailbox_flaw;
-pub use shared::hub::{Received, Subscription};

@@ -1,26 +1,27 @@
 //! Waits for automatic transitions, using the engine's notifications.
 
 use crate::case::Case;
-use leasehold_actors::{Received, Subscription};
+use leasehold_contract::{EventStream, Events, Notice, Subscribe};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
-use leasehold_tests::harness::describe_fact;
 
 /// Listens to everything that becomes durable from now on.
-pub fn listen(case: &Case) -> Subscription {
-    case.handle.subscribe().expect("the engine has a node")
+pub async fn listen(case: &Case) -> EventStream {
+    EventStream::new(case.handle.subscribe_events(Subscribe::default()).await.unwrap()).await.unwrap()
 }
 
 /// Waits until something is told of an execution; when it happened.
-pub async fn told(listener: &mut Subscription, id: ExecutionId, what: &str) -> TimestampMs {
+pub async fn told(listener: &mut EventStream, id: ExecutionId, what: &str) -> TimestampMs {
     loop {
-        match listener.next().await {
-            Received::Event(event) => {
-                if event.execution_id == id && event.facts.iter().any(|fact| describe_fact(fact) == what) {
-                    return event.at;
-                }
-            }
-            other => panic!("waited for `{what}` and got {other:?}"),
+        let event = listener.next().await.expect("the feed goes on").unwrap();
+        let words = match event.notice {
+            Notice::LeaseExpired(lease) => format!("expired {}", lease.lease_epoch),
+            Notice::LeaseRenewed(lease) => format!("renewed {}", lease.lease_epoch),
+            Notice::Completed { outcome, cascade: false, .. } => format!("completed {outcome}"),
+            _ => continue,
+        };
+        if event.execution_id == Some(id) && words == what {
+            return event.occurred_at.0;
         }
     }
 }

@@ -72,13 +72,7 @@ pub(super) async fn follow(member: &Member, peer: &Peer) -> EngineResult<Infalli
                 logged = responses.next() => logged?,
             };
 
-            // Also publish to the in-process event hub if it has subscribers. It only gets the entries with `facts`,
-            // which say what happened to an execution.
-            let hub = member.engine.node.events.as_ref().filter(|hub| hub.is_heard());
             for Entry { partition, id, entry } in logged.entries {
-                if let Some(hub) = hub.filter(|_| !entry.facts.is_empty()) {
-                    hub.publish(Arc::new(entry.event.clone()));
-                }
                 log.relayed(partition, LoggedEvent { id, event: entry });
             }
             // Advance the known heads, so that subscribers read any gap from the store.

@@ -5,7 +5,6 @@
 use crate::node::NodeMsg;
 use crate::node::identity::Identity;
 use crate::node::lease::NodeLease;
-use crate::shared::hub::EventHub;
 use crate::write::dispatcher::CurrentDispatcher;
 use leasehold_fleet::Fleets;
 use ractor::ActorRef;
@@ -23,8 +22,6 @@ pub struct Node {
     pub(crate) identity: Arc<Identity>,
     /// The node's own lease in the store, which its heartbeat renews.
     pub(crate) lease: Option<Arc<NodeLease>>,
-    /// Publishes durable events to subscribers in this process.
-    pub(crate) events: Option<EventHub>,
     /// The fleets that run in this process.
     pub(crate) fleets: Arc<Fleets>,
     /// The registered kinds of live actors.

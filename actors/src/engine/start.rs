@@ -5,7 +5,6 @@ use crate::env::Env;
 use crate::node::identity::Identity;
 use crate::node::lease::NodeLease;
 use crate::node::{self, NodeArgs, NodeMsg, NodeStatus};
-use crate::shared::hub::{EventHub, Subscription};
 use crate::write::dispatcher::CurrentDispatcher;
 use crate::write::router::Router;
 use crate::write::routes::Routes;
@@ -37,7 +36,6 @@ impl EngineHandle {
         }
 
         let routes = Arc::new(Routes::new(env.options.partitions.all()));
-        let events = EventHub::new(env.options.event_buffer);
         let dispatcher = Arc::new(CurrentDispatcher::default());
         let identity = Arc::new(Identity::default());
         let router = Router::new(env.clone(), routes.clone());
@@ -47,7 +45,6 @@ impl EngineHandle {
             env: env.clone(),
             router: router.clone(),
             routes,
-            events: events.clone(),
             dispatcher: dispatcher.clone(),
             lease: lease.clone(),
             identity: identity.clone(),
@@ -55,14 +52,7 @@ impl EngineHandle {
         let actor = node::start(args).await?;
 
         // The duties need a handle, and the handle needs the node's actor, so the duties start last.
-        let node = Node {
-            actor: Some(actor.clone()),
-            dispatcher,
-            identity,
-            lease: Some(lease),
-            events: Some(events),
-            ..Node::default()
-        };
+        let node = Node { actor: Some(actor.clone()), dispatcher, identity, lease: Some(lease), ..Node::default() };
         let engine = Self::new(env, router, node);
         let duties = NodeMsg::Supervise(super::duties::of(&engine));
         actor.cast(duties).map_err(|_| StoreError::busy("the node has stopped"))?;
@@ -144,16 +134,6 @@ impl EngineHandle {
     pub fn announce(&self) {
         self.env.announcements.hint();
         self.env.backend.announce();
-    }
-
-    /// Subscribes to durable events from now on. Returns `None` if the handle has no node.
-    ///
-    /// Events of other nodes arrive only while this node is connected to them. Use `subscribe_events` to avoid gaps.
-    pub fn subscribe(&self) -> Option<Subscription> {
-        let mut subscription = self.node.events.as_ref()?.subscribe();
-        // While this guard exists, the node asks its peers to relay their events.
-        subscription.attending = Some(self.env.log.audience.attend());
-        Some(subscription)
     }
 
     /// Returns the node's current id. The node gets a new one if it loses its lease.

@@ -143,7 +143,7 @@ pub struct EngineOptions {
     pub commit_parts: usize,
     /// The interval at which the inbox is read even if no new entry was announced. It applies to stores with an inbox.
     pub inbox_sweep_every: Duration,
-    /// Events a subscriber may lag behind before it loses some.
+    /// The events that a subscriber may lag behind before it reads them from the store.
     pub event_buffer: usize,
 }
 

@@ -187,7 +187,6 @@ impl Incarnation {
             taken,
             committer: self.committers.clone(),
             dispatcher: self.dispatcher.clone(),
-            events: args.events.clone(),
         };
         let (actor, _) = Actor::spawn_linked(None, PartitionActor, arguments, supervisor.get_cell()).await?;
 

@@ -28,7 +28,6 @@ mod incarnation;
 pub mod lease;
 
 use crate::env::Env;
-use crate::shared::hub::EventHub;
 use crate::supervision::{Role, Tasks};
 use crate::write::router::Router;
 use crate::write::routes::Routes;
@@ -121,8 +120,6 @@ pub struct NodeArgs {
     pub router: Router,
     /// The table in which the node registers its partition actors.
     pub routes: Arc<Routes>,
-    /// Receives durable events.
-    pub events: EventHub,
     /// The dispatcher of the current incarnation, for workers.
     pub dispatcher: Arc<crate::write::dispatcher::CurrentDispatcher>,
     /// The node's lease, which the heartbeat renews.

@@ -5,7 +5,6 @@
 pub(crate) mod bulk_jobs;
 pub(crate) mod commit_history;
 pub(crate) mod finishes;
-pub mod hub;
 pub(crate) mod known_limits;
 pub(crate) mod logs;
 pub(crate) mod meters;

@@ -2,7 +2,10 @@
 
 use crate::fixture::{Fixture, START, completion, settle, spawn};
 use leasehold_backend::prelude::*;
-use leasehold_contract::{CommandSource, CreateExecution, EngineResult, Executions, Leases, Task, Work};
+use leasehold_contract::{
+    CommandSource, CreateExecution, EngineResult, EventFamily, EventStream, Events, Executions, Leases, Subscribe,
+    Task, Work,
+};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{ChangePriority, CreateWaitpoint, Operation, Reply};
 use leasehold_core::error::EngineError;
@@ -216,18 +219,6 @@ async fn a_drained_node_takes_nothing_new_and_lets_work_end() {
 }
 
 #[tokio::test]
-async fn a_subscriber_that_is_too_slow_is_told_how_much_it_missed() {
-    let fixture = Fixture::with(|options| options.event_buffer = 2).await;
-    let mut events = fixture.engine.subscribe().unwrap();
-    for _ in 0..4 {
-        fixture.create().await;
-        fixture.claim().await;
-    }
-    assert_eq!(events.next().await, leasehold_actors::Received::Lagged(2));
-    assert!(matches!(events.next().await, leasehold_actors::Received::Event(_)));
-}
-
-#[tokio::test]
 async fn a_full_store_takes_nothing_new_and_lets_work_end() {
     let fixture = Fixture::new().await;
     fixture.create().await;
@@ -356,13 +347,12 @@ async fn what_is_due_together_is_settled_in_its_order_whatever_has_to_be_loaded(
         let change = ChangePriority { execution_id: *id, new_priority: 5 };
         fixture.engine.change_priority(change).await.unwrap();
     }
-    let mut events = fixture.engine.subscribe().unwrap();
+    let ends = Subscribe { family: Some(EventFamily::Completion), ..Subscribe::default() };
+    let mut events = EventStream::new(fixture.engine.subscribe_events(ends).await.unwrap()).await.unwrap();
     fixture.pass(40).await;
     let mut ended = Vec::new();
     while ended.len() < 3 {
-        if let leasehold_actors::Received::Event(event) = events.next().await {
-            ended.push(event.execution_id);
-        }
+        ended.extend(events.next().await.unwrap().unwrap().execution_id);
     }
     assert_eq!(ended, ids);
 }

@@ -94,7 +94,6 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("rebase"),
     Operation::internal("grant_grace"),
     Operation::internal("stop_limit"),
-    Operation::internal("name_limit"),
     Operation::internal("adjust_quota_key"),
     Operation::internal("ask_limit").free(),
     Operation::internal("claim_admitted").free().touches_flow(),

@@ -100,8 +100,6 @@ pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};
 pub use leasehold_actors::apps::fleet_control::{FleetReport, FleetState, FleetView, SilentNode};
 #[cfg(feature = "engine")]
 pub use leasehold_actors::apps::live::{ActorOptions, HookError};
-#[cfg(feature = "engine")]
-pub use leasehold_actors::{Received, Subscription};
 pub use leasehold_contract as contract;
 pub use leasehold_contract::{CatchUp, Overlap, ScheduleOutcome, ScheduledExecution, ScheduledFlow, ScheduledMember};
 pub use leasehold_contract::{

@@ -121,28 +121,21 @@ pub(super) async fn ten(
 }
 
 #[derive(Clone)]
-pub(super) enum Caller {
-    Local(Client),
-    Remote(RemoteClient),
-}
+pub(super) struct Caller(pub Client);
 
 impl Caller {
     /// Returns a caller behind the door, or without one in the node.
     pub fn of(rig: &Rig, door: Option<&Door>) -> BenchResult<Self> {
         Ok(match door {
-            Some(door) => Self::Remote(RemoteClient::new(&door.url(), None)?),
-            None => Self::Local(rig.node.client()),
+            Some(door) => Self(RemoteClient::new(&door.url(), None)?),
+            None => Self(rig.node.client()),
         })
     }
 
     /// Submits an execution and waits for its result.
     pub async fn call(&self, kind: &str, payload: Bytes) -> BenchResult<()> {
-        completed(match self {
-            Self::Local(client) => client.wait(client.submit(kind, payload).await?.execution_id, rig::PATIENCE).await?,
-            Self::Remote(client) => {
-                client.wait(client.submit(kind, payload).await?.execution_id, rig::PATIENCE).await?
-            }
-        })
+        let id = self.0.submit(kind, payload).await?.execution_id;
+        completed(self.0.wait(id, rig::PATIENCE).await?)
     }
 
     /// Returns the executions per second of so many callers.

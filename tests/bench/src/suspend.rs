@@ -14,9 +14,7 @@ use super::rig::{KIND, Rig, ms, rate};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, stores};
 use leasehold::{Client, HandlerError, Issued, Steps, Wait};
-use leasehold_actors::{Received, Subscription};
-use leasehold_contract::Work;
-use leasehold_core::event::{Fact, LeaseFact};
+use leasehold_contract::{EngineError, EventFamily, EventStream, Notice, Subscribe, Work};
 use leasehold_core::ids::ExecutionId;
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
@@ -60,7 +58,7 @@ pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
     let client = rig.node.client();
     let (told, heard) = mpsc::unbounded_channel();
     let (signalled, mut begun) = mpsc::unbounded_channel();
-    let events = rig.node.engine().subscribe().ok_or("the engine has no node")?;
+    let events = client.events(Subscribe { family: Some(EventFamily::Lease), ..Subscribe::default() }).await?;
     let signals = tokio::spawn(signal_all(client.clone(), events, heard, signalled));
     let clock = rig.clock.clone();
     let handler = move |steps: Steps| {
@@ -131,7 +129,7 @@ pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
 /// handler had begun to wait.
 async fn signal_all(
     client: Client,
-    mut events: Subscription,
+    mut events: EventStream,
     mut told: mpsc::UnboundedReceiver<Told>,
     signalled: mpsc::UnboundedSender<Begun>,
 ) -> BenchResult<()> {
@@ -144,16 +142,15 @@ async fn signal_all(
                 known.insert(next.1.execution_id, next);
             }
             event = events.next() => match event {
-                Received::Event(event) => {
-                    let released = |fact: &Fact| {
-                        matches!(fact, Fact::Lease { what: LeaseFact::Released { reason }, .. } if reason == "suspend")
-                    };
-                    if event.facts.iter().any(released) {
-                        suspended.insert(event.execution_id);
+                Some(Ok(event)) => {
+                    if let Notice::LeaseReleased(lease) = event.notice
+                        && lease.reason.as_deref() == Some("suspend")
+                    {
+                        suspended.extend(event.execution_id);
                     }
                 }
-                Received::Lagged(lost) => return Err(format!("{lost} events were lost").into()),
-                Received::Closed => return Ok(()),
+                Some(Err(EngineError::StreamDisconnected { .. })) | None => return Ok(()),
+                Some(Err(error)) => return Err(error.into()),
             },
         }
         let ready: Vec<_> = suspended.iter().copied().filter(|id| known.contains_key(id)).collect();

@@ -35,7 +35,7 @@ pub async fn a_dead_workers_execution_goes_to_the_next_who_polls(case: &mut Case
 
 pub async fn a_lapse_is_marked_on_time_though_nobody_asks(case: &mut Case) {
     let held = case.leased().await.execution;
-    let mut listener = listen(case);
+    let mut listener = listen(case).await;
     case.pass(TTL_MS).await;
     let at = told(&mut listener, held.execution_id, "expired 1").await;
     assert_eq!(at, held.lease_expires_at);

@@ -20,7 +20,7 @@ pub async fn renewals_keep_a_lease_alive(case: &mut Case) {
 
 pub async fn without_more_renewals_it_lapses_when_the_last_one_ends(case: &mut Case) {
     let held = case.leased().await.execution;
-    let mut listener = listen(case);
+    let mut listener = listen(case).await;
     case.pass(TTL_MS / 3).await;
     let renewed = case.engine.renew_lease(renewal(&held)).await.unwrap();
     case.pass(TTL_MS).await;
@@ -30,7 +30,7 @@ pub async fn without_more_renewals_it_lapses_when_the_last_one_ends(case: &mut C
 pub async fn an_early_renewal_is_stored_by_half_its_time(case: &mut Case) {
     let held = case.leased().await.execution;
     let id = held.execution_id;
-    let mut listener = listen(case);
+    let mut listener = listen(case).await;
     case.pass(TTL_MS / 3).await;
     let renewed = case.engine.renew_lease(renewal(&held)).await.unwrap();
     assert_eq!(case.record(id).await.lease.as_ref().unwrap().expires_at, held.lease_expires_at);
@@ -56,7 +56,7 @@ pub async fn an_inherited_lease_lapses_one_time_to_live_after_what_was_stored(ca
     let due = held.lease_expires_at.plus(TTL_MS);
     case.pass(TTL_MS / 4).await;
     case.kill().await;
-    let mut listener = listen(case);
+    let mut listener = listen(case).await;
     case.pass(due.since(case.now()) - 1).await;
     assert_eq!(case.vector(id).await, LEASED);
     case.pass(1).await;
@@ -72,7 +72,7 @@ pub async fn takeover_after_takeover_keeps_nobody_alive(case: &mut Case) {
         case.pass(TTL_MS / 3).await;
         case.kill().await;
     }
-    let mut listener = listen(case);
+    let mut listener = listen(case).await;
     case.pass(due.since(case.now())).await;
     assert_eq!(told(&mut listener, id, "expired 1").await, due);
 }

@@ -121,7 +121,7 @@ pub async fn a_deadline_goes_on_under_the_next_engine(case: &mut Case) {
     let waiting = for_a_minute(case, TimeoutBehavior::Fail).await;
     case.pass(MINUTE_MS / 2).await;
     case.kill().await;
-    let mut listener = listen(case);
+    let mut listener = listen(case).await;
     let due = case.now().plus(MINUTE_MS / 2);
     case.pass(MINUTE_MS / 2).await;
     assert_eq!(told(&mut listener, waiting.id, "completed failed").await, due);

@@ -47,7 +47,6 @@ mod state;
 
 use crate::env::Env;
 use crate::node::lease::NodeLease;
-use crate::shared::hub::EventHub;
 use crate::write::commit_queue::CommitterHandle;
 use crate::write::dispatcher::DispatcherHandle;
 pub use crate::write::messages::{
@@ -80,8 +79,6 @@ pub struct PartitionArgs {
     pub committer: CommitterHandle,
     /// Receives offers of ready work.
     pub dispatcher: DispatcherHandle,
-    /// Receives durable events.
-    pub events: EventHub,
 }
 
 /// The actor.

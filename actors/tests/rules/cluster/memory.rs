@@ -2,7 +2,6 @@
 
 use super::{CONFIG, Cluster, LEASE_MS};
 use crate::fixture::{cancellation, settle, spawn};
-use leasehold_actors::Received;
 use leasehold_contract::{
     AppendFrame, EventFamily, EventItem, Events, Executions, FollowExecution, FollowItem, Frame, JsonText, PutActor,
     ReadLaneDemand, ReadStats, Retention, SetRetention, Stats, Streams, Subscribe, TailStream, WatchActor,
@@ -86,15 +85,6 @@ async fn a_subscription_misses_nothing_over_a_move_a_cut_and_a_crash() {
     seen.sort();
     ended.sort();
     assert_eq!(seen, ended);
-}
-
-#[tokio::test]
-async fn a_subscriber_in_the_process_hears_other_nodes() {
-    let cluster = Cluster::of(2).await;
-    let mut events = cluster.engine(0).subscribe().unwrap();
-    settle().await;
-    let id = end(&cluster, 1).await;
-    assert!(matches!(cluster.time(events.next()).await.0, Received::Event(event) if event.execution_id == id));
 }
 
 #[tokio::test]

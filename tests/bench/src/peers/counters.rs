@@ -86,8 +86,5 @@ async fn ask(caller: &Caller, key: String, expected: usize) -> BenchResult<()> {
 }
 
 fn counter(caller: &Caller, key: &str) -> ActorHandle<Counter> {
-    match caller {
-        Caller::Local(client) => client.durable(Counter::at(key)),
-        Caller::Remote(client) => client.durable(Counter::at(key)),
-    }
+    caller.0.durable(Counter::at(key))
 }

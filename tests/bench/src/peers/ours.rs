@@ -101,10 +101,7 @@ async fn submit(rig: Rig, kind: Kind, most: usize) -> BenchResult<f64> {
     let door = door(&rig, kind).await?;
     let caller = Caller::of(&rig, door.as_ref())?;
     let (count, rate) = warm_calls(&rig, most, || async {
-        match &caller {
-            Caller::Remote(client) => client.submit(KIND, payload(&*rig.entropy)).await?,
-            Caller::Local(client) => client.submit(KIND, payload(&*rig.entropy)).await?,
-        };
+        caller.0.submit(KIND, payload(&*rig.entropy)).await?;
         Ok(())
     })
     .await?;

@@ -15,7 +15,6 @@ mod stage;
 pub(super) mod weight;
 
 use super::PartitionArgs;
-use crate::shared::hub::EventHub;
 use crate::write::commit_queue::CommitterHandle;
 use crate::write::slot::Slot;
 use history::History;
@@ -27,7 +26,6 @@ use std::sync::Arc;
 /// The state of the commit path, which lasts as long as the actor: staged changes and the responses that wait for them.
 pub(super) struct Commit {
     committer: CommitterHandle,
-    events: EventHub,
     pub slot: Arc<Slot>,
     /// The epoch at the latest load. It identifies the places in fair lanes that were assigned since that load.
     pub loaded_epoch: u64,
@@ -50,7 +48,6 @@ impl Commit {
         let PartitionArgs { env, taken, .. } = args;
         Self {
             committer: args.committer.clone(),
-            events: args.events.clone(),
             slot: Arc::new(Slot::new(taken.partition, taken.epoch, args.nonce)),
             loaded_epoch: taken.epoch,
             durable: 0,

@@ -46,7 +46,6 @@ impl State {
             match release {
                 Release::Answer { submit, outcome } => answer(*submit, outcome),
                 Release::Tasks { sink, tasks, request } => self.deliver(sink, tasks, &request),
-                Release::Event(event) => self.commit.events.publish(event),
                 Release::Stream(notice) => self.env.tails.publish(notice),
                 Release::Ended(execution) => self.ended(&execution),
                 Release::Failure(execution) => self.note_failure(&execution),

@@ -1,4 +1,4 @@
-//! Holds answers, tasks, events and notifications until the changes they depend on are durable.
+//! Holds answers, tasks and notifications until the changes they depend on are durable.
 //!
 //! After a failed commit, [`plan_retries`] chooses which callers fail and which are retried.
 
@@ -8,7 +8,6 @@ use crate::write::partition::{ClaimRequest, ClaimSink, Submit};
 use leasehold_contract::{EngineResult, Task};
 use leasehold_core::command::Reply;
 use leasehold_core::error::EngineError;
-use leasehold_core::event::Event;
 use leasehold_core::record::Execution;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,8 +28,6 @@ pub enum Release {
         /// The original claim.
         request: Box<ClaimRequest>,
     },
-    /// An event for subscribers.
-    Event(Arc<Event>),
     /// An execution ended.
     Ended(Arc<Execution>),
     /// An execution failed permanently, or its lease expired.
@@ -47,7 +44,7 @@ impl Release {
             Self::Tasks { sink, .. } => {
                 sink(Err(error.clone()));
             }
-            Self::Event(_) | Self::Ended(..) | Self::Failure(_) | Self::Stream(_) => {}
+            Self::Ended(..) | Self::Failure(_) | Self::Stream(_) => {}
         }
     }
 }

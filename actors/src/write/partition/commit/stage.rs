@@ -24,13 +24,9 @@ impl State {
         self.commit.history.follow(&mut changes);
         self.reconcilers.generated_keys.follow(&self.env, self.partition, &mut changes, time);
 
-        // The slot consumes the changes. Copy them now, before intents are added and events are thinned out.
+        // The slot consumes the changes. Copy them now, before intents are added.
         let records = changes.changes.clone();
         let blobs = changes.blobs.clone();
-        let has_subscribers = self.commit.events.is_heard();
-        // An entry's `facts` say what happened to the execution. Subscribers get only the entries that have some.
-        let published = changes.events.iter().filter(|entry| has_subscribers && !entry.facts.is_empty());
-        let events: Vec<_> = published.map(|entry| entry.event.clone()).collect();
 
         // Add the intents for other partitions that these changes cause.
         self.generation.work.outbox.pack(&mut changes, &self.commit.slot, &self.env.options.partitions);
@@ -66,9 +62,6 @@ impl State {
             }
         }
 
-        for event in events {
-            self.commit.waiting.add(staged.commit, Release::Event(Arc::new(event)));
-        }
         // The committer is told later, by `announce`, so that further changes can join this commit.
         if staged.announce {
             self.generation.unannounced = Some(staged.turn);

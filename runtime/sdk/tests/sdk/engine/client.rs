@@ -1,7 +1,6 @@
 //! The client: submitting, waiting, messages and events.
 
 use crate::engine::rig::Rig;
-use leasehold_actors::Received;
 use leasehold_core::state::PublicState;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -73,19 +72,4 @@ async fn delays_deadlines_and_cancellations_are_seen_by_who_waits() {
     assert_eq!(rig.outcome(waits).await.public_state, PublicState::Cancelled);
     rig.client.replay(waits, "after all").await.unwrap();
     assert_eq!(rig.client.inspect(waits).await.unwrap().unwrap().public_state, PublicState::Waiting);
-}
-
-#[tokio::test]
-async fn a_subscriber_that_is_too_slow_is_told_how_many_it_lost() {
-    let rig = Rig::start().await;
-    let mut events = rig.engine.subscribe().unwrap();
-    rig.worker().on("fine", || async { "fine" }).start().await.unwrap();
-    let many = (0..3000).map(|_| rig.client.submit("fine", ""));
-    let answers = rig.until(rig.client.submit_many(many)).await;
-    for answer in answers {
-        rig.outcome(answer.unwrap().execution_id).await;
-    }
-    let Received::Lagged(lost) = events.next().await else { panic!("nothing was lost") };
-    assert!(lost > 0);
-    assert!(matches!(events.next().await, Received::Event(_)));
 }

@@ -5,7 +5,7 @@ use crate::engine::rig::{Rig, request};
 use crate::engine::stage::{held, stage};
 use futures::FutureExt;
 use futures::future::try_join_all;
-use leasehold_contract::{Controls, DescribeLane, DescribeMailbox, Reads, Streams};
+use leasehold_contract::{Controls, DescribeLane, DescribeMailbox, EventFamily, Reads, Streams, Subscribe};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::policy::{Backoff, ExecutionPolicy};
 use leasehold_core::state::PublicState;
@@ -87,7 +87,8 @@ async fn children_spread_and_they_and_schedules_take_a_fair_key() {
 async fn a_fair_lane_cuts_the_prefetch_to_the_slots() {
     let (rig, log, (stage, _signals)) = (Rig::start().await, Log::start(), stage());
     let flood = rig.client.submit_many((0..30).map(|_| rig.client.submit("held", "").fair_key("acme"))).await;
-    let mut events = rig.engine.subscribe().unwrap();
+    let leases = Subscribe { family: Some(EventFamily::Lease), ..Subscribe::default() };
+    let mut events = rig.client.events(leases).await.unwrap();
     rig.worker().slots(2).prefetch(20).data(stage).on("held", held).start().await.unwrap();
     rig.pass(Duration::from_secs(1)).await;
     let states = flood.into_iter().map(|one| rig.engine.read_execution_state(one.unwrap().execution_id));

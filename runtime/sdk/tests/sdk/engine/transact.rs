@@ -1,7 +1,7 @@
 //! Steps in a transaction of SQLite and of PostgreSQL, and the upkeep of their tables.
 
 use crate::engine::rig::{Rig, plain};
-use leasehold_contract::{EntryKind, Reads, StepEntry};
+use leasehold_contract::{EntryKind, Reads, StepEntry, Subscribe};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::policy::Backoff;
 use leasehold_core::state::PublicState;
@@ -64,12 +64,12 @@ async fn travel<DB: Database>(
 
 /// Waits for the end. A run awaits real I/O, so time passes only between runs.
 async fn ended(rig: &Rig, id: ExecutionId) -> PublicState {
-    let mut events = rig.engine.subscribe().unwrap();
+    let mut events = rig.client.events(Subscribe::default()).await.unwrap();
     loop {
         match rig.engine.read_execution_state(id).await.unwrap().unwrap() {
             end @ (PublicState::Completed | PublicState::Failed) => return end,
             PublicState::Delayed => rig.pass(Duration::from_millis(250)).await,
-            _ => drop(events.next().await),
+            _ => drop(events.next().await.unwrap().unwrap()),
         }
     }
 }
@@ -85,9 +85,9 @@ async fn submit(rig: &Rig, trip: &str) -> ExecutionId {
 
 /// Waits until the first run has given its lease up, and returns the journal.
 async fn after_first_run(rig: &Rig, id: ExecutionId) -> Vec<StepEntry> {
-    let mut events = rig.engine.subscribe().unwrap();
+    let mut events = rig.client.events(Subscribe::default()).await.unwrap();
     while rig.engine.read_execution_state(id).await.unwrap() != Some(PublicState::Delayed) {
-        events.next().await;
+        events.next().await.unwrap().unwrap();
     }
     rig.client.steps(id).await.unwrap()
 }
@@ -211,10 +211,10 @@ async fn an_unfinished_row_fails_its_step_as_ended_by_the_body() {
     let id = submit(&rig, "unfinished").await;
     let key = after_first_run(&rig, id).await.remove(0).reason.unwrap();
     ask(&pool, "INSERT INTO leasehold_steps VALUES ($1, $2, 'unfinished 1')", &[&key, &column(&rig, id).await]).await;
-    let mut events = rig.engine.subscribe().unwrap();
+    let mut events = rig.client.events(Subscribe::default()).await.unwrap();
     rig.pass(Duration::from_mins(1)).await;
     while rig.client.steps(id).await.unwrap().len() < 3 {
-        events.next().await;
+        events.next().await.unwrap().unwrap();
     }
     let error = rig.client.steps(id).await.unwrap().remove(2);
     assert_eq!(error.category.as_deref(), Some("step_refused"), "{error:?}");

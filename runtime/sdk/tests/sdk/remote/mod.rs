@@ -22,10 +22,8 @@ mod typed;
 mod version;
 
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
-use leasehold_actors::{Received, Subscription};
 use leasehold_backend::{SystemClock, SystemEntropy};
-use leasehold_contract::{Reads, Suspension};
-use leasehold_core::event::{Fact, LeaseFact};
+use leasehold_contract::{EventStream, Notice, Reads, Subscribe, Suspension};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::state::PublicState;
@@ -69,14 +67,16 @@ impl Rig {
         RemoteWorker::new(&self.url, None).unwrap().lease_ttl(Duration::from_secs(5))
     }
 
+    /// Follows the event log from now on.
+    async fn events(&self) -> EventStream {
+        self.client.events(Subscribe::default()).await.unwrap()
+    }
+
     /// Waits until an execution is suspended.
-    async fn suspended(&self, events: &mut Subscription, id: ExecutionId) {
+    async fn suspended(&self, events: &mut EventStream, id: ExecutionId) {
         loop {
-            let Received::Event(event) = events.next().await else { panic!("the events ended") };
-            let of_it = event.execution_id == id;
-            if of_it
-                && event.facts.iter().any(|fact| matches!(fact, Fact::Lease { what: LeaseFact::Released { .. }, .. }))
-            {
+            let event = events.next().await.unwrap().unwrap();
+            if event.execution_id == Some(id) && matches!(event.notice, Notice::LeaseReleased(_)) {
                 return;
             }
         }
@@ -134,7 +134,7 @@ async fn a_handler_waits_at_several_steps_over_http() {
 #[tokio::test]
 async fn a_wait_over_http_frees_the_slot_and_nothing_behind_it_happens() {
     let rig = Rig::start().await;
-    let mut events = rig.engine.subscribe().unwrap();
+    let mut events = rig.events().await;
     let waits_for_ever = |steps: Steps| async move {
         drop(steps.wait("step", Wait::approval()).await);
         "behind"

@@ -240,7 +240,7 @@ async fn a_result_that_a_firewall_refuses_fails_the_attempt() {
 async fn a_resumed_handler_gets_its_suspension_with_the_task() {
     let rig = Rig::start().await;
     let (worker, reads) = proxy(&rig, "/suspension HTTP", PASS);
-    let mut events = rig.engine.subscribe().unwrap();
+    let mut events = rig.events().await;
     let handler = |steps: Steps| async move {
         Ok::<_, HandlerError>(format!("{:?}", steps.wait("step", Wait::operator()).await?.how))
     };

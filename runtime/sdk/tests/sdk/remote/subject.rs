@@ -12,7 +12,7 @@ async fn a_long_subject_is_shortened() {
         Ok(())
     }
     let rig = Rig::start().await;
-    let mut events = rig.engine.subscribe().unwrap();
+    let mut events = rig.events().await;
     tokio::spawn(rig.worker().on("refund", refund).run(CancellationToken::new()));
     rig.suspended(&mut events, rig.client.submit("refund", "").await.unwrap().execution_id).await;
     let approvals = rig.client.approvals(ListApprovals::default()).await.unwrap();
@@ -26,7 +26,7 @@ async fn both_clients_vote_in_any_lane_and_a_repeat_is_a_duplicate() {
         Ok(Json((vote.is_approved(), vote.signals[0].source_identity.clone())))
     }
     let rig = Rig::start().await;
-    let (remote, mut events) = (RemoteClient::new(&rig.url, None).unwrap(), rig.engine.subscribe().unwrap());
+    let (remote, mut events) = (RemoteClient::new(&rig.url, None).unwrap(), rig.events().await);
     tokio::spawn(rig.worker().lanes(["bank"]).on("refund", refund).run(CancellationToken::new()));
     let unclaimed = remote.submit("refund", "").await.unwrap().execution_id;
     assert_eq!(remote.approve(unclaimed, "vote", "ann").await.unwrap_err().code(), "waitpoint_not_found");
