@@ -4,7 +4,7 @@
 // The changes of an agent that runs inside a tool are *relative*: they record how much a number has grown or which
 // items were appended, instead of only the final value.
 import { isWatched } from "../actors/defaults.js";
-import { messageOf } from "../core/errors.js";
+import { messageOf, unlessThrown } from "../core/errors.js";
 import { digest } from "./names.js";
 import { isPlain, pack, type Packed, typed, unpack } from "./values.js";
 
@@ -69,12 +69,8 @@ function isData(object: object): boolean {
 
 /** Returns the JSON of a `Map`, a `Date` or the like, or `undefined` if it cannot be stored. */
 function contentOf(value: object): string | undefined {
-  try {
-    return JSON.stringify(pack(value, true));
-  } catch {
-    // A map of clients is no data either.
-    return undefined;
-  }
+  // A map of clients is no data either.
+  return unlessThrown(() => JSON.stringify(pack(value, true)));
 }
 
 /** Captures a value. An object that occurs several times has its members only at its first occurrence. */

@@ -4,7 +4,16 @@
 // A step stores only the text of its error, so `judged` appends a line of JSON that describes the error, and `revive`
 // reads it. That includes the symbols by which `isInstance` recognises a class.
 import { fitted, sizeOf } from "../core/codec.js";
-import { Delay, isRejection, LeaseholdError, messageOf, Permanent, StepFailed, Transient } from "../core/errors.js";
+import {
+  Delay,
+  isRejection,
+  LeaseholdError,
+  messageOf,
+  Permanent,
+  StepFailed,
+  Transient,
+  unlessThrown,
+} from "../core/errors.js";
 import { isLockout } from "../worker/lease.js";
 import type { Input } from "./input.js";
 
@@ -105,14 +114,9 @@ export function judged(cause: unknown, input: Input, leastMs: number): unknown {
 /** Matches the line that `judged` appends. */
 const DETAIL = /\n\{"error":.*"marks":\[.*\}$/;
 
-/** Reads the description that `judged` has appended to the text of an error. */
+/** Reads the description that `judged` has appended to the text of an error. Returns none for any other text. */
 export function detailOf(reason: string): Detail | undefined {
-  try {
-    return JSON.parse(DETAIL.exec(reason)?.[0] ?? "") as Detail;
-  } catch {
-    // The reason is not that of `judged`.
-    return undefined;
-  }
+  return unlessThrown(() => JSON.parse(DETAIL.exec(reason)?.[0] ?? "") as Detail);
 }
 
 /** Makes an error of `judged`, or its `StepFailed`, match the provider's class too. */

@@ -3,7 +3,7 @@
 // A tool's step stores the changes to the context, and those may include the edits of a parallel tool that is still
 // running. Such edits are an *overlap*. If the other tool then fails or is interrupted, its edits stay, so its next try
 // first undoes them. If that is impossible, the try fails as soon as it turns out to have repeated one.
-import { Permanent } from "../core/errors.js";
+import { Permanent, unlessThrown } from "../core/errors.js";
 import { dataOf } from "./context.js";
 import { ABSENT, type Copy, copyOf, type Edit, editsSince, memberOf, membersOf, put } from "./copies.js";
 import { digest } from "./names.js";
@@ -96,11 +96,7 @@ function undoOf({ holder, key, before, after }: Edit): StoredEdit["undo"] {
   if (before === ABSENT) return null;
   // A path keeps only the text of a deleted key.
   if (after === ABSENT && typeof key !== "string") return undefined;
-  try {
-    return pack(before, true);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => pack(before, true));
 }
 
 /** Reduces large edits to the members of the context that they may have changed. */

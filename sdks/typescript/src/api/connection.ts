@@ -9,6 +9,7 @@ import {
   messageOf,
   OutcomeUnknown,
   Refused,
+  unlessThrown,
   Unreachable,
 } from "../core/errors.js";
 import { builtin, env, isNode } from "../core/node.js";
@@ -250,12 +251,7 @@ interface Failure {
 
 /** Reads the server's refusal. Returns none for the page of a proxy or of another program. */
 function envelopeOf(text: string): Wire["Envelope"] | undefined {
-  let body: Partial<Wire["Envelope"]> | null;
-  try {
-    body = JSON.parse(text) as typeof body;
-  } catch {
-    return undefined;
-  }
+  const body = unlessThrown(() => JSON.parse(text) as Partial<Wire["Envelope"]> | null);
   return typeof body?.error === "string" && typeof body.code === "string" ? (body as Wire["Envelope"]) : undefined;
 }
 

@@ -5,7 +5,7 @@
 import type { Wire } from "../api/types.js";
 import { type Client, link } from "../client/client.js";
 import { fromBase64 } from "../core/codec.js";
-import { CodecError } from "../core/errors.js";
+import { CodecError, unlessThrown } from "../core/errors.js";
 import { type Members, toText, wellFormed } from "./envelope.js";
 import { type Listed, listing } from "./notes.js";
 import { placeOf, Reader } from "./reader.js";
@@ -129,10 +129,4 @@ function* envelopes(answer: string): Generator<Members> {
 }
 
 /** Returns none for anything but JSON. */
-function parsed(text: () => string): unknown {
-  try {
-    return JSON.parse(text());
-  } catch {
-    return undefined;
-  }
-}
+const parsed = (text: () => string) => unlessThrown((): unknown => JSON.parse(text()));

@@ -4,7 +4,7 @@
 // reverse that stage. Besides the names of layers there are two: `stored` refers to an object, and `plain` escapes a
 // user's value that itself looks like an envelope.
 import { fromBase64, toBase64, utf8 } from "../core/codec.js";
-import { CodecError, messageOf, refuseUnknown, Unreachable } from "../core/errors.js";
+import { CodecError, messageOf, refuseUnknown, unlessThrown, Unreachable } from "../core/errors.js";
 import { noteOf, type Owner, USED } from "./notes.js";
 import { isName, type Store } from "./stores.js";
 import { type Waiter, hedged } from "./transfers.js";
@@ -90,11 +90,7 @@ function envelope(codec: string, members: Members): Uint8Array {
 }
 
 function membersOf(data: Uint8Array): Members | undefined {
-  try {
-    return wellFormed((JSON.parse(toText(data)) as { $leasehold: unknown }).$leasehold);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => wellFormed((JSON.parse(toText(data)) as { $leasehold: unknown }).$leasehold));
 }
 
 /** Returns the content of `$leasehold` if it makes an envelope. Anything else is a user's value. */

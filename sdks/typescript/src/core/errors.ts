@@ -230,6 +230,15 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Returns `undefined` if `work` throws, for example because a text is not JSON. */
+export function unlessThrown<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch {
+    return undefined;
+  }
+}
+
 export function isRefused(error: unknown, ...codes: string[]): error is Refused {
   return error instanceof Refused && codes.includes(error.code);
 }

@@ -2,7 +2,7 @@
 // `leasehold tasks` can show them. It also hands back a claimed task for which the worker has no handler.
 import type { AnyActor } from "../actors/actor.js";
 import type { Wire } from "../api/types.js";
-import { isOutage, messageOf } from "../core/errors.js";
+import { isOutage, messageOf, unlessThrown } from "../core/errors.js";
 import { warnOfChanges } from "../core/log.js";
 import { request, type Task } from "../core/task.js";
 import { performance } from "../core/timers.js";
@@ -107,10 +107,8 @@ export class Catalogue {
 /** Returns the JSON Schema of the payload, if its library implements Standard JSON Schema and can express it. */
 function jsonSchema({ input }: Task): unknown {
   const standard = input?.["~standard"] as { jsonSchema?: { input(options: object): unknown } } | undefined;
-  try {
-    // Without this option, Zod gives up on the whole schema for one `Date`.
-    return standard?.jsonSchema?.input({ target: "draft-2020-12", libraryOptions: { unrepresentable: "any" } });
-  } catch {
-    return undefined;
-  }
+  // Without this option, Zod gives up on the whole schema for one `Date`.
+  return unlessThrown(() =>
+    standard?.jsonSchema?.input({ target: "draft-2020-12", libraryOptions: { unrepresentable: "any" } }),
+  );
 }

@@ -5,6 +5,7 @@
 import type { Wire } from "../api/types.js";
 import { MAILBOX_MARK } from "../client/follow.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
+import { unlessThrown } from "../core/errors.js";
 import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { currentBody } from "../steps/body.js";
@@ -45,13 +46,7 @@ interface Buffered {
 
 /** Accepts only objects and arrays, because a word of a text may be a number. */
 function isJsonDocument(text: string): boolean {
-  if (!/^\s*[[{]/.test(text)) return false;
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return /^\s*[[{]/.test(text) && unlessThrown((): unknown => JSON.parse(text)) !== undefined;
 }
 
 export class Frames {
