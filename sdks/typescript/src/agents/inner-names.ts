@@ -114,8 +114,7 @@ export class InnerNames {
 
   /** Returns the agent that had this name in an earlier try, if the journal records one. */
   #owner(name: string): Agent | undefined {
-    const step = this.state.journal.steps.get(this.#entry(name));
-    return step?.kind === "result" ? (JSON.parse(step.value as string) as Agent) : undefined;
+    return this.state.journal.json(this.#entry(name)) as Agent | undefined;
   }
 
   /** Returns the name of the journal entry for a name within this outer step. */

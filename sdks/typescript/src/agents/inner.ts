@@ -164,8 +164,7 @@ export class Inner {
   }
 
   #stored(label: string, run: string): string | undefined {
-    const step = this.state.journal.steps.get(this.#nameOf(label, run));
-    return step?.kind === "result" ? (JSON.parse(step.value as string) as string) : undefined;
+    return this.state.journal.json(this.#nameOf(label, run)) as string | undefined;
   }
 
   /** Returns the name of the journal entry in which a run stores one call or one digest. */

@@ -58,13 +58,13 @@ export class StoredRuns {
 
   /** Returns the first response of a stored run. */
   response(number: number): Response | undefined {
-    const stored = this.#value(`${numbered(this.label, number)}/model`);
+    const stored = this.journal.json(`${numbered(this.label, number)}/model`);
     return (Object(stored) as { response?: Response }).response;
   }
 
   /** Returns the name of the run that has adopted this unnamed run, if any. */
   adopter(number: number): string | undefined {
-    return this.#value(this.adoptionName(number)) as string | undefined;
+    return this.journal.json(this.adoptionName(number)) as string | undefined;
   }
 
   /** Names the journal entry that records a run's input before the run has a response. */
@@ -75,10 +75,5 @@ export class StoredRuns {
   /** Names the journal entry that says which named run has adopted this unnamed one. */
   adoptionName(number: number): string {
     return `${INNER}named/${digest(numbered(this.label, number))}`;
-  }
-
-  #value(name: string): unknown {
-    const step = this.journal.steps.get(name);
-    return step?.kind === "result" && typeof step.value === "string" ? JSON.parse(step.value) : undefined;
   }
 }

@@ -166,6 +166,12 @@ export class Journal {
     return this.steps.get(name)?.isBug ?? false;
   }
 
+  /** Returns the parsed result of a step, if the journal has one and it is JSON. */
+  json(name: string): unknown {
+    const step = this.steps.get(name);
+    return step?.kind === "result" && typeof step.value === "string" ? JSON.parse(step.value) : undefined;
+  }
+
   generation(name: string): Generation {
     return this.#forgotten.get(name) ?? { seq: this.#restart, forgottenResults: 0 };
   }

@@ -11,7 +11,7 @@ import type { Wire } from "../api/types.js";
 import { decode, type Encoded, mayBeRounded, sizeOf, withValue } from "../core/codec.js";
 import { isRejection, Permanent } from "../core/errors.js";
 import { performance } from "../core/timers.js";
-import { DEFAULTS, type Journal } from "../steps/journal.js";
+import { DEFAULTS } from "../steps/journal.js";
 import type { RunState } from "../steps/state.js";
 import type { Steps } from "../steps/api.js";
 import { type Deployment, encodeResult, invoke, NO_STEPS, type Registration } from "./handle.js";
@@ -61,12 +61,6 @@ export function methodRegistration(actor: AnyActor, name: string, handlers: obje
   };
 }
 
-/** Returns the generated defaults of the state, such as a random id, that an earlier run of this message has stored. */
-function drawnDefaults(journal: Journal): Members | undefined {
-  const step = journal.steps.get(DEFAULTS);
-  return step?.kind === "result" && typeof step.value === "string" ? (JSON.parse(step.value) as Members) : undefined;
-}
-
 /**
  * Returns true if an unchanged state should be written again, to encrypt it with the current key. The server accepts no
  * state if all messages were rejected, or if encryption makes the state too large.
@@ -112,7 +106,9 @@ export class MessageRun {
 
     try {
       checkNumbers(own.actor, part.stored);
-      ends.push(await this.#end(own, execution_id, before, call, drawnDefaults(state.journal)));
+      // An earlier run of this message may have stored generated defaults of the state, such as a random id.
+      const drawn = state.journal.json(DEFAULTS) as Members | undefined;
+      ends.push(await this.#end(own, execution_id, before, call, drawn));
     } catch (error) {
       if (error instanceof Unreadable && !state.actor.activation) state.end({ type: "misuse", reason: error.message });
       throw error;
