@@ -53,16 +53,7 @@ export function within(ms: number, promise: Promise<unknown>): Promise<boolean> 
   // Ending a `pause` would need an abort, which builds an exception with a stack trace.
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => resolve(false), Math.min(ms, TIMER_MAX_MS));
-    promise.then(
-      () => {
-        clearTimeout(timer);
-        resolve(true);
-      },
-      (error: Error) => {
-        clearTimeout(timer);
-        reject(error);
-      },
-    );
+    void promise.then(() => resolve(true), reject).then(() => clearTimeout(timer));
   });
 }
 
