@@ -4,7 +4,7 @@
 // opened first while the worker keeps its lease, and the lease is released only after the notification.
 import type { Wire } from "../api/types.js";
 import { isOutage, messageOf, Permanent, Refused, Transient } from "../core/errors.js";
-import { pause } from "../core/time.js";
+import { within } from "../core/time.js";
 import { isLockout, type Lease } from "../worker/lease.js";
 import type { Site } from "./site.js";
 
@@ -87,12 +87,8 @@ export async function notifyAndRelease(wait: NotifyingWait, request: SuspendRequ
 
 /** Awaits a notification, but only until its suspension has closed or reached a timeout that ends it. */
 async function untilWaitEnds(lease: Lease, notification: Promise<void>): Promise<void> {
-  const settled = new AbortController();
-  const stopWatching = () => settled.abort();
-  notification.then(stopWatching, stopWatching);
   do {
-    await pause(END_CHECK_INTERVAL_MS, settled.signal);
-    if (settled.signal.aborted || lease.reason) return notification;
+    if ((await within(END_CHECK_INTERVAL_MS, notification)) || lease.reason) return notification;
   } while (!(await hasWaitEnded(lease)));
 }
 
