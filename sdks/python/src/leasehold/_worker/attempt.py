@@ -65,7 +65,7 @@ def _has_steps(run: RunState) -> bool:
     """Returns true if the workflow has begun a step, in this run or an earlier one."""
     # A first wait is not in the journal until it is read. The server sends null only if there is no such wait.
     has_waited = run.lease.task.get("suspension", {}) is not None
-    return bool(has_waited or run.journal.is_begun or run.writes or run.bodies.has_late)
+    return bool(has_waited or run.journal.is_begun or run.writes or run.late_bodies)
 
 
 def _reason_to_park(run: RunState, error: BaseException, report: Report, *, is_retried: bool) -> Misuse | None:
@@ -291,7 +291,7 @@ class Attempts:
 
                 has_failed = isinstance(ending, Report) and ending.operation == "fail"
                 # A failure starts the undos too, and a thread may have outlasted its step's timeout.
-                if lease.lingers or run.bodies.has_late or run.writes or (has_failed and journal.has_undos()):
+                if lease.lingers or run.late_bodies or run.writes or (has_failed and journal.has_undos()):
                     lease.outlast(task)
                     await let_go(lease, self.settings.grace, run)
                 if lease.reason != "parked" and not task.done():

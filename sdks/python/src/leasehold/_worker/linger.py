@@ -39,7 +39,7 @@ async def let_go(lease: Lease, grace: float, run: RunState | None = None) -> Non
             is_kept = await _keep(lease, run)
             end = grace_end + (lease.kill_wait if is_kept else 0)
         # A late body is one that may finish after its run has ended. The loop waits for its result.
-        if not (run and run.bodies.has_late) and (not lease.work or time.monotonic() >= end):
+        if not (run and run.late_bodies) and (not lease.work or time.monotonic() >= end):
             break
         # Extend the lease three times per period.
         pause = min(lease.task["lease_ttl_ms"], LINGER_MS_MAX) / 3000

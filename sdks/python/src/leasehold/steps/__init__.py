@@ -18,8 +18,7 @@ The Rust and TypeScript SDKs use the same names for these files and types, so ch
 ```text
 the kinds of steps   api, tries, body, keys, children, choice, close, suspend, transact, proof
 one call of a step   outcomes
-the state of a run   state, with one type in each of names, writes, waiters, order, bodies, pending_choices, failures,
-                     fallbacks, abandoned and actor_run
+the state of a run   state, with one type in each of writes, waiters, order, failures, fallbacks, abandoned and actor_run
 the driver           driver, plan, parking, entries
 the end of a run     ending, forget, bugs
 stored entries       journal, cache
@@ -28,5 +27,6 @@ stored entries       journal, cache
 Python needs some files of its own. `blocking` is the API of plain `def` handlers. Branches are real tasks and threads,
 so `branches`, `awaits` and `positions` track them, and `branches` also counts what the other SDKs keep in `holds`.
 A call is identified by its name alone, so `outcomes` and `RunState.until` do the work of their `site`. Their `one_try`
-and `asks` are part of `tries` and `children` here.
+and `asks` are part of `tries` and `children` here. Their `names`, `bodies` and `pending_choices` are plain sets and
+dicts in `RunState`.
 """

@@ -38,7 +38,7 @@ class Body:
     @property
     def is_late(self) -> bool:
         """True while the body is still running although its caller has stopped waiting."""
-        return self._run.bodies.is_late(self)
+        return self in self._run.late_bodies
 
     async def outcome(self, work: Coroutine[Any, Any, Outcome], timeout: float | None) -> Outcome | None:
         """Runs `work` in a new task. Returns `None` if the timeout passes or the run ends first.
@@ -76,7 +76,7 @@ class Body:
         """Lets a shielded body go on as a late one, and cancels any other. A shutdown leaves no time for that."""
         run = self._run
         if has_grace and self._on_late and run.lease.reason != "shutdown":
-            run.bodies.begin_late(self, self._end_late)
+            run.late_bodies[self] = self._end_late
             self._timer = run.loop.call_later(run.settings.grace, self._end_late)
             self._task.add_done_callback(lambda _: self._end_late())
         run.lease.outlast(self._task)
@@ -98,7 +98,7 @@ class Body:
         if not self.is_late:
             return
         self._timer.cancel()
-        self._run.bodies.end_late(self)
+        del self._run.late_bodies[self]
 
         if self._on_late:
             self._on_late(self._task.result() if self._task.done() and not self._task.cancelled() else None)

@@ -63,6 +63,5 @@ async def close(run: RunState, name: str, topic: str, returns: Any) -> list[byte
     # Build the answer from the journal, so that a later run returns the same messages.
     seqs = (seq for seq, message in journal.messages.items() if message[0] == topic)
     seen = {seq: one for seq in seqs if (one := journal.records.get(f"{name}/{seq}"))}
-    for seq in seen:
-        run.names.reserve(f"{name}/{seq}")
+    run.names.update(f"{name}/{seq}" for seq in seen)
     return [journal.messages[seq][1] for seq, one in seen.items() if one.of == seq]

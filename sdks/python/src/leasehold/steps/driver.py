@@ -102,7 +102,7 @@ class _Driver:
                 self.drop_news()
                 if ending := await self.write(write):
                     return ending
-            elif run.ending and not (run.bodies or run.bodies.has_late or run.failures.is_holding_back):
+            elif run.ending and not (run.bodies or run.late_bodies or run.failures.is_holding_back):
                 await self._queue_last_entries()
                 if not run.writes:
                     return run.ending

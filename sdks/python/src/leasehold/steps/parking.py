@@ -96,7 +96,7 @@ class Parking:
     def _log_stall(self, before: tuple[int, int]) -> None:
         """Warns if the run has made no progress since the last check, and is neither in a body nor in a wait."""
         run = self._run
-        if run.bodies or run.bodies.has_late or run.is_waiting or before != self._steps():
+        if run.bodies or run.late_bodies or run.is_waiting or before != self._steps():
             self._watch = run.loop.call_later(STALL, self._log_stall, self._steps())
         else:
             line = next(filter(None, map(line_of, reversed(run.branches.tasks))), "")

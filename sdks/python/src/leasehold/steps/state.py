@@ -1,6 +1,6 @@
 """Holds the state of one run of a workflow's handler, which all its steps and the driver share.
 
-`RunState` consists of parts that each own their fields, and the methods here are the rules that involve several parts.
+`RunState` consists mostly of parts that own their fields. Its methods are the rules that involve several parts.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ from .._worker.threads import in_thread, users_line
 from ..errors import StepFailed
 from .abandoned import Abandoned
 from .actor_run import ActorRun
-from .bodies import Bodies
 from .branches import Branches, current_body
 from .defaults import Defaults
 from .entries import CALM, Ending, Entry, Misuse, Need, Unstored, error_entry
@@ -26,10 +25,8 @@ from .failures import Failures
 from .fallbacks import Fallbacks
 from .journal import NAME_BYTES_MAX, Journal, Record
 from .keys import KeySeed
-from .names import Names
 from .order import Order
 from .outcomes import Outcomes
-from .pending_choices import PendingChoices
 from .waiters import Waiters
 from .writes import Writes
 
@@ -80,14 +77,20 @@ class RunState:
         self.is_over = False
         """True once the handler is being cancelled. Each step then raises `CancelledError`."""
 
+        self.names: set[str] = set()
+        """The step names that this run has used. A second step with one of them would get the first one's outcome."""
+        self.choices: set[int] = set()
+        """The `seq` of each message that a step has chosen, until that is stored. No other step may take it."""
+        self.bodies: dict[object, asyncio.Task[Any] | None] = {}
+        """The running bodies, with the tasks that await them. Parking or ending now would lose their outcomes."""
+        self.late_bodies: dict[object, Callable[[], None]] = {}
+        """The bodies that may still finish although the handler no longer awaits them, with what cuts each off."""
+
         self.branches = Branches(self.changed)
-        self.names = Names()
         self.writes = Writes(lease, self.changed, has_journal=journal.is_begun)
         self.waiters = Waiters(self.branches, self.changed)
         self.order = Order(self)
         self.outcomes = Outcomes(self)
-        self.bodies = Bodies()
-        self.choices = PendingChoices()
         self.failures = Failures()
         self.fallbacks = Fallbacks(self)
         self.abandoned = Abandoned(self)
@@ -120,12 +123,14 @@ class RunState:
         self.is_over = True
         self.end(GIVE_BACK)
 
-        for task in self.bodies.end_all():
+        for task in filter(None, self.bodies.values()):
             self.lease.outlast(task)
             # Cancelling the handler does not reach a task that it has created but does not await.
             self._handler.add_done_callback(partial(_cancel_once, task))
+        self.bodies.clear()
         if self.lease.reason == "shutdown":  # The grace period is over.
-            self.bodies.cut_off_late()
+            for cut_off in list(self.late_bodies.values()):
+                cut_off()
 
         self._handler.cancel()
         self.order.close()
@@ -155,15 +160,15 @@ class RunState:
         self.actor.note_step_called()
         self.defaults.queue()
 
-        is_new = self.names.reserve(name)
         if not 1 <= (size := len(name.encode(errors="replace"))) <= NAME_BYTES_MAX or fitted(name, size) != name:
             self.misuse(
                 name,
                 f"the name has {size} bytes; "
                 f"a step name must be 1 to {NAME_BYTES_MAX} bytes of valid UTF-8 without NUL characters",
             )
-        elif not is_new:
+        elif name in self.names:
             self.misuse(name, 'the name is used twice in one run; add an id, as in ("page", id)')
+        self.names.add(name)
 
     def stored_result(self, name: str) -> Record | None:
         """Returns a body's stored result if it can be returned as it is. This is the fast path of later runs."""
@@ -229,7 +234,7 @@ class RunState:
     def learn(self, entries: list[Json]) -> None:
         """Adds entries to the journal, and wakes the branches that they concern."""
         before = self.journal.length
-        self.choices.note_stored(entries)
+        self.choices.difference_update(entry.get("of") for entry in entries)
         for name in self.journal.extend(entries):
             self.waiters.wake(name)
         if self.journal.length > before:
@@ -237,7 +242,7 @@ class RunState:
 
     def end_body(self, body: object) -> None:
         """Notes that a body has ended. After the last one, failures may be raised and the run may park or end."""
-        self.bodies.end(body)
+        self.bodies.pop(body, None)
         if not self.bodies:
             self.order.advance()
             self.waiters.wake(None)
@@ -264,6 +269,6 @@ class RunState:
     def is_idle(self) -> bool:
         """True if the run can only wait."""
         is_blocked = not self.ending and (self.waiters.has_waits or self.waiters.has_given_up)
-        has_bodies = self.bodies or self.bodies.has_late
+        has_bodies = self.bodies or self.late_bodies
         is_working = has_bodies or self.waiters.has_writers or self.branches.threads > 0 or self.branches.holds
         return is_blocked and not is_working and self.order.is_empty

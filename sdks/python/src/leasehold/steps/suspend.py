@@ -113,7 +113,7 @@ class Suspension:
         run = self._run
         task = self._lease.task
         if "suspension" not in task:
-            run.bodies.begin(self, None)  # Like a body, the read must keep the run from parking or ending.
+            run.bodies[self] = None  # Like a body, the read must keep the run from parking or ending.
             try:
                 task["suspension"] = await _read_last(self._lease)
             except LeaseholdError as error:

@@ -237,7 +237,7 @@ class Tries:
         owes_mark |= step.name in run.journal.parked_steps
         self._output = Output(run.journal.label(step.name), owes_mark)
 
-        run.bodies.begin(self._body, asyncio.current_task())
+        run.bodies[self._body] = asyncio.current_task()
         try:
             work = self._call(step, body)
             outcome = await (self._body.outcome(work, limit) if limit or self._is_shielded else work)
