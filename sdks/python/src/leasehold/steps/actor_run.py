@@ -32,7 +32,7 @@ class ActorRun:
 
     def __init__(self, run: RunState) -> None:
         self._run = run
-        self._messages: set[str] = set()
+        self.messages: set[str] = set()
         """The names of the children that are messages in a mailbox."""
         self.activation: Activation | None = None
         """The worker sets it before it calls an actor's method."""
@@ -65,15 +65,12 @@ class ActorRun:
         if self.activation:
             self.activation.unmark()
 
-    def note_message(self, name: str) -> None:
-        self._messages.add(name)
-
     def read_rejections(self, failure: StepFailed) -> None:
         """Removes the prefix that marks a rejection from a failure's categories, and sets `_is_rejection` instead.
 
         Outside mailboxes the prefix is ordinary text, so it is left alone.
         """
         for one in failure, *failure.others:
-            if (self._run.lease.mailbox or one.name in self._messages) and one.category.startswith(REJECTED):
+            if (self._run.lease.mailbox or one.name in self.messages) and one.category.startswith(REJECTED):
                 one.category = one.category.removeprefix(REJECTED)
                 one._is_rejection = True

@@ -151,7 +151,7 @@ class ChildSteps:
         full = self._claim(name)
         run.actor.note_step_returned()
         if is_message:
-            run.actor.note_message(full)
+            run.actor.messages.add(full)
 
         record = run.journal.records.get(full)
         if record and record.kind != "child" and isinstance(error := other_kind(full, record), Misuse):

@@ -102,7 +102,7 @@ class _Driver:
                 self.drop_news()
                 if ending := await self.write(write):
                     return ending
-            elif run.ending and not (run.bodies or run.late_bodies or run.failures.is_holding_back):
+            elif run.ending and not (run.bodies or run.late_bodies or run.failures.held_back):
                 await self._queue_last_entries()
                 if not run.writes:
                     return run.ending
@@ -186,7 +186,7 @@ class _Driver:
             raise
 
         if not run.writes.has_journal:
-            run.writes.note_accepted()
+            run.writes.has_journal = True
             run.waiters.wake(None)
         adopted = self._restore_values(answer["items"], write.entries)
         if adopted and not self._has_checked_adoption:  # Each check costs a read.

@@ -16,66 +16,49 @@ class Failures:
     """The failed steps of a run."""
 
     def __init__(self) -> None:
-        self._held_back: dict[str, Entry] = {}
+        self.held_back: dict[str, Entry] = {}
         """Final errors are queued only once no body runs, so that they follow the results of their siblings."""
-        self._unraised: set[str] = set()
-        """The steps whose final error has not reached the handler yet."""
-        self._seen: list[str] = []
-        self._last: Sequence[str] = ()
+        self.unraised: set[str] = set()
+        """The steps whose final error has not reached the handler yet. No body starts while there is one."""
+        self.seen: list[str] = []
+        """The failed steps that the handler has seen since it last called a step."""
+        self.last: Sequence[str] = ()
+        """The steps of the last outcome that the handler has received, if that was a failure."""
         self._to_forget: set[str] | None = None
 
     def hold_back(self, name: str, error: Entry) -> None:
         """Keeps the final error of a body until the other bodies have ended."""
-        self._held_back[name] = error
-        self._unraised.add(name)
-
-    @property
-    def is_holding_back(self) -> bool:
-        return bool(self._held_back)
+        self.held_back[name] = error
+        self.unraised.add(name)
 
     def release(self) -> list[Entry]:
         """Returns the errors that were held back. Call it when no body runs."""
-        errors = list(self._held_back.values())
-        self._held_back.clear()
+        errors = list(self.held_back.values())
+        self.held_back.clear()
         return errors
 
     def discard(self, name: str) -> None:
         """Drops the unstored error of a step that the handler no longer awaits."""
-        self._held_back.pop(name, None)
-
-    @property
-    def has_unraised(self) -> bool:
-        """True while a final error is on its way to the handler. No body starts then, since it may end the handler."""
-        return bool(self._unraised)
+        self.held_back.pop(name, None)
 
     def note_call_ended(self, name: str) -> bool:
         """Notes that the call of a step is over. Returns true if its error was keeping bodies from starting."""
-        was_unraised = name in self._unraised
-        self._unraised.discard(name)
+        was_unraised = name in self.unraised
+        self.unraised.discard(name)
         return was_unraised
 
     def note_seen(self, names: Sequence[str]) -> None:
         """Notes that the handler receives the failure of these steps."""
-        self._last = names
-        self._seen += names
+        self.last = names
+        self.seen += names
 
     def note_success(self) -> None:
         """Notes that the handler receives a value."""
-        self._last = ()
-
-    @property
-    def seen(self) -> Sequence[str]:
-        """The failed steps that the handler has seen since it last called a step."""
-        return self._seen
-
-    @property
-    def last(self) -> Sequence[str]:
-        """The steps of the last outcome that the handler has received, if that was a failure."""
-        return self._last
+        self.last = ()
 
     def note_handled(self) -> None:
         """Notes that the handler calls another step, which shows that it has caught the failures so far."""
-        self._seen.clear()
+        self.seen.clear()
 
     def note_handler_failed(self, to_forget: set[str]) -> None:
         """Notes that the handler has failed. A retry or a replay should run these steps again."""

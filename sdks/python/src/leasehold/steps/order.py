@@ -144,7 +144,7 @@ class Order:
                     return
 
                 if turn.place == START:
-                    if run.failures.has_unraised:
+                    if run.failures.unraised:
                         return
                     self._shielded.clear()
                     while self._earliest():

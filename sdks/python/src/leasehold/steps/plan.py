@@ -39,7 +39,8 @@ def next_write(run: RunState, *, is_quiet: bool) -> Write | None:
     # The final error of a refused child or sleep ends the wait for it, so that write must not park.
     may_wait = is_quiet and not run.writes and not any(entry.is_final_error for entry in entries)
     park = _park_or_suspend(run, len(entries)) if may_wait else None
-    return Write(entries, park) if entries or park or run.writes.is_journal_missing else None
+    lacks_journal = run.writes.requires_journal and not run.writes.has_journal
+    return Write(entries, park) if entries or park or lacks_journal else None
 
 
 def misuse_pause_ms(earlier: int) -> int:

@@ -170,7 +170,7 @@ class Tries:
                     await prepare(found)
                 if self._is_shielded and not run.writes.has_journal:
                     # After a cancel, the server waits only for the bodies of an execution that has a journal.
-                    run.writes.require_journal()
+                    run.writes.requires_journal = True
                     await run.until(self._name, lambda: None if run.writes.has_journal else Need("write"))
                 await run.outcomes.start(self._name, is_shielded=self._is_shielded)
                 await self._try(found, body)

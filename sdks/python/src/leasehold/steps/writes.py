@@ -26,31 +26,16 @@ class Writes:
         self._queue: deque[Entry] = deque()
         self._to_send_alone = 0
         """The number of queued entries that are sent one by one, to find the one that the server refuses."""
-        self._has_journal = has_journal
-        self._requires_journal = False
+        self.has_journal = has_journal
+        """True once a worker has written to the journal, even without entries."""
+        self.requires_journal = False
+        """Makes the driver write even without entries, if there is no journal yet."""
 
     def __len__(self) -> int:
         return len(self._queue)
 
     def __iter__(self) -> Iterator[Entry]:
         return iter(self._queue)
-
-    @property
-    def has_journal(self) -> bool:
-        """True once a worker has written to the journal, even without entries."""
-        return self._has_journal
-
-    @property
-    def is_journal_missing(self) -> bool:
-        """True if the driver must write even without entries, because of `require_journal`."""
-        return self._requires_journal and not self._has_journal
-
-    def require_journal(self) -> None:
-        """Asks for a write even if no entry is queued.
-
-        After a cancellation, the server waits for running bodies only if the execution has a journal.
-        """
-        self._requires_journal = True
 
     def extend(self, entries: Iterable[Entry]) -> None:
         """Queues entries and wakes the driver. A step uses `RunState.write`, which records abandoned steps first."""
@@ -77,10 +62,6 @@ class Writes:
 
     def drop_first(self) -> None:
         self._queue.popleft()
-
-    def note_accepted(self) -> None:
-        """Records that the server has accepted a write."""
-        self._has_journal = True
 
     def requeue(self, entries: list[Entry]) -> None:
         """Returns the entries of a failed write to the front of the queue."""
