@@ -27,7 +27,6 @@ the time, and `_repeat` retries.
 from __future__ import annotations
 
 import asyncio
-import base64
 import itertools
 import logging
 import math
@@ -39,6 +38,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
 from .._once import Once
+from .._overload import subject_of
 from .._pauses import doubling_pauses
 from .._transport import advised_pause, is_outage
 from .._values import Json
@@ -92,7 +92,7 @@ shield: ContextVar[Shield | None] = ContextVar("shield", default=None)
 
 
 def _is_full_store(error: LeaseholdError) -> bool:
-    return isinstance(error, Refused) and (error.envelope.get("facts") or {}).get("subject") == "store"
+    return isinstance(error, Refused) and subject_of(error) == "store"
 
 
 def is_for_content(error: BaseException) -> bool:
@@ -203,8 +203,8 @@ class Lease:
 
     @property
     def payload(self) -> bytes:
-        payload = self.task["payload"]
-        return payload if isinstance(payload, bytes) else base64.b64decode(payload)
+        payload: bytes = self.task["payload"]
+        return payload
 
     @property
     def group(self) -> str | None:
@@ -415,7 +415,7 @@ class Lease:
         # The time of the handler's own calls is not counted, or a stalled server would time out healthy work.
         pause = self.renewal_pause
         excused_ms = max(self._calling_ms, pause.lost * 1000 if pause else 0)
-        timeout_at = self.terms.get("attempt_timeout_at", math.inf) + excused_ms
+        timeout_at = self.timeout_at + excused_ms
         limit = min(timeout_at, self.terms.get("deadline_at", math.inf))
         is_late = self.now() > limit
 
