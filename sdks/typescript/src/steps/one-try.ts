@@ -12,7 +12,7 @@ import { ifNegative, toMs, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { UndecodedSignal } from "../worker/coding.js";
 import { isLockout } from "../worker/lease.js";
-import { checkRetryOn, type Failure, LEAVE, type Outcome, outcomeOf, postpone } from "../worker/outcome.js";
+import { checkRetryOn, type Failure, LEAVE, outcomeOf, postpone } from "../worker/outcome.js";
 import { inBody, signalOf } from "./body.js";
 import { isProgrammingError, REPEAT_AFTER_FIX, Unstorable, unstoredReason } from "./bugs.js";
 import type { NewEntry } from "./entries.js";
@@ -26,20 +26,6 @@ export type Queued = { type: "outcome" } | { type: "backoff"; errors: number };
 
 /** Calls the body, and returns its `result`. */
 export type Work = (next: Try) => Promise<NewEntry>;
-
-/** The consequence of a body's error. */
-type Verdict =
-  /** The run ends, and the step uses no try. */
-  | { type: "end"; outcome: Outcome }
-  | { type: "retry"; failure: Failure; sleepMs: number }
-  /** The error allows no retry. */
-  | { type: "final"; failure: Failure }
-  /** A programming error has used up its retries, and parks the execution. */
-  | { type: "bug"; failure: Failure }
-  /** A programming error allows no retry, so only an operator may repeat the step. */
-  | { type: "halt"; failure: Failure }
-  /** The step has no try left. */
-  | { type: "exhausted"; failure: Failure };
 
 /** Returns true for an error of the worker's own calls. The step is not at fault, so it uses no retry. */
 const isNoFault = (error: unknown): boolean => isLockout(error) || error instanceof UndecodedSignal;
@@ -168,50 +154,34 @@ export class OneTry {
     }
   }
 
+  /** Retries the step, fails it or ends the run, depending on the body's error. */
   #fail(error: unknown): Queued | undefined {
-    const { state } = this.site;
-    const verdict = this.#classify(error);
-    switch (verdict.type) {
-      case "end":
-        return void state.end(verdict.outcome);
-      case "retry":
-        return this.#retry(verdict.failure, verdict.sleepMs);
-      case "final":
-        return this.#failStep(verdict.failure);
-      case "bug":
-        return this.#failStep({ ...verdict.failure, reason: fitted(BUG_PREFIX + verdict.failure.reason, 4096) });
-      case "halt":
-        return void state.endForOperator(
-          `step ${JSON.stringify(this.site.name)} has a bug and allows no retry: ${fitted(verdict.failure.reason, 3000)}; ` +
-            `${REPEAT_AFTER_FIX}, or cancel the execution`,
-        );
-      case "exhausted":
-        return this.#failStep(this.#withRetriesHint(verdict.failure));
-    }
-  }
-
-  /** Decides and logs the consequence of an error. It changes no state of the run. */
-  #classify(error: unknown): Verdict {
     const { state, name, log } = this.site;
     const { lease } = state;
     const outcome = state.isMisused ? LEAVE : outcomeOf(lease, error);
-    if (outcome.type !== "fail") return { type: "end", outcome };
-    if (isNoFault(error)) return { type: "end", outcome: postpone(lease, messageOf(error)) };
+    // If the run ends here, the step uses no try.
+    if (outcome.type !== "fail") return void state.end(outcome);
+    if (isNoFault(error)) return void state.end(postpone(lease, messageOf(error)));
 
     lease.log.warn(`A try of step ${JSON.stringify(name)} failed: ${outcome.reason}`);
     const categories = retriedCategories(this.policy, error, outcome);
     const isBug = state.settings.onBug === "park" && isProgrammingError(error);
     const mayRetry = checkRetryOn(log, outcome, categories);
-    if (isBug && (!mayRetry || this.policy.retries === 0)) return { type: "halt", failure: outcome };
-    if (!mayRetry) return { type: "final", failure: outcome };
+    if (isBug && (!mayRetry || this.policy.retries === 0)) {
+      return void state.endForOperator(
+        `step ${JSON.stringify(name)} has a bug and allows no retry: ${fitted(outcome.reason, 3000)}; ` +
+          `${REPEAT_AFTER_FIX}, or cancel the execution`,
+      );
+    }
+    if (!mayRetry) return this.#failStep(outcome);
 
     const sleepMs = pauseAfter(this.policy, this.#retriesUsed);
     // A bug parks once the retries are used up. A step that has parked before parks again at once.
     if (isBug && (sleepMs === undefined || state.journal.parkedSteps.has(name)))
-      return { type: "bug", failure: outcome };
-    if (sleepMs === undefined) return { type: "exhausted", failure: outcome };
+      return this.#failStep({ ...outcome, reason: fitted(BUG_PREFIX + outcome.reason, 4096) });
+    if (sleepMs === undefined) return this.#failStep(this.#withRetriesHint(outcome));
     const leastMs = (error instanceof Transient && error.retryAfterMs) || 0;
-    return { type: "retry", failure: outcome, sleepMs: Math.max(sleepMs, leastMs) };
+    return this.#retry(outcome, Math.max(sleepMs, leastMs));
   }
 
   /** Queues the error with its backoff. */
