@@ -12,7 +12,7 @@ import type { Wire } from "../api/types.js";
 import { blameOldServer } from "../api/version.js";
 import { RequestWindow } from "../api/window.js";
 import { type Encoded, valueMember } from "../core/codec.js";
-import { isOutage, isRefused, isStoreFull, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
+import { isOutage, isRefused, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
 import { ORDERED } from "../core/task.js";
 import { generatedKey } from "./ids.js";
 import { isMisplaced, type Placed, Placement } from "./placement.js";
@@ -51,7 +51,10 @@ const needsKey = (policy: Create["policy"]) =>
 const isUnknown = (error: unknown) => isRefused(error, ...UNKNOWN_OUTCOMES);
 
 /** Returns true for an outage that has had its retries, or gets none. Sending each create alone would only add load. */
-const isFinal = (error: unknown) => error instanceof Unreachable || isBusy(error) || isStoreFull(error);
+const isFinal = (error: unknown) =>
+  error instanceof Unreachable ||
+  isBusy(error) ||
+  (isRefused(error, "resource_exhausted") && error.details?.subject === "store");
 
 /**
  * Returns the JSON of a create without its opening brace, so that `bodyOf` can put fields in front of it. Cutting the

@@ -258,10 +258,6 @@ export function isOutage(error: unknown): boolean {
   return error.code !== "unavailable" && (error.status >= 500 || error.status === 408 || error.status === 429);
 }
 
-export function isStoreFull(error: unknown): boolean {
-  return isRefused(error, "resource_exhausted") && error.details?.subject === "store";
-}
-
 /** Returns the time of the server's `Retry-After`, or 0. */
 export function advisedMs(error: unknown): number {
   return (error instanceof Refused && error.retryAfterMs) || 0;

@@ -13,16 +13,7 @@ import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import type { Codec } from "../codec/envelope.js";
 import type { Encoded } from "../core/codec.js";
-import {
-  advisedMs,
-  isBeyondKey,
-  isDenied,
-  isOutage,
-  isRefused,
-  isStoreFull,
-  messageOf,
-  Refused,
-} from "../core/errors.js";
+import { advisedMs, isBeyondKey, isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, pause } from "../core/time.js";
@@ -94,6 +85,10 @@ export const OVERDUE_PAUSE_MS = 500;
 
 /** The longest pause on the server's advice. A report must arrive within the grace that follows an outage. */
 export const ADVICE_MAX_MS = 2000;
+
+function isStoreFull(error: unknown): boolean {
+  return isRefused(error, "resource_exhausted") && error.details?.subject === "store";
+}
 
 /** The errors for which `isLockout` is true. */
 const lockouts = new WeakSet<object>();
