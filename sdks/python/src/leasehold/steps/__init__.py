@@ -18,7 +18,8 @@ The Rust and TypeScript SDKs use the same names for these files and types, so ch
 ```text
 the kinds of steps   api, tries, body, keys, children, choice, close, suspend, transact, proof
 one call of a step   outcomes
-the state of a run   state, with one type in each of writes, waiters, order, failures, fallbacks, abandoned and actor_run
+the state of a run   state, with one type in each of writes, waiters, order, failures, fallbacks, abandoned and
+                     actor_run
 the driver           driver, plan, parking, entries
 the end of a run     ending, forget, bugs
 stored entries       journal, cache
