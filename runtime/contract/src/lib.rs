@@ -87,9 +87,7 @@ pub use maintenance::{Capabilities, Identity, Prepared, Supports, Version};
 #[doc(hidden)]
 pub use named::Named;
 pub use nodes::*;
-pub use operator::{
-    DIFFERS_UNKNOWN, ExecutionStatus, MemberStatus, MemberStatusPage, ProgressView, RecentFlow, RecentFlowPage,
-};
+pub use operator::{DIFFERS_UNKNOWN, ExecutionStatus, ProgressView, RecentFlow, RecentFlowPage};
 pub use quota_keys::*;
 pub use quotas::*;
 pub use reads::{

@@ -1,6 +1,6 @@
 //! The outcomes of the operations that explain, move and repeat work.
 
-use crate::{ExecutionInfo, FlowMember};
+use crate::ExecutionInfo;
 use leasehold_core::flow::PublicFlowState;
 use leasehold_core::ids::{FlowId, Namespace};
 use leasehold_core::time::{Rfc3339, TimestampMs};
@@ -85,22 +85,4 @@ pub struct RecentFlowPage {
     /// The cursor of the next page; null on the last page.
     #[serde(rename = "next")]
     pub next_cursor: Option<FlowId>,
-}
-
-/// A member of a flow with the reason of its state.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberStatus {
-    /// The member.
-    pub member: FlowMember,
-    /// As [`ExecutionStatus::reason`].
-    pub reason: Option<String>,
-}
-
-/// A page of members, in the order in which they joined.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemberStatusPage {
-    /// The members.
-    pub members: Vec<MemberStatus>,
-    /// The cursor of the next page; none at the end.
-    pub next_cursor: Option<u32>,
 }

@@ -628,11 +628,6 @@ macro_rules! operations { ($then:ident) => { $then! {
         #[doc(hidden)]
         call list_recent_flows_of(namespace: &Namespace, cursor: Option<FlowId>, limit: usize) -> RecentFlowPage:
             GET "/v1/flows" like(list_recent_flows) [needs(Read, Filter), names()];
-        /// List the members of a flow with their states and reasons.
-        ///
-        /// The pages are those of [`Flows::list_flow_members`].
-        call list_member_statuses(flow_id: FlowId, cursor: Option<u32>, limit: usize) -> MemberStatusPage:
-            GET "/v1/flows/{flow_id}/members" by_hand [needs(Read, Flow)];
     }
 
     /// Taking work and waiting for its end.

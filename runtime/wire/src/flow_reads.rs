@@ -5,7 +5,7 @@ use crate::request::{Request, Route};
 use crate::values::{Named, Times, only_field};
 use leasehold_contract::{
     EdgeDirection, EdgeGroupSnapshot, EdgeSnapshot, EngineError, EngineResult, FlowEligibility, FlowMember,
-    FlowMemberPage, FlowPage, FlowSnapshot, InboundEdge, MemberStatus, MemberStatusPage, RecentFlowPage,
+    FlowMemberPage, FlowPage, FlowSnapshot, InboundEdge, RecentFlowPage,
 };
 use leasehold_core::flow::{PublicFlowState, StateCounts};
 use leasehold_core::ids::{FlowId, LaneId, Namespace};
@@ -210,8 +210,8 @@ pub struct MemberView {
     pub inbound: Vec<InboundEdge>,
 }
 
-impl From<MemberStatus> for MemberView {
-    fn from(MemberStatus { member, reason, .. }: MemberStatus) -> Self {
+impl From<FlowMember> for MemberView {
+    fn from(member: FlowMember) -> Self {
         Self {
             execution: member.execution_id.into(),
             ordinal: member.ordinal,
@@ -219,7 +219,7 @@ impl From<MemberStatus> for MemberView {
             execution_kind: member.execution_kind,
             lane_id: member.lane_id,
             public_state: member.public_state,
-            reason,
+            reason: member.reason,
             edge_group: member.edge_group,
             inbound: member.inbound,
         }
@@ -235,15 +235,10 @@ impl From<MemberView> for FlowMember {
             execution_kind: member.execution_kind,
             lane_id: member.lane_id,
             public_state: member.public_state,
+            reason: member.reason,
             edge_group: member.edge_group,
             inbound: member.inbound,
         }
-    }
-}
-
-impl From<MemberView> for MemberStatus {
-    fn from(mut member: MemberView) -> Self {
-        Self { reason: member.reason.take(), member: member.into() }
     }
 }
 
@@ -258,12 +253,6 @@ pub struct ListFlowMembersAnswer {
 }
 
 impl From<ListFlowMembersAnswer> for FlowMemberPage {
-    fn from(page: ListFlowMembersAnswer) -> Self {
-        Self { members: page.members.into_iter().map(Into::into).collect(), next_cursor: page.next_cursor }
-    }
-}
-
-impl From<ListFlowMembersAnswer> for MemberStatusPage {
     fn from(page: ListFlowMembersAnswer) -> Self {
         Self { members: page.members.into_iter().map(Into::into).collect(), next_cursor: page.next_cursor }
     }

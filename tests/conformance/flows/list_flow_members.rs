@@ -1,8 +1,10 @@
 //! `list_flow_members`: the members in the order of joining, each with what
 //! comes before it.
 
-use super::graph::{all_of, any_of, fail, flow, flow_id, join, link, member, pipe, refused, stage, succeed, unheard};
-use super::shapes::{fan_out, submit};
+use super::graph::{
+    all_of, any_of, cancel, fail, flow, flow_id, join, link, member, pipe, refused, stage, succeed, unheard,
+};
+use super::shapes::{fan_in, fan_out, submit};
 use crate::case::Case;
 use leasehold_contract::{FlowMember, InboundEdge};
 use leasehold_core::flow::{EdgeGroupPolicy, GroupState, SlotState};
@@ -109,6 +111,22 @@ pub async fn an_empty_flow_has_none_and_an_unknown_one_is_not_found(case: &mut C
     assert_eq!(all(case, empty).await.len(), 2);
 }
 
+pub async fn reasons_name_failures_and_upstreams(case: &mut Case) {
+    let (flow, ids) = submit(case, fan_in(case, 8, all_of())).await;
+    let reasons = async || {
+        let page = case.engine.list_flow_members(flow, Some(4), 10).await.unwrap();
+        page.members.into_iter().map(|member| member.reason.unwrap_or_default()).collect::<Vec<_>>()
+    };
+    succeed(case, ids[1]).await;
+    let waits = "waits for 0, 2, 3, 4, 5 and 2 more";
+    assert_eq!(reasons().await, ["", "", "", waits]);
+    assert_eq!(case.engine.describe_execution(ids[8]).await.unwrap().unwrap().blocking_detail.unwrap(), waits);
+    fail(case, ids[6]).await;
+    cancel(case, ids[7]).await;
+    assert_eq!(reasons().await, ["", "broken pipe", "no longer wanted", "needs 6, 7"]);
+    case.code(case.engine.list_flow_members(flow_id(case), None, 1).await, "flow_not_found");
+}
+
 crate::suite::cases! {
     codes [flow_not_found]
     each_is_shown_with_what_comes_before_it
@@ -116,4 +134,5 @@ crate::suite::cases! {
     declared_members_have_names
     pages_follow_one_another
     an_empty_flow_has_none_and_an_unknown_one_is_not_found
+    reasons_name_failures_and_upstreams
 }

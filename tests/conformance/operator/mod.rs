@@ -1,7 +1,6 @@
 //! Explaining, moving and repeating work.
 
 pub mod compare_execution;
-pub mod list_member_statuses;
 pub mod list_recent_flows;
 pub mod read_execution_status;
 pub mod replay_flow;

@@ -174,8 +174,6 @@ macro_rules! select {
             CompareExecution(existing: ExecutionId, request: CreateExecution) -> Vec<&'static str>
                 = compare_execution(existing, &request);
             ListRecentFlows(cursor: Option<FlowId>, limit: usize) -> RecentFlowPage = list_recent_flows(cursor, limit);
-            ListMemberStatuses(flow: FlowId, cursor: Option<u32>, limit: usize) -> MemberStatusPage
-                = list_member_statuses(flow, cursor, limit);
             WaitTerminal(id: ExecutionId, max_wait: Duration) -> Option<PublicState> = wait_terminal(id, max_wait);
             Prepare -> Prepared = prepare();
             Ping -> () = ping();

@@ -3,8 +3,8 @@
 use super::views::info;
 use crate::engine::EngineHandle;
 use leasehold_contract::{
-    CreateExecution, EngineResult, ExecutionInfo, ExecutionStatus, MemberStatusPage, Operator, ProgressView,
-    PromoteDelayed, RecentFlowPage, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled,
+    CreateExecution, EngineResult, ExecutionInfo, ExecutionStatus, Operator, ProgressView, PromoteDelayed,
+    RecentFlowPage, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled,
 };
 use leasehold_core::command::flow::{AdvanceFlow, ReplayFlowOutcome};
 use leasehold_core::envelope::{PayloadComparison, compare};
@@ -114,15 +114,5 @@ impl Operator for EngineHandle {
         limit: usize,
     ) -> EngineResult<RecentFlowPage> {
         self.recent_flows(Some(namespace), cursor, limit).await
-    }
-
-    #[instrument(level = "debug", skip_all, fields(%flow_id))]
-    async fn list_member_statuses(
-        &self,
-        flow_id: FlowId,
-        cursor: Option<u32>,
-        limit: usize,
-    ) -> EngineResult<MemberStatusPage> {
-        self.member_status_page(flow_id, cursor, limit).await
     }
 }

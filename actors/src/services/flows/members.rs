@@ -4,7 +4,7 @@ use super::views::{group, inbound};
 use crate::engine::EngineHandle;
 use crate::services::executions::reasons::MemberRow;
 use leasehold_backend::PAGE_MAX;
-use leasehold_contract::{EngineResult, FlowMember, FlowMemberPage, MemberStatus, MemberStatusPage};
+use leasehold_contract::{EngineResult, FlowMember, FlowMemberPage};
 use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::ids::FlowId;
 use leasehold_core::partition::Partition;
@@ -16,37 +16,14 @@ use std::sync::Arc;
 const PAGE_INBOUND: usize = 10_000;
 
 impl EngineHandle {
+    /// Reads a page of members. The cursor is the last member's *ordinal*, its position in the flow.
     pub(super) async fn member_page(
         &self,
         flow_id: FlowId,
         cursor: Option<u32>,
         limit: usize,
     ) -> EngineResult<FlowMemberPage> {
-        let (rows, next_cursor) = self.row_page("list_flow_members", flow_id, cursor, limit).await?;
-        Ok(FlowMemberPage { members: rows.iter().map(shown).collect::<EngineResult<_>>()?, next_cursor })
-    }
-
-    pub(crate) async fn member_status_page(
-        &self,
-        flow_id: FlowId,
-        cursor: Option<u32>,
-        limit: usize,
-    ) -> EngineResult<MemberStatusPage> {
-        const OP: &str = "list_member_statuses";
-        let (rows, next_cursor) = self.row_page(OP, flow_id, cursor, limit).await?;
-        let reasons = self.reasons(OP, &rows).await?;
-        let members = rows.iter().zip(reasons).map(|(row, reason)| Ok(MemberStatus { member: shown(row)?, reason }));
-        Ok(MemberStatusPage { members: members.collect::<EngineResult<_>>()?, next_cursor })
-    }
-
-    /// Reads a page of members. The cursor is the last member's *ordinal*, its position in the flow.
-    async fn row_page(
-        &self,
-        op: &'static str,
-        flow_id: FlowId,
-        cursor: Option<u32>,
-        limit: usize,
-    ) -> EngineResult<(Vec<MemberRow>, Option<u32>)> {
+        let op = "list_flow_members";
         let flow = self.read_flow::<Flow>(op, FlowKey::Flow(flow_id)).await?;
         let flow = flow.ok_or_else(|| EngineError::not_found(Entity::Flow))?;
 
@@ -55,7 +32,11 @@ impl EngineHandle {
         let mut members = self.members(op, &flow, start..end).await?;
         members.truncate(fitting(members.iter().map(|member| member.inbound.staged() as usize)));
         let next_cursor = members.last().map(|last| last.ordinal).filter(|last| last + 1 < flow.node_count);
-        Ok((self.rows(op, Partition::flow(flow.partition), members).await?, next_cursor))
+
+        let rows = self.rows(op, Partition::flow(flow.partition), members).await?;
+        let reasons = self.reasons(op, &rows).await?;
+        let members = rows.iter().zip(reasons).map(|(row, reason)| shown(row, reason));
+        Ok(FlowMemberPage { members: members.collect::<EngineResult<_>>()?, next_cursor })
     }
 
     /// Reads the members with these ordinals.
@@ -114,7 +95,7 @@ impl EngineHandle {
     }
 }
 
-fn shown((member, execution, edges): &MemberRow) -> EngineResult<FlowMember> {
+fn shown((member, execution, edges): &MemberRow, reason: Option<String>) -> EngineResult<FlowMember> {
     Ok(FlowMember {
         execution_id: member.execution_id,
         ordinal: member.ordinal,
@@ -122,6 +103,7 @@ fn shown((member, execution, edges): &MemberRow) -> EngineResult<FlowMember> {
         execution_kind: execution.spec.kind.to_string(),
         lane_id: execution.lane_id.clone(),
         public_state: execution.vector().public_state(),
+        reason,
         edge_group: group(member),
         inbound: (0..).zip(edges).map(|(slot, edge)| inbound(member, slot, edge)).collect::<EngineResult<_>>()?,
     })

@@ -72,7 +72,7 @@ pub(super) const ANSWERS: &[PayloadPath] = &[
     at("read_execution_context", &[], CREATE, Change::Decode),
     at("read_execution_status", &[], REASONS, Change::Decode),
     at("list_attempts", &["attempts"], REASONS, Change::Decode),
-    at("list_member_statuses", &["members"], REASONS, Change::Decode),
+    at("list_flow_members", &["members"], REASONS, Change::Decode),
     at("list_steps", &["items"], ENTRY, Change::Decode),
     at("list_steps", &["items", "undo"], CREATE, Change::Decode),
     at("read_suspension", &["signals"], SIGNAL, Change::Decode),

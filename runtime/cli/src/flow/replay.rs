@@ -9,7 +9,7 @@ use crate::server::Server;
 use crate::{output, replay};
 use clap::Args;
 use leasehold_client::wire::ReplayFlowRequest;
-use leasehold_contract::Operator;
+use leasehold_contract::Flows;
 use leasehold_core::ids::{ExecutionId, FlowId};
 use serde_json::json;
 
@@ -45,8 +45,8 @@ async fn find_member(server: &Server, flow_id: FlowId, name: &str) -> Result<Opt
     let id = name.parse().ok();
     let mut cursor = None;
     loop {
-        let page = server.ask(server.engine.list_member_statuses(flow_id, cursor, 1000)).await?;
-        let mut members = page.members.iter().map(|status| &status.member);
+        let page = server.ask(server.engine.list_flow_members(flow_id, cursor, 1000)).await?;
+        let mut members = page.members.iter();
         let found = members.find(|member| member.name.as_deref() == Some(name) || Some(member.execution_id) == id);
         if found.is_some() || page.next_cursor.is_none() {
             return Ok(found.map(|member| member.execution_id));

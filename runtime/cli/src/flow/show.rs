@@ -11,7 +11,7 @@ use crate::server::{PAGE_MAX, Server};
 use crate::{output, time};
 use clap::Args;
 use leasehold_client::wire::{DescribeFlowAnswer, MemberView};
-use leasehold_contract::{EdgeGroupSnapshot, Operator};
+use leasehold_contract::{EdgeGroupSnapshot, Flows};
 use leasehold_core::envelope::readable;
 use leasehold_core::flow::{EdgeGroupPolicy, GroupState};
 use leasehold_core::ids::FlowId;
@@ -64,7 +64,7 @@ impl ShowFlowArgs {
 
 /// All members, page by page.
 pub(super) async fn members(server: &Server, id: FlowId) -> Result<Vec<MemberView>, CliError> {
-    let read = |cursor| server.engine.list_member_statuses(id, cursor, PAGE_MAX);
+    let read = |cursor| server.engine.list_flow_members(id, cursor, PAGE_MAX);
     server.pages(read, |page| (page.members.into_iter().map(MemberView::from).collect(), page.next_cursor)).await
 }
 

@@ -2,14 +2,13 @@
 
 use super::{HttpEngine, text};
 use leasehold_contract::{
-    CreateExecution, EngineResult, ExecutionStatus, MemberStatusPage, RecentFlowPage, ReplayFlow, ReplayedMember,
-    RescheduleExecution, Rescheduled,
+    CreateExecution, EngineResult, ExecutionStatus, RecentFlowPage, ReplayFlow, ReplayedMember, RescheduleExecution,
+    Rescheduled,
 };
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_wire::{
-    CompareExecutionAnswer, CreateExecutionRequest, ListFlowMembersAnswer, ListFlowMembersQuery, ListFlowsQuery,
-    ReadExecutionInfoAnswer, ReplayFlowAnswer, ReplayFlowRequest, RescheduleExecutionAnswer,
-    RescheduleExecutionRequest, intern,
+    CompareExecutionAnswer, CreateExecutionRequest, ListFlowsQuery, ReadExecutionInfoAnswer, ReplayFlowAnswer,
+    ReplayFlowRequest, RescheduleExecutionAnswer, RescheduleExecutionRequest, intern,
 };
 
 pub(super) async fn reschedule_execution(engine: &HttpEngine, args: RescheduleExecution) -> EngineResult<Rescheduled> {
@@ -48,16 +47,6 @@ pub(super) async fn list_recent_flows(
 ) -> EngineResult<RecentFlowPage> {
     let query = ListFlowsQuery { partition: None, cursor: text(cursor), limit: Some(limit) };
     engine.call(call!(list_recent_flows).query(&query)).await
-}
-
-pub(super) async fn list_member_statuses(
-    engine: &HttpEngine,
-    flow_id: FlowId,
-    cursor: Option<u32>,
-    limit: usize,
-) -> EngineResult<MemberStatusPage> {
-    let query = ListFlowMembersQuery { cursor, limit: Some(limit) };
-    engine.call::<ListFlowMembersAnswer>(call!(list_member_statuses, flow_id).query(&query)).await.map(Into::into)
 }
 
 /// The route cannot select a namespace, so a page may be short although more follow.

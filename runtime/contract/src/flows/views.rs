@@ -215,6 +215,8 @@ pub struct FlowMember {
     pub lane_id: LaneId,
     /// The label shown to people.
     pub public_state: PublicState,
+    /// The cause of its wait or of its bad end.
+    pub reason: Option<String>,
     /// Its join; none when nothing was ever to come before it.
     pub edge_group: Option<EdgeGroupSnapshot>,
     /// The inbound dependencies, in the order of staging.

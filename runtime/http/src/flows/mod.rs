@@ -58,13 +58,12 @@ pub(crate) async fn get_flow_tag(
     Ok(Json(TagAnswer { key, value }))
 }
 
-/// Also serves `list_member_statuses`, so the members have their reasons.
 pub(crate) async fn list_flow_members(
     State(api): State<Api>,
     FlowTarget(flow): FlowTarget,
     Query(query): Query<ListFlowMembersQuery>,
 ) -> Result<Json<ListFlowMembersAnswer>, Refusal> {
-    let page = api.engine.list_member_statuses(flow, query.cursor, query.limit.unwrap_or(fields::PAGE_DEFAULT)).await?;
+    let page = api.engine.list_flow_members(flow, query.cursor, query.limit.unwrap_or(fields::PAGE_DEFAULT)).await?;
     let members = page.members.into_iter().map(Into::into).collect();
     Ok(Json(ListFlowMembersAnswer { members, next_cursor: page.next_cursor }))
 }

@@ -4,7 +4,7 @@ mod replay_flow;
 mod reschedule_execution;
 
 // The handler of each row marked `by_hand`. Rows that share a route also share its handler.
-pub(crate) use crate::flows::{list_flow_members as list_member_statuses, list_flows as list_recent_flows};
+pub(crate) use crate::flows::list_flows as list_recent_flows;
 pub(crate) use crate::reads::read_execution_info as read_execution_status;
 pub(crate) use replay_flow::handle as replay_flow;
 pub(crate) use reschedule_execution::handle as reschedule_execution;

@@ -20,7 +20,7 @@ impl Chooser<'_> {
             2 => Call::ReadExecutionStatus(execution_id),
             3 => Call::CompareExecution(execution_id, self.creation()),
             4 => Call::ListRecentFlows(self.dice.one_in(2).then_some(flow_id), limit),
-            5 => Call::ListMemberStatuses(flow_id, None, limit),
+            5 => Call::ListFlowMembers(flow_id, None, limit),
             _ => {
                 let from = self.dice.one_in(3).then(|| self.dice.pick(&["n0".to_owned(), execution_id.plain()]));
                 Call::ReplayFlow(ReplayFlow { from, reason: self.maybe_text(), ..ReplayFlow::new(flow_id) })

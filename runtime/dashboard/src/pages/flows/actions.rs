@@ -18,12 +18,12 @@ fn reason_field() -> Markup {
 /// Counts the members that depend on a member, directly or indirectly.
 fn followers(flow: &Flow, from: usize) -> u64 {
     let mut downstreams = HashMap::<_, Vec<_>>::new();
-    for member in flow.graph.members.iter().map(|status| &status.member) {
+    for member in &flow.graph.members {
         for edge in &member.inbound {
             downstreams.entry(edge.upstream_execution_id).or_default().push(member.execution_id);
         }
     }
-    let mut open = vec![flow.graph.members[from].member.execution_id];
+    let mut open = vec![flow.graph.members[from].execution_id];
     let mut seen = HashSet::new();
     while let Some(id) = open.pop() {
         open.extend(downstreams.remove(&id).into_iter().flatten().filter(|next| seen.insert(*next)));
@@ -40,7 +40,7 @@ pub(super) async fn ask_replay(cx: &Cx) -> Answer {
     let (question, text, line) = match (cx.query.get("member"), flow.member(cx, "member")) {
         (Some(_), None) => return Err(refused("member", &"the flow has no such member")),
         (_, Some(at)) => {
-            let member = &flow.graph.members[at].member;
+            let member = &flow.graph.members[at];
             let from = format!("--from={}", member.name.clone().unwrap_or_else(|| member.execution_id.plain()));
             let text = match followers(&flow, at) {
                 0 => "Only this member runs again, whatever its outcome. No other member depends on it.".to_owned(),
@@ -62,7 +62,7 @@ pub(super) async fn ask_replay(cx: &Cx) -> Answer {
 
     let mut replays = None;
     if let Some(at) = flow.member(cx, "member") {
-        let member = flow.graph.members[at].member.execution_id;
+        let member = flow.graph.members[at].execution_id;
         replays = Some(cx.engine.read_execution_policy(ReadExecutionPolicy::new(member)).await?.replays);
         // The count identifies an outcome only once that run has finished.
         if !cx.engine.read_execution_state(member).await?.is_some_and(is_end) {

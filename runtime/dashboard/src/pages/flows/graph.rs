@@ -3,7 +3,7 @@
 //! Four or more members with the same kind and dependencies share one box. If a graph would exceed 300 boxes or 2,000
 //! arrows, you see only the part around the failures, or around a member that you choose.
 
-use leasehold_contract::{FlowMember, MemberStatus};
+use leasehold_contract::FlowMember;
 use leasehold_core::flow::{GroupState, SlotState, StateCounts};
 use leasehold_core::state::PublicState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -41,7 +41,7 @@ pub(super) enum Arrow {
 }
 
 pub(super) struct Graph {
-    pub members: Vec<MemberStatus>,
+    pub members: Vec<FlowMember>,
     /// Ordered by depth. Only a new revision of the flow changes their order or their members.
     pub nodes: Vec<Node>,
     /// The node of each member.
@@ -51,10 +51,10 @@ pub(super) struct Graph {
 }
 
 impl Graph {
-    pub fn new(members: Vec<MemberStatus>) -> Self {
-        let places: HashMap<_, _> = members.iter().enumerate().map(|(at, it)| (it.member.execution_id, at)).collect();
+    pub fn new(members: Vec<FlowMember>) -> Self {
+        let places: HashMap<_, _> = members.iter().enumerate().map(|(at, it)| (it.execution_id, at)).collect();
         let inbound = |at: usize| {
-            let edges = members[at].member.inbound.iter();
+            let edges = members[at].inbound.iter();
             edges.filter_map(|edge| Some((*places.get(&edge.upstream_execution_id)?, edge.state)))
         };
 
@@ -74,7 +74,7 @@ impl Graph {
             // Stack the members that have the same kind, join policy and upstream nodes.
             let mut equals = HashMap::<_, Vec<usize>>::new();
             for &at in &level {
-                let member = &members[at].member;
+                let member = &members[at];
                 let upstreams: BTreeSet<_> = inbound(at).map(|(upstream, _)| node_of[upstream]).collect();
                 let join = member.edge_group.as_ref().map(|join| join.policy);
                 equals.entry((&member.execution_kind, join, upstreams)).or_default().push(at);
@@ -91,10 +91,10 @@ impl Graph {
                 let mut counts = StateCounts::default();
                 for &at in &own {
                     node_of[at] = nodes.len();
-                    counts.moved(None, Some(members[at].member.public_state));
+                    counts.moved(None, Some(members[at].public_state));
                     for (upstream, state) in inbound(at) {
                         let arrow = arrows.entry((node_of[upstream], nodes.len())).or_insert(Arrow::Spare);
-                        *arrow = (*arrow).max(Arrow::of(state, has_fired(&members[at].member)));
+                        *arrow = (*arrow).max(Arrow::of(state, has_fired(&members[at])));
                     }
                     for &next in &downstreams[at] {
                         unplaced_upstreams[next] -= 1;

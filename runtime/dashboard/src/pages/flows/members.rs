@@ -2,7 +2,7 @@
 
 use super::read::Flow;
 use crate::prelude::*;
-use leasehold_contract::{FlowMember, MemberStatus};
+use leasehold_contract::FlowMember;
 use leasehold_core::envelope::readable;
 use leasehold_core::flow::EdgeGroupPolicy;
 use leasehold_core::state::PublicState;
@@ -15,8 +15,8 @@ pub(super) fn name(member: &FlowMember) -> &str {
 }
 
 /// Orders members by the attention that they need. A failure has rank 0.
-pub(super) fn rank(status: &MemberStatus) -> u8 {
-    match status.member.public_state {
+pub(super) fn rank(member: &FlowMember) -> u8 {
+    match member.public_state {
         PublicState::Failed | PublicState::Expired => 0,
         PublicState::Active => 1,
         PublicState::Suspended | PublicState::RateLimited => 2,
@@ -51,22 +51,21 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
     // A short list keeps its order, so that its rows stay in place while the flow runs.
     let is_long = listed.len() > PAGE;
     if is_long {
-        listed.sort_by_key(|status| rank(status));
+        listed.sort_by_key(|member| rank(member));
     }
     let pages = listed.len().div_ceil(PAGE).max(1);
     let number = cx.query.parse::<usize>("page").ok().flatten().unwrap_or(1).clamp(1, pages);
 
     let rows = html! {
-        @for status in listed.iter().skip((number - 1) * PAGE).take(PAGE) {
-            @let member = &status.member;
+        @for member in listed.iter().skip((number - 1) * PAGE).take(PAGE) {
             tr id={ "member-" (member.ordinal) } {
                 th.marked scope="row" {
                     (state_mark(member.public_state))
                     a href=(cx.links.execution(member.execution_id)) title=(name(member)) { (name(member)) }
                 }
                 td.extra.soft { (member.execution_kind) }
-                td.clip.soft title=[status.reason.as_deref().map(readable)] {
-                    (status.reason.as_deref().map_or(look(member.public_state).2, readable))
+                td.clip.soft title=[member.reason.as_deref().map(readable)] {
+                    (member.reason.as_deref().map_or(look(member.public_state).2, readable))
                 }
                 td {
                     a.plain href={ (cx.here.clone().with("member", member.execution_id.plain())) "#panel" }
@@ -104,16 +103,15 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
 }
 
 pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
-    let Some(status) = flow.member(cx, "member").map(|at| &flow.graph.members[at]) else { return html! {} };
-    let member = &status.member;
-    let id = status.member.execution_id;
+    let Some(member) = flow.member(cx, "member").map(|at| &flow.graph.members[at]) else { return html! {} };
+    let id = member.execution_id;
 
     html! {
         section #chosen .card aria-label="The selected member" {
             header {
                 (state_mark(member.public_state))
                 h2.wrap { (name(member)) }
-                @if flow.may_replay(cx) && matches!(rank(status), 0 | 4 | 5) {
+                @if flow.may_replay(cx) && matches!(rank(member), 0 | 4 | 5) {
                     a.more href=(cx.links.flow(flow.header.flow_id).at("replay").with("member", id.plain()))
                         data-dialog {
                         "Replay from here…"
@@ -134,8 +132,8 @@ pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
                 }
                 dt { "Execution" } dd { a.link href=(cx.links.execution(id)) { "Show its timeline" } }
             }
-            @if let Some(reason) = &status.reason {
-                pre.error.idle[rank(status) > 0] tabindex="0" { (readable(reason)) }
+            @if let Some(reason) = &member.reason {
+                pre.error.idle[rank(member) > 0] tabindex="0" { (readable(reason)) }
             }
         }
     }

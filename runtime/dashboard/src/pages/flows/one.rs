@@ -52,7 +52,7 @@ fn verdict(cx: &Cx, flow: &Flow) -> Markup {
     let id = flow.header.flow_id.to_string();
     let failures = u64::from(counts.of(PublicState::Failed) + counts.of(PublicState::Expired));
     let culprits = flow.graph.culprit().into_iter().flat_map(|at| &flow.graph.nodes[at].members);
-    let first = culprits.map(|at| &flow.graph.members[*at]).find(|status| members::rank(status) == 0);
+    let first = culprits.map(|at| &flow.graph.members[*at]).find(|member| members::rank(member) == 0);
     let is_replayable =
         header.cancelled.is_none() && header.public_flow_state != PublicFlowState::Completed && flow.lost() > 0;
 
@@ -81,12 +81,12 @@ fn verdict(cx: &Cx, flow: &Flow) -> Markup {
                             " " (cancelled.reason)
                         }
                     }
-                    @if let Some(status) = first {
+                    @if let Some(member) = first {
                         p.soft {
-                            a.link href=(cx.links.execution(status.member.execution_id)) {
-                                (members::name(&status.member))
+                            a.link href=(cx.links.execution(member.execution_id)) {
+                                (members::name(member))
                             }
-                            @if let Some(reason) = &status.reason { " " code.error { (readable(reason)) } }
+                            @if let Some(reason) = &member.reason { " " code.error { (readable(reason)) } }
                         }
                     }
                 }

@@ -106,9 +106,9 @@ fn fitted(text: &str, letters: usize) -> String {
 }
 
 fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, is_centre: bool) -> Markup {
-    let statuses = || node.members.iter().map(|at| &flow.graph.members[*at]);
-    let first = &flow.graph.members[node.members[0]].member;
-    let state = statuses().min_by_key(|status| rank(status)).map_or(first.public_state, |it| it.member.public_state);
+    let members = || node.members.iter().map(|at| &flow.graph.members[*at]);
+    let first = &flow.graph.members[node.members[0]];
+    let state = members().min_by_key(|member| rank(member)).map_or(first.public_state, |it| it.public_state);
     let (name_of_symbol, tone, word) = look(state);
     let is_stack = node.members.len() > 1;
 

@@ -45,7 +45,7 @@ impl Flow {
             let mut members = Vec::new();
             let mut cursor = None;
             loop {
-                let page = cx.engine.list_member_statuses(id, cursor, 1000).await?;
+                let page = cx.engine.list_flow_members(id, cursor, 1000).await?;
                 members.extend(page.members);
                 cursor = page.next_cursor;
                 if cursor.is_none() {
@@ -60,7 +60,7 @@ impl Flow {
     /// Returns the index of the member that a query parameter identifies.
     pub fn member(&self, cx: &Cx, parameter: &str) -> Option<usize> {
         let id = cx.query.parse::<ExecutionId>(parameter).ok()??;
-        self.graph.members.iter().position(|status| status.member.execution_id == id)
+        self.graph.members.iter().position(|member| member.execution_id == id)
     }
 
     /// Returns the number of members that have ended without success.
