@@ -1,17 +1,14 @@
 //! The state shared by all HTTP handlers.
 
 use crate::bound::Bound;
-use crate::cors::Cors;
 use crate::error::Refusal;
-use crate::options::{BodyLimits, Extras, HealthCheck, HttpOptions};
+use crate::options::HttpOptions;
 use crate::throttle::Throttle;
 use leasehold_access::{Access, Caller};
-use leasehold_backend::Entropy;
 use leasehold_contract::{Engine, EngineResult, GetRetention, RetentionSettings};
 use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::Runs;
-use leasehold_core::partition::PartitionConfig;
 use leasehold_wire::openapi::Endpoint;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -36,18 +33,12 @@ pub(crate) struct Server {
 /// The settings and state that the HTTP server adds to the engine.
 pub(crate) struct Shared {
     pub access: Access,
-    pub limits: BodyLimits,
     pub bound: Arc<Bound>,
-    pub partitions: PartitionConfig,
-    pub entropy: Arc<dyn Entropy>,
     /// Chooses the partition of a flow whose caller gives no id.
     pub new_flows: Runs,
     /// Chooses the partition of an execution without an id that is not in a flow.
     pub new_executions: Runs,
-    pub health: HealthCheck,
-    pub hmac_grace_ms: u64,
-    pub cors: Cors,
-    pub extras: Extras,
+    pub options: HttpOptions,
     pub endpoints: Vec<Endpoint>,
     /// Limits the log lines about failed requests.
     pub failures: Throttle,
@@ -58,27 +49,21 @@ pub(crate) struct Shared {
 }
 
 impl Server {
-    pub fn new(engine: Arc<dyn Engine>, options: &HttpOptions, extras: Extras, endpoints: Vec<Endpoint>) -> Self {
-        let runs = || match &extras.homes {
+    pub fn new(engine: Arc<dyn Engine>, options: HttpOptions, endpoints: Vec<Endpoint>) -> Self {
+        let runs = || match &options.homes {
             Some(homes) => Runs::near(options.partitions, homes.clone()),
             None => Runs::new(options.partitions),
         };
-        let mut access = extras.access.clone();
+        let mut access = options.access.clone();
         if let Some(token) = &options.token {
             access.token = Some(token.reveal().to_owned());
         }
         let shared = Shared {
             access: Access::new(engine.clone(), access),
-            limits: options.limits,
-            bound: Arc::new(Bound::new(extras.in_flight_bytes, &options.limits)),
-            partitions: options.partitions,
-            entropy: options.entropy.clone(),
+            bound: Arc::new(Bound::new(options.in_flight_bytes, &options.limits)),
             new_flows: runs(),
             new_executions: runs(),
-            health: options.health.clone(),
-            hmac_grace_ms: options.hmac_grace_ms,
-            cors: options.cors.clone(),
-            extras,
+            options,
             endpoints,
             failures: Throttle::default(),
             backups: Arc::default(),
@@ -101,7 +86,7 @@ impl Server {
 impl Shared {
     /// Adds the store's current trouble to a refusal that it may have caused.
     pub fn with_cause(&self, refusal: Refusal) -> Refusal {
-        refusal.caused_by(|| self.extras.store_trouble.as_ref().and_then(|trouble| trouble()))
+        refusal.caused_by(|| self.options.store_trouble.as_ref().and_then(|trouble| trouble()))
     }
 
     /// Locks out other changes of the waitpoint signing keys. Fails with 429 if one is running.

@@ -88,7 +88,7 @@ pub(crate) async fn given(row: &Operation, request: Request, api: &Api) -> Resul
     }
 
     let request = Request::from_parts(parts, body);
-    let limit = api.limits.of_row(row.body_bytes);
+    let limit = api.options.limits.of_row(row.body_bytes);
     if row.is_verbatim {
         // A route that adds to a mailbox submits work, which lowers its body's rank.
         let fields = if row.at_address && row.grows {
@@ -134,6 +134,6 @@ async fn route(row: &Operation, parts: &mut Parts, api: &Api) -> Result<Route, R
         path.push((name, segment(parts, api, name).await?));
     }
 
-    let entropy = api.entropy.clone();
+    let entropy = api.options.entropy.clone();
     Ok(Route::new(path, move || entropy.uuid())?)
 }

@@ -17,7 +17,7 @@ pub(crate) async fn caller(
     accepts_query_token: bool,
 ) -> Result<Caller, Refusal> {
     if !server.access.has_token() {
-        guard::check(request, &server.extras.hosts, &server.cors)?;
+        guard::check(request, &server.options.hosts, &server.options.cors)?;
     }
     let peer = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|peer| peer.ip().to_canonical());
     if accepts_query_token && let Some(token) = take_from_query(request)? {

@@ -64,7 +64,7 @@ impl FromRequest<Api> for NoBody {
     type Rejection = Refusal;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Refusal> {
-        let bytes = read(request, api, api.limits.other, false, "send no body").await?;
+        let bytes = read(request, api, api.options.limits.other, false, "send no body").await?;
         if !bytes.trim_ascii().is_empty() {
             parse::<Option<NoFields>>(&bytes)?;
         }
@@ -80,7 +80,7 @@ impl<T: Requested> FromRequest<Api> for Body<T> {
     type Rejection = Refusal;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Refusal> {
-        Self::within(T::limit(&api.limits), request, api).await
+        Self::within(T::limit(&api.options.limits), request, api).await
     }
 }
 
@@ -99,7 +99,7 @@ where
     R: leasehold_wire::Request<P> + DeserializeOwned,
 {
     let is_json = is_json(request.headers());
-    let bytes = read(request, api, api.limits.other, false, SEND_LESS).await?;
+    let bytes = read(request, api, api.options.limits.other, false, SEND_LESS).await?;
     parse_body(&bytes, is_json, R::MAY_BE_EMPTY)
 }
 
@@ -125,7 +125,8 @@ impl<T: Requested> FromRequest<Api> for Headed<T> {
         // A page of another origin can send neither type without a preflight.
         let headers = request.headers();
         let is_typed = is_json(headers) || headers.get(CONTENT_TYPE).is_some_and(|given| given == exchange::MEDIA);
-        let bytes = Bytes::from(read(request, api, T::limit(&api.limits), T::ADDS_WORK, T::WHEN_TOO_LARGE).await?);
+        let bytes =
+            Bytes::from(read(request, api, T::limit(&api.options.limits), T::ADDS_WORK, T::WHEN_TOO_LARGE).await?);
         if !is_typed {
             let message = format!("send this body with the header `Content-Type: {}`", exchange::MEDIA);
             return Err(Refusal::coded(StatusCode::UNSUPPORTED_MEDIA_TYPE, "invalid_input", &message));
@@ -157,7 +158,7 @@ fn is_json(headers: &HeaderMap) -> bool {
 async fn read(request: Request, api: &Api, limit: usize, adds_work: bool, remedy: &str) -> Result<Vec<u8>, Refusal> {
     let (mut parts, mut body) = request.into_parts();
     let share = parts.extensions.remove::<Arc<Share>>().unwrap_or_else(|| Share::new(&api.bound));
-    let rank = |size| Rank::of(size, adds_work, &api.limits);
+    let rank = |size| Rank::of(size, adds_work, &api.options.limits);
     let admit = |size: usize| {
         if size <= limit {
             return share.cover(size, rank(size));
@@ -177,7 +178,7 @@ async fn read(request: Request, api: &Api, limit: usize, adds_work: bool, remedy
         // A slow upload earns extra time only while no other request is being rejected for lack of memory.
         let is_in_the_way = api.bound.has_refused_since(refusals, rank(announced.max(bytes.len())));
         let earned = Duration::from_secs(if is_in_the_way { 0 } else { bytes.len() as u64 / BYTES_PER_SECOND_MIN });
-        let patience = api.extras.body_timeout.saturating_sub(started.elapsed().saturating_sub(earned));
+        let patience = api.options.body_timeout.saturating_sub(started.elapsed().saturating_sub(earned));
         let Some(frame) = tokio::time::timeout(patience, body.frame()).await.map_err(|_| too_slow())? else { break };
 
         let unreadable = |error| {

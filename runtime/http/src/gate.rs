@@ -32,7 +32,7 @@ pub(crate) fn admit(server: Server, rows: &[&Operation], request: &mut Request) 
 }
 
 pub(crate) async fn apply(State(server): State<Server>, request: Request, next: Next) -> Response {
-    let metrics = server.extras.metrics.as_ref();
+    let metrics = server.options.metrics.as_ref();
     let begun = metrics.map(|_| (RouteLabel::of(&request), tokio::time::Instant::now()));
     let is_for_read_token = cors::is_for_read_token(&request);
 
@@ -75,7 +75,7 @@ impl RouteLabel {
 /// Returns the dashboard's first page, if a browser asks for `/`.
 fn home_of_browser<'a>(server: &'a Server, request: &Request) -> Option<&'a str> {
     let pages =
-        server.extras.pages.as_ref().filter(|_| request.uri().path() == "/" && request.method() == Method::GET)?;
+        server.options.pages.as_ref().filter(|_| request.uri().path() == "/" && request.method() == Method::GET)?;
     request.headers().get(ACCEPT)?.to_str().ok()?.contains("text/html").then_some(pages.home())
 }
 
@@ -125,7 +125,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_failure_of_the_store_gets_its_cause() {
         const CAUSE: &str = "the disk is full";
-        let api = Harness::with_extras(|_, extras| extras.store_trouble = Some(Arc::new(|| Some(CAUSE.into())))).await;
+        let api = Harness::with(|options| options.store_trouble = Some(Arc::new(|| Some(CAUSE.into())))).await;
         api.break_store();
         let failed = api.send(Method::GET, "/v1/ping", None).await.body;
         assert_eq!(failed["cause"], CAUSE, "{failed}");

@@ -15,11 +15,11 @@ const PING_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) async fn handle(State(server): State<Server>) -> Result<Json<HealthAnswer>, Refusal> {
     // The node's reason comes first: it names the cause, a failed ping only the symptom.
-    let node = tokio::time::timeout(PING_MAX, (server.health)()).await;
+    let node = tokio::time::timeout(PING_MAX, (server.options.health)()).await;
     node.unwrap_or_else(|_| Err("the node does not answer".to_owned()))
         .map_err(|reason| Refusal::unhealthy(&reason))?;
     ping(&server).await?;
-    let details = match &server.extras.health_details {
+    let details = match &server.options.health_details {
         Some(details) => details().await,
         None => Map::new(),
     };
@@ -32,7 +32,7 @@ async fn ping(server: &Server) -> Result<(), Refusal> {
     if let Some(repeats) = server.failures.admit("unhealthy") {
         tracing::warn!(%error, repeats, "health check failed: the store is not responding");
     }
-    let cause = server.extras.store_trouble.as_ref().and_then(|trouble| trouble());
+    let cause = server.options.store_trouble.as_ref().and_then(|trouble| trouble());
     Err(Refusal::unhealthy(cause.as_deref().unwrap_or("the store")))
 }
 
@@ -78,8 +78,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_is_still_reading_is_healthy_and_shows_it() {
-        let api = Harness::with_extras(|_, extras| {
-            extras.health_details =
+        let api = Harness::with(|options| {
+            options.health_details =
                 Some(Arc::new(|| Box::pin(async { [("loading".into(), 3.into())].into_iter().collect() })));
         })
         .await;

@@ -41,19 +41,19 @@ impl Api {
         }
 
         let now = self.engine.server_time_ms().await?;
-        let uuid = self.entropy.ordered_uuid(now.0);
+        let uuid = self.options.entropy.ordered_uuid(now.0);
         if let Some(partition) = placement.partition_id {
             self.check_partition("partition_id", partition)?;
             return Ok(ExecutionId::from_parts(partition, uuid));
         }
         if let Some(mailbox) = MailboxPolicy::from_policy(placement.policy_json.unwrap_or_default())? {
-            return Ok(mailbox.address(placement.namespace)?.place(uuid, &self.partitions));
+            return Ok(mailbox.address(placement.namespace)?.place(uuid, &self.options.partitions));
         }
         Ok(self.new_executions.execution_id(placement.namespace, placement.idempotency_key, uuid))
     }
 
     fn check_partition(&self, field: &str, partition: u16) -> Result<(), Refusal> {
-        let count = self.partitions.count(PartitionFamily::Flow);
+        let count = self.options.partitions.count(PartitionFamily::Flow);
         if partition < count {
             return Ok(());
         }
@@ -66,6 +66,6 @@ impl Api {
     /// The signal id a sender names, or a new one.
     pub fn signal_id(&self, text: Option<&str>) -> Result<SignalId, Refusal> {
         let given = parse_optional("signal_id", text)?;
-        Ok(given.unwrap_or_else(|| self.entropy.uuid().into()))
+        Ok(given.unwrap_or_else(|| self.options.entropy.uuid().into()))
     }
 }

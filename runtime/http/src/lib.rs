@@ -87,9 +87,9 @@ pub use guard::{Hosts, HostsError};
 pub use leasehold_access::AccessOptions;
 pub use listener::{InsecureListener, check_listener};
 pub use options::{
-    AdvanceRequest, BackupSource, BodyLimits, Extras, HealthCheck, HealthDetails, HttpOptions, Metrics, Pages,
-    StoreTrouble, TestClock,
+    AdvanceRequest, BackupSource, BodyLimits, HealthCheck, HealthDetails, HttpOptions, Metrics, Pages, StoreTrouble,
+    TestClock,
 };
-pub use router::{router, router_with};
+pub use router::router;
 pub use secret::{Secret, SecretError};
 pub use serve::{ConnectionLimits, Tls, TlsError, mounted_router, serve, serve_on, serve_with};

@@ -70,6 +70,31 @@ pub struct HttpOptions {
     pub hmac_grace_ms: u64,
     /// The check that `/healthz` runs after the store has responded.
     pub health: HealthCheck,
+    /// Names accepted in `Host` when no token is set. Without names, `Host` is
+    /// checked only where [`serve`](crate::serve()) listens on loopback.
+    pub hosts: Hosts,
+    /// The longest pause within a request's body.
+    pub body_timeout: Duration,
+    /// The most bytes of all request bodies in flight; at least twice the largest of [`BodyLimits`].
+    pub in_flight_bytes: usize,
+    /// Supplies `POST /v1/admin/backup`.
+    pub backup: Option<BackupSource>,
+    /// Supplies further fields of `/healthz`.
+    pub health_details: Option<HealthDetails>,
+    /// Supplies the `cause` of refusals that come from the store.
+    pub store_trouble: Option<StoreTrouble>,
+    /// Supplies `/metrics`. Without it the router leaves that path to the application.
+    pub metrics: Option<Arc<dyn Metrics>>,
+    /// Supplies `/readyz`, and adds `/livez`. Without it the router leaves both paths to the application.
+    pub readiness: Option<HealthCheck>,
+    /// The partitions in which new ids are placed. Without it they are spread over all.
+    pub homes: Option<Arc<Homes>>,
+    /// Supplies `POST /v1/test/advance`. Without it the router has no such route.
+    pub test_clock: Option<TestClock>,
+    /// The source of keys, their clock, and the rules for callers. [`Self::token`] replaces its token.
+    pub access: AccessOptions,
+    /// Supplies the dashboard.
+    pub pages: Option<Pages>,
 }
 
 impl HttpOptions {
@@ -83,6 +108,18 @@ impl HttpOptions {
             entropy,
             hmac_grace_ms: leasehold_contract::DEFAULT_HMAC_GRACE_MS,
             health: Arc::new(|| Box::pin(std::future::ready(Ok(())))),
+            hosts: Hosts::default(),
+            body_timeout: Duration::from_secs(30),
+            in_flight_bytes: 128 << 20,
+            backup: None,
+            health_details: None,
+            store_trouble: None,
+            metrics: None,
+            readiness: None,
+            homes: None,
+            test_clock: None,
+            access: AccessOptions::default(),
+            pages: None,
         }
     }
 }
@@ -190,65 +227,5 @@ impl Pages {
 impl fmt::Debug for Pages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pages").field("home", &self.home).finish_non_exhaustive()
-    }
-}
-
-/// Optional settings and hooks of [`router_with`](crate::router_with).
-#[derive(Clone)]
-#[non_exhaustive]
-pub struct Extras {
-    /// Names accepted in `Host` when no token is set. Without names, `Host` is
-    /// checked only where [`serve`](crate::serve()) listens on loopback.
-    pub hosts: Hosts,
-    /// The longest pause within a request's body.
-    pub body_timeout: Duration,
-    /// The most bytes of all request bodies in flight; at least twice the largest of [`BodyLimits`].
-    pub in_flight_bytes: usize,
-    /// Supplies `POST /v1/admin/backup`.
-    pub backup: Option<BackupSource>,
-    /// Supplies further fields of `/healthz`.
-    pub health_details: Option<HealthDetails>,
-    /// Supplies the `cause` of refusals that come from the store.
-    pub store_trouble: Option<StoreTrouble>,
-    /// Supplies `/metrics`. Without it the router leaves that path to the application.
-    pub metrics: Option<Arc<dyn Metrics>>,
-    /// Supplies `/readyz`, and adds `/livez`. Without it the router leaves both paths to the application.
-    pub readiness: Option<HealthCheck>,
-    /// The partitions in which new ids are placed. Without it they are spread over all.
-    pub homes: Option<Arc<Homes>>,
-    /// Supplies `POST /v1/test/advance`. Without it the router has no such route.
-    pub test_clock: Option<TestClock>,
-    /// The source of keys, their clock, and the rules for callers. [`HttpOptions::token`] replaces its token.
-    pub access: AccessOptions,
-    /// Supplies the dashboard.
-    pub pages: Option<Pages>,
-}
-
-impl Default for Extras {
-    fn default() -> Self {
-        Self {
-            hosts: Hosts::default(),
-            body_timeout: Duration::from_secs(30),
-            in_flight_bytes: 128 << 20,
-            backup: None,
-            health_details: None,
-            store_trouble: None,
-            metrics: None,
-            readiness: None,
-            homes: None,
-            test_clock: None,
-            access: AccessOptions::default(),
-            pages: None,
-        }
-    }
-}
-
-impl fmt::Debug for Extras {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Extras")
-            .field("hosts", &self.hosts)
-            .field("body_timeout", &self.body_timeout)
-            .field("in_flight_bytes", &self.in_flight_bytes)
-            .finish_non_exhaustive()
     }
 }

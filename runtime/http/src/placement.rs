@@ -46,8 +46,8 @@ pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PlacementAnswe
         Err(error) => return Err(error.into()),
     };
     let now_ms = api.engine.server_time_ms().await?.0;
-    let own = api.extras.homes.as_ref().map(|homes| homes.get()).filter(|own| !own.is_empty());
-    let partition_count = api.partitions.num_flow_partitions;
+    let own = api.options.homes.as_ref().map(|homes| homes.get()).filter(|own| !own.is_empty());
+    let partition_count = api.options.partitions.num_flow_partitions;
     let partitions = own.unwrap_or_else(|| (0..partition_count).collect());
     Ok(Json(PlacementAnswer { partitions, partition_count, now_ms, keeps_ended }))
 }
@@ -77,7 +77,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_names_its_own_partitions_or_else_all() {
         let homes = Arc::new(Homes::default());
-        let api = Harness::with_extras(|_, extras| extras.homes = Some(homes.clone())).await;
+        let api = Harness::with(|options| options.homes = Some(homes.clone())).await;
         for (own, named) in [(vec![], json!([0, 1, 2, 3])), (vec![1, 3], json!([1, 3]))] {
             homes.set(own);
             let answer = api.send(Method::GET, "/v1/placement", None).await.body;

@@ -16,7 +16,7 @@ pub(crate) async fn live(State(_): State<Server>) -> Result<Json<HealthAnswer>, 
 }
 
 pub(crate) async fn ready(State(server): State<Server>) -> Result<Json<HealthAnswer>, Refusal> {
-    if let Some(check) = &server.extras.readiness {
+    if let Some(check) = &server.options.readiness {
         check().await.map_err(|reason| Refusal::unhealthy(&reason))?;
     }
     Ok(ok())
@@ -31,9 +31,9 @@ mod tests {
 
     #[tokio::test]
     async fn the_probes_need_neither_token_nor_store() {
-        let api = Harness::with_extras(|options, extras| {
+        let api = Harness::with(|options| {
             options.token = Some(Secret::try_new("hunter2").unwrap());
-            extras.readiness = Some(Arc::new(|| Box::pin(async { Err("it is leaving".to_owned()) })));
+            options.readiness = Some(Arc::new(|| Box::pin(async { Err("it is leaving".to_owned()) })));
         })
         .await;
         api.break_store();

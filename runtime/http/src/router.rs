@@ -4,7 +4,7 @@ use crate::api::Server;
 use crate::cors::{Cors, Policy};
 use crate::error::Refusal;
 use crate::maintenance::backup;
-use crate::options::{Extras, HttpOptions};
+use crate::options::HttpOptions;
 use crate::routes::Routes;
 use crate::serve::feed::seat_pages;
 use crate::signature::Signature as _;
@@ -27,12 +27,7 @@ static OPENAPI: Operation = row!(maintenance openapi: GET "/v1/openapi.json" [ne
 
 /// The engine behind `/v1`, and `/healthz`.
 pub fn router(engine: Arc<dyn Engine>, options: HttpOptions) -> Router {
-    router_with(engine, options, Extras::default())
-}
-
-/// Builds the routes of [`router`] with further settings and hooks.
-pub fn router_with(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras) -> Router {
-    build(engine, options, extras, UnknownPaths::All)
+    build(engine, options, UnknownPaths::All)
 }
 
 /// The unknown paths that get `route_not_found`. That code makes an SDK check the server's version.
@@ -43,9 +38,9 @@ pub(crate) enum UnknownPaths {
     UnderV1,
 }
 
-pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras, unknown: UnknownPaths) -> Router {
-    let Routes { router, endpoints } = routes_with(&extras);
-    let server = Server::new(engine, &options, extras, endpoints);
+pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, unknown: UnknownPaths) -> Router {
+    let Routes { router, endpoints } = routes_with(&options);
+    let server = Server::new(engine, options, endpoints);
     let router = match unknown {
         UnknownPaths::All => router.fallback(fallback::no_route),
         UnknownPaths::UnderV1 => router.route("/v1/{*other}", any(fallback::no_route)),
@@ -54,13 +49,13 @@ pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extra
         .method_not_allowed_fallback(fallback::no_method)
         .layer(middleware::from_fn_with_state(server.clone(), gate::apply));
 
-    let policy = Policy { cors: options.cors, token: server.access.has_token() };
+    let policy = Policy { cors: server.options.cors.clone(), token: server.access.has_token() };
     // The health checks are outside the gate, so they need no token.
     let mut open = Router::new().route("/healthz", get(health::handle));
-    if server.extras.readiness.is_some() {
+    if server.options.readiness.is_some() {
         open = open.route("/livez", get(probes::live)).route("/readyz", get(probes::ready));
     }
-    let pages = server.extras.pages.as_ref().map(|pages| (pages.routes)(server.access.clone()));
+    let pages = server.options.pages.as_ref().map(|pages| (pages.routes)(server.access.clone()));
     let mut router = routes.merge(open.method_not_allowed_fallback(fallback::no_method)).with_state(server);
     if policy.cors != Cors::Off {
         // Outside of the gate: a preflight carries no token.
@@ -71,12 +66,12 @@ pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extra
 }
 
 /// Returns all routes behind the gate.
-fn routes_with(extras: &Extras) -> Routes {
+fn routes_with(options: &HttpOptions) -> Routes {
     let mut routes = routes();
-    if let Some(source) = extras.metrics.clone() {
+    if let Some(source) = options.metrics.clone() {
         metrics::mount(&mut routes, source);
     }
-    if let Some(clock) = extras.test_clock.clone() {
+    if let Some(clock) = options.test_clock.clone() {
         test_clock::mount(&mut routes, clock);
     }
     routes

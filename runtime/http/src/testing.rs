@@ -6,8 +6,8 @@
 mod documented;
 mod keys;
 
-use crate::options::{Extras, HttpOptions};
-use crate::router::router_with;
+use crate::options::HttpOptions;
+use crate::router::router;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
@@ -112,19 +112,15 @@ impl Harness {
     }
 
     pub async fn with(change: impl FnOnce(&mut HttpOptions)) -> Self {
-        Self::with_extras(|options, _| change(options)).await
-    }
-
-    pub async fn with_extras(change: impl FnOnce(&mut HttpOptions, &mut Extras)) -> Self {
         Self::start(false, change).await
     }
 
     /// A server whose engine fires timers and offers lost leases by itself.
     pub async fn automatic() -> Self {
-        Self::start(true, |_, _| {}).await
+        Self::start(true, |_| {}).await
     }
 
-    async fn start(automatic: bool, change: impl FnOnce(&mut HttpOptions, &mut Extras)) -> Self {
+    async fn start(automatic: bool, change: impl FnOnce(&mut HttpOptions)) -> Self {
         let clock = Arc::new(ManualClock::new(TimestampMs(1_700_000_000_000)));
         let faults = FaultPlan::new();
         let backend = MemoryBackend::with_faults(MemoryStore::new(), clock.clone(), faults.clone());
@@ -141,11 +137,10 @@ impl Harness {
         let env = Env::new(Arc::new(backend), clock.clone(), entropy.clone(), options);
         let engine = EngineHandle::start(env).await.unwrap();
         let mut options = HttpOptions::new(partitions, entropy);
-        let mut extras = Extras::default();
-        extras.access.keystore = Some(Arc::new(engine.clone()));
-        extras.access.clock = Some(clock.clone());
-        change(&mut options, &mut extras);
-        let unchecked = router_with(Arc::new(engine), options, extras);
+        options.access.keystore = Some(Arc::new(engine.clone()));
+        options.access.clock = Some(clock.clone());
+        change(&mut options);
+        let unchecked = router(Arc::new(engine), options);
         let router = unchecked.clone().layer(axum::middleware::from_fn(documented::check));
         Self { router, unchecked, bearer: None, clock, faults }
     }

@@ -4,7 +4,7 @@
 pub mod dashboard;
 
 #[cfg(feature = "http")]
-pub use crate::http_api::http_defaults;
+pub use crate::health::http_defaults;
 pub use crate::runtime::runtime;
 pub use leasehold_actors::{EngineHandle, EngineOptions, ShutdownReport, WaitpointKey};
 #[cfg(feature = "memory")]

@@ -5,28 +5,30 @@
 //! If Valkey or Redis has lost all its data, `/healthz` fails, but `/readyz` may not.
 
 use crate::Node;
+use crate::metrics::http_metrics;
 use leasehold_access::AccessOptions;
 use leasehold_actors::EngineHandle;
 use leasehold_actors::apps::fleet::FleetHealth;
-use leasehold_http::{Extras, HealthCheck};
+use leasehold_backend::SystemEntropy;
+use leasehold_http::{HealthCheck, HttpOptions};
 use std::sync::Arc;
 
 /// A check that a node serves all of its partitions under a lease that holds,
 /// and that none of its worker fleets has given up.
 ///
 /// In a cluster every partition must have a live owner, which may be another node, and the node must reach one.
-pub(crate) fn health_check(engine: EngineHandle) -> HealthCheck {
+fn health_check(engine: EngineHandle) -> HealthCheck {
     Arc::new(move || {
         let engine = engine.clone();
         Box::pin(async move { check(&engine).await })
     })
 }
 
-/// Returns the value for [`Extras::readiness`], which adds `/livez` and `/readyz` to the router.
+/// Returns the value for [`HttpOptions::readiness`], which adds `/livez` and `/readyz` to the router.
 ///
 /// A node of a cluster follows [`EngineHandle::cluster_readiness`]. Any other node is ready while [`health_check`]
 /// passes.
-pub(crate) fn readiness_check(engine: EngineHandle) -> HealthCheck {
+fn readiness_check(engine: EngineHandle) -> HealthCheck {
     let alone = health_check(engine.clone());
     Arc::new(move || {
         let Some(verdict) = engine.cluster_readiness() else { return alone() };
@@ -34,15 +36,19 @@ pub(crate) fn readiness_check(engine: EngineHandle) -> HealthCheck {
     })
 }
 
-/// Returns the hooks of a node for [`leasehold_http::router_with`].
-pub(crate) fn http_extras(node: &Node) -> Extras {
-    let mut extras = Extras::default();
-    extras.access = with_keys(node.engine(), extras.access);
-    extras.homes = node.engine().homes();
+/// Returns the router settings that [`HttpApi`](crate::HttpApi), `leasehold serve` and `leasehold dev` start from.
+#[doc(hidden)]
+pub fn http_defaults(node: &Node) -> HttpOptions {
+    let mut options = HttpOptions::new(node.engine().env().options.partitions, Arc::new(SystemEntropy::default()));
+    options.health = health_check(node.engine().clone());
+    options.readiness = Some(readiness_check(node.engine().clone()));
+    options.metrics = Some(http_metrics(node.engine().clone()));
+    options.access = with_keys(node.engine(), options.access);
+    options.homes = node.engine().homes();
     let engine = node.engine().clone();
-    extras.store_trouble = Some(Arc::new(move || engine.store_trouble()));
+    options.store_trouble = Some(Arc::new(move || engine.store_trouble()));
     let engine = node.engine().clone();
-    extras.health_details = Some(Arc::new(move || {
+    options.health_details = Some(Arc::new(move || {
         let unreachable = engine.cluster_report().map_or(0, |report| report.unreachable);
         let counts = [("loading_partitions", engine.loading_partitions()), ("unreachable_partitions", unreachable)];
         let details = counts.into_iter().filter(|(_, count)| *count > 0);
@@ -51,12 +57,12 @@ pub(crate) fn http_extras(node: &Node) -> Extras {
     #[cfg(feature = "sqlite")]
     {
         let node = node.clone();
-        extras.backup = Some(Arc::new(move || {
+        options.backup = Some(Arc::new(move || {
             let node = node.clone();
             Box::pin(async move { node.snapshot().await })
         }));
     }
-    extras
+    options
 }
 
 /// Adds the node's keys and its clock, unless the options have their own.

@@ -1,13 +1,11 @@
 //! Serves an embedded node from the application's own axum router.
 
 use crate::Node;
-use crate::health::{health_check, http_extras, readiness_check};
-use crate::metrics::http_metrics;
+use crate::health::http_defaults;
 use axum::Router;
 use futures::future::BoxFuture;
-use leasehold_backend::SystemEntropy;
 use leasehold_contract::{EngineError, EngineResult};
-use leasehold_http::{Extras, Hosts, HttpOptions, Secret, mounted_router};
+use leasehold_http::{Hosts, Secret, mounted_router};
 use std::sync::Arc;
 
 /// A node's HTTP API, dashboard, health checks and metrics, for your own axum application.
@@ -116,15 +114,15 @@ impl HttpApi {
     }
 
     fn build(self, shutdown: BoxFuture<'static, ()>) -> Router {
-        let (mut options, mut extras) = http_defaults(&self.node);
+        let mut options = http_defaults(&self.node);
         options.token = self.token;
-        extras.hosts = self.hosts;
+        options.hosts = self.hosts;
         #[cfg(feature = "dashboard")]
         {
             let mut dashboard = crate::embed::dashboard::Options::default();
-            dashboard.hosts = extras.hosts.names().to_vec();
+            dashboard.hosts = options.hosts.names().to_vec();
             dashboard.is_mounted_with_api = true;
-            extras.pages = Some(crate::embed::dashboard::pages(dashboard));
+            options.pages = Some(crate::embed::dashboard::pages(dashboard));
         }
 
         let node_stopped = self.node.engine().ended();
@@ -134,19 +132,6 @@ impl HttpApi {
                 () = node_stopped => {}
             }
         });
-        mounted_router(Arc::new(self.node.engine().clone()), options, extras, closing)
+        mounted_router(Arc::new(self.node.engine().clone()), options, closing)
     }
-}
-
-/// Returns the router settings that [`HttpApi`], `leasehold serve` and `leasehold dev` start from.
-#[doc(hidden)]
-pub fn http_defaults(node: &Node) -> (HttpOptions, Extras) {
-    let engine = node.engine();
-    let mut options = HttpOptions::new(engine.env().options.partitions, Arc::new(SystemEntropy::default()));
-    options.health = health_check(engine.clone());
-
-    let mut extras = http_extras(node);
-    extras.metrics = Some(http_metrics(engine.clone()));
-    extras.readiness = Some(readiness_check(engine.clone()));
-    (options, extras)
 }

@@ -18,7 +18,7 @@ impl Metrics for Source {
     }
 }
 
-/// Returns the value for [`leasehold_http::Extras::metrics`], which adds `/metrics` to the router.
+/// Returns the value for [`leasehold_http::HttpOptions::metrics`], which adds `/metrics` to the router.
 pub(crate) fn http_metrics(engine: EngineHandle) -> Arc<dyn Metrics> {
     Arc::new(Source(engine))
 }

@@ -244,8 +244,10 @@ mod tests {
         assert_eq!(format!("{:?}", sqlite_options(&config)), format!("{:?}", SqliteOptions::new("leasehold.db")));
         assert_eq!(limits(&config.http), BodyLimits::default());
         assert_eq!(format!("{:?}", connection_limits(&config.http)), format!("{:?}", ConnectionLimits::default()));
-        assert_eq!(ms(config.http.body_timeout_ms), leasehold_http::Extras::default().body_timeout);
-        assert_eq!(in_flight_bytes(&config.http), leasehold_http::Extras::default().in_flight_bytes);
+        let entropy = std::sync::Arc::new(leasehold_backend::SystemEntropy::default());
+        let http = leasehold_http::HttpOptions::new(PartitionConfig::default(), entropy);
+        assert_eq!(ms(config.http.body_timeout_ms), http.body_timeout);
+        assert_eq!(in_flight_bytes(&config.http), http.in_flight_bytes);
         assert!(postgres_options(&config).is_err() && redis_options(&config).is_err());
         let mut config = config;
         config.store.postgres.url.0 = "postgres://x/y".to_owned();

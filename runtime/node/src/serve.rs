@@ -36,7 +36,7 @@ use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{ServeArgs, output};
 use leasehold_contract::{EngineError, Maintenance};
 use leasehold_core::error::BackendErrorKind;
-use leasehold_http::{router_with, serve_on};
+use leasehold_http::{router, serve_on};
 use process::Stop;
 use std::io;
 use std::net::SocketAddr;
@@ -88,15 +88,15 @@ async fn serve(args: &ServeArgs) -> Result<(), String> {
     let address = listener.local_addr().map_err(|error| format!("http.listen: {}: {error}", config.http.listen))?;
     node.engine().label_namespaces(config.metrics.namespaces.clone());
 
-    let (mut http, mut extras) = http_defaults(&node);
+    let mut http = http_defaults(&node);
     http.token.clone_from(&edge.token);
     http.cors = edge.cors.clone();
     http.limits = options::limits(&config.http);
     http.hmac_grace_ms = config.http.hmac_grace_ms;
-    edge.complete(&mut extras);
-    extras.body_timeout = ms(config.http.body_timeout_ms);
-    extras.in_flight_bytes = options::in_flight_bytes(&config.http);
-    let router = router_with(Arc::new(node.engine().clone()), http, extras);
+    edge.complete(&mut http);
+    http.body_timeout = ms(config.http.body_timeout_ms);
+    http.in_flight_bytes = options::in_flight_bytes(&config.http);
+    let router = router(Arc::new(node.engine().clone()), http);
 
     log_start(&config, address, node.cluster_address(), file_handles);
     let url = config.http.url(address);

@@ -8,7 +8,7 @@ use leasehold_access::AccessOptions;
 use leasehold_backend::Clock;
 use leasehold_client::{Client, HttpEngine};
 use leasehold_contract::Engine;
-use leasehold_http::{BodyLimits, Extras, HttpOptions, Secret};
+use leasehold_http::{BodyLimits, HttpOptions, Secret};
 use std::sync::{Arc, Weak};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -32,9 +32,8 @@ impl Http {
     ) -> Self {
         let limits = BodyLimits { create: BODY, bulk: BODY, complete: BODY, signal: BODY, flow: BODY, other: BODY };
         let handlers = Arc::new(());
-        let (token, mut extras) = (Some(Secret::try_new(ROOT_KEY).expect("the key is valid")), Extras::default());
-        extras.access = access;
-        let router = leasehold_http::router_with(engine, HttpOptions { token, limits, ..options }, extras)
+        let token = Some(Secret::try_new(ROOT_KEY).expect("the key is valid"));
+        let router = leasehold_http::router(engine, HttpOptions { token, limits, access, ..options })
             .layer(from_fn_with_state(Arc::downgrade(&handlers), count));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("the listener has an address"));

@@ -23,9 +23,9 @@ const NO_ITEMS: &str = r#"{"executions":[]}"#;
 
 /// Returns a server whose bound is 2 MiB, so that large submissions may fill 1.5 MiB.
 async fn narrow() -> Harness {
-    Harness::with_extras(|options, extras| {
+    Harness::with(|options| {
         options.limits = BodyLimits { create: MIB, bulk: MIB, complete: MIB / 2, flow: MIB, ..options.limits };
-        extras.in_flight_bytes = 1;
+        options.in_flight_bytes = 1;
     })
     .await
 }

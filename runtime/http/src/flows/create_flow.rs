@@ -32,7 +32,7 @@ pub(crate) async fn handle(
     let given = fields::parse_optional("flow_id", request.flow_id.as_deref())?;
     let flow_id = match given {
         Some(id) => id,
-        None => api.new_flows.place(api.entropy.ordered_uuid(api.engine.server_time_ms().await?.0)).into(),
+        None => api.new_flows.place(api.options.entropy.ordered_uuid(api.engine.server_time_ms().await?.0)).into(),
     };
     let namespace = api.namespace(request.namespace.as_deref())?;
 

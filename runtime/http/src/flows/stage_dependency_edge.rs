@@ -21,7 +21,7 @@ pub(crate) async fn handle(
     let given = fields::parse_optional("edge_id", request.edge_id.as_deref())?;
     let stage = StageDependencyEdge {
         flow_id: target.agreeing(request.flow_id.as_deref())?,
-        edge_id: given.unwrap_or_else(|| api.entropy.uuid().into()),
+        edge_id: given.unwrap_or_else(|| api.options.entropy.uuid().into()),
         upstream_execution_id: fields::parse("upstream_execution_id", &request.upstream_execution_id)?,
         downstream_execution_id: fields::parse("downstream_execution_id", &request.downstream_execution_id)?,
         dependency_kind: request.dependency_kind.unwrap_or_else(|| SUCCESS_ONLY.to_owned()),

@@ -28,7 +28,7 @@ async fn whoami_describes_each_kind_of_caller() {
         "store_id": "00000000-0000-0000-0000-000000000001",
     });
     assert_eq!(get(&key, "/v1/whoami").await.body, expected);
-    let open = Harness::with_extras(|_, extras| extras.access.read_only = true).await;
+    let open = Harness::with(|options| options.access.read_only = true).await;
     for (api, kind, read_only) in [(&root, "root", false), (&open, "anonymous", true)] {
         let me = get(api, "/v1/whoami").await.body;
         assert_eq!([&me["kind"], &me["name"], &me["read_only"]], [&json!(kind), &json!(kind), &json!(read_only)]);
@@ -162,7 +162,7 @@ async fn without_its_store_a_server_keeps_known_keys_for_a_minute_and_then_answe
 #[tokio::test]
 async fn a_backup_is_audited() {
     let empty_file = || Box::pin(async { Ok(tempfile::tempfile().unwrap()) }) as _;
-    let root = Harness::keyed(|extras| extras.backup = Some(Arc::new(empty_file))).await;
+    let root = Harness::keyed(|options| options.backup = Some(Arc::new(empty_file))).await;
     let admin = root.key("nightly", json!({"scopes": ["admin"]})).await;
     assert_eq!(admin.send(Method::POST, "/v1/admin/backup", None).await.status, StatusCode::OK);
     let entry = &get(&root, "/v1/audit").await.body["items"][0];

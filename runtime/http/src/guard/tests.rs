@@ -45,7 +45,7 @@ async fn a_host_passes_if_it_is_loopback_or_listed() {
         ("0.0.0.0", "", &["other.example"], &[]),
         ("0.0.0.0", "jobs.example", &["jobs.example", "192.0.2.1:7420"], &["other.example"]),
     ] {
-        let api = Harness::with_extras(|_, extras| extras.hosts = Hosts::parse([listed]).unwrap()).await;
+        let api = Harness::with(|options| options.hosts = Hosts::parse([listed]).unwrap()).await;
         let api = listening(api, listener);
         for host in accepted.iter().chain(refused) {
             assert_eq!(passes(&api, &[("host", host)]).await, accepted.contains(host), "{listener} {listed}: {host}");

@@ -48,7 +48,7 @@ fn failed(error: impl Display) -> Refusal {
 
 pub(crate) async fn handle(State(api): State<Api>, _: NoBody) -> Result<Response, Refusal> {
     let message = "this server cannot make backups; use the store's own tools, see docs/backup.md";
-    let source = api.extras.backup.as_ref();
+    let source = api.options.backup.as_ref();
     let source = source.ok_or_else(|| Refusal::coded(StatusCode::NOT_IMPLEMENTED, "backup_not_offered", message))?;
     let busy = |_| EngineError::ResourceExhausted { pool: "backups", max: 1, retry_after_ms: Some(1000) };
     let alone = api.backups.clone().try_lock_owned().map_err(busy)?;
@@ -85,8 +85,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_backup_arrives_whole_and_one_at_a_time() {
-        let api = Harness::with_extras(|_, extras| {
-            extras.backup = Some(Arc::new(|| {
+        let api = Harness::with(|options| {
+            options.backup = Some(Arc::new(|| {
                 let mut file = tempfile::tempfile().unwrap();
                 file.write_all(&content()).unwrap();
                 Box::pin(async { Ok(file) })

@@ -2,7 +2,7 @@
 //!
 //! `samples.txt` has a request for each route and each scope that opens it. It names that scope apart from the table.
 
-use crate::Extras;
+use crate::HttpOptions;
 use crate::testing::{Answer, Harness, json};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
@@ -26,16 +26,16 @@ struct Sample {
 }
 
 /// Gives the server the routes that only some servers have.
-fn with_all_routes(extras: &mut Extras) {
-    extras.test_clock = Some(Arc::new(|_| Box::pin(async { Ok(json!({})) })));
+fn with_all_routes(options: &mut HttpOptions) {
+    options.test_clock = Some(Arc::new(|_| Box::pin(async { Ok(json!({})) })));
 }
 
 /// Returns the samples of the routes of a server, and fails if a route has none.
 async fn samples(execution: &str, handle: &str) -> Vec<Sample> {
     let mut endpoints = Vec::new();
-    Harness::keyed(|extras| {
-        with_all_routes(extras);
-        endpoints = super::routes_with(extras).endpoints;
+    Harness::keyed(|options| {
+        with_all_routes(options);
+        endpoints = super::routes_with(options).endpoints;
     })
     .await;
     let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/src/router/samples.txt")).unwrap();
@@ -147,15 +147,15 @@ async fn every_route_opens_to_its_scopes_and_to_no_other() {
 
 #[tokio::test]
 async fn a_read_only_server_refuses_every_change_with_and_without_a_token() {
-    let read_only = |extras: &mut Extras| {
-        with_all_routes(extras);
-        extras.access.read_only = true;
+    let read_only = |options: &mut HttpOptions| {
+        with_all_routes(options);
+        options.access.read_only = true;
     };
     let writable = Harness::new().await;
     let id = writable.create("mail").await;
     let samples = samples(&id, writable.lease(&id).await["handle"].as_str().unwrap()).await;
     let mut faults = Vec::new();
-    for api in [Harness::keyed(read_only).await, Harness::with_extras(|_, extras| read_only(extras)).await] {
+    for api in [Harness::keyed(read_only).await, Harness::with(read_only).await] {
         let api = api.unchecked();
         for sample in &samples {
             let fault = if sample.reads {

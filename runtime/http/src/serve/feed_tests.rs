@@ -52,7 +52,7 @@ async fn the_id_of_a_checkpoint_overrides_the_query_and_text_stays_in_its_line()
 async fn the_feed_of_a_page_takes_a_seat_and_ends_with_the_server() {
     let endless = || async { Sse::new(futures::stream::pending::<std::io::Result<Event>>()) };
     let pages = crate::Pages::new("/ui", move |_| axum::Router::new().route("/ui", axum::routing::get(endless)));
-    let api = Harness::with_extras(|_, extras| extras.pages = Some(pages)).await.unchecked();
+    let api = Harness::with(|options| options.pages = Some(pages)).await.unchecked();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (client, (stop, stopped)) = (client(listener.local_addr().unwrap()), tokio::sync::oneshot::channel::<()>());
     let limits = ConnectionLimits { max_connections: Some(4), ..ConnectionLimits::default() };

@@ -6,7 +6,7 @@
 use super::{Closing, DRAIN};
 use crate::error::Refusal;
 use crate::guard::Listening;
-use crate::options::{Extras, HealthCheck, HttpOptions};
+use crate::options::{HealthCheck, HttpOptions};
 use crate::router::{UnknownPaths, build};
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
@@ -22,25 +22,20 @@ use tokio::time::{Instant, sleep_until};
 /// The wait of a poll or stream that arrives during the shutdown. An instant response would make workers spin.
 const LATE_WAIT: Duration = Duration::from_secs(1);
 
-/// Builds the routes of [`router_with`](crate::router_with) for `nest` or `merge`.
+/// Builds the routes of [`router`](crate::router()) for `nest` or `merge`.
 ///
 /// When `shutdown` completes, long polls and streams end, `/readyz` fails, and other requests get ten more seconds.
 ///
 /// # Panics
 ///
 /// Outside a tokio runtime.
-pub fn mounted_router(
-    engine: Arc<dyn Engine>,
-    options: HttpOptions,
-    mut extras: Extras,
-    shutdown: BoxFuture<'static, ()>,
-) -> Router {
+pub fn mounted_router(engine: Arc<dyn Engine>, mut options: HttpOptions, shutdown: BoxFuture<'static, ()>) -> Router {
     let is_closing = flag_after(shutdown);
-    extras.readiness = extras.readiness.map(|check| fail_when_closing(check, is_closing.clone()));
+    options.readiness = options.readiness.map(|check| fail_when_closing(check, is_closing.clone()));
 
     // Limiting connections is up to the application.
     let seats = Arc::new(Semaphore::new(Semaphore::MAX_PERMITS));
-    build(engine, options, extras, UnknownPaths::UnderV1)
+    build(engine, options, UnknownPaths::UnderV1)
         .layer(middleware::from_fn_with_state(Closing { signal: is_closing, feed_seats: Some(seats) }, respond))
         // Layers also wrap the default fallback. After a merge, the application's own 404 would ask for our token.
         .reset_fallback()

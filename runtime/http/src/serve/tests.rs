@@ -158,7 +158,7 @@ async fn after_an_early_refusal_a_connection_serves_the_next_request_or_announce
 
 #[tokio::test]
 async fn a_client_that_stops_sending_is_disconnected() {
-    let api = Harness::with_extras(|_, extras| extras.body_timeout = BRIEF).await;
+    let api = Harness::with(|options| options.body_timeout = BRIEF).await;
     let address = listen(api.router.clone(), ConnectionLimits { idle_timeout: BRIEF, ..PATIENT }).await;
     for request in ["", "GET /healthz HTTP/1.1\r\nhost"] {
         let read = send(address, request).await.read(&mut [0]).await.map_err(|error| error.kind());

@@ -30,7 +30,7 @@ pub(crate) async fn of_execution(
 ) -> Result<Unstored<Json<TokenAnswer>>, Refusal> {
     let waitpoint_id = fields::parse("waitpoint_id", &waitpoint_id)?;
     let missing = || EngineError::not_found(Entity::Waitpoint);
-    if execution_id.partition() >= api.partitions.num_flow_partitions {
+    if execution_id.partition() >= api.options.partitions.num_flow_partitions {
         return Err(missing().into());
     }
     let read = api.engine.read_waitpoint_token(execution_id.home(), waitpoint_id).await?;

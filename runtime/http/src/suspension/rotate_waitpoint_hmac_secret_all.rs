@@ -38,7 +38,7 @@ pub(crate) async fn handle(
     let rotate = RotateHmacSecret {
         new_kid: new_kid.clone(),
         new_secret_hex: request.new_secret_hex,
-        grace_ms: request.grace_ms.unwrap_or(api.hmac_grace_ms),
+        grace_ms: request.grace_ms.unwrap_or(api.options.hmac_grace_ms),
     };
     let late = |_| Refusal::late("the rotation took longer than 120 s; it is safe to retry");
     let rotated = tokio::time::timeout(LONGEST, api.engine.rotate_waitpoint_hmac_secret_all(rotate));

@@ -26,9 +26,9 @@ fn binding(api: &Api, binding: Binding) -> Result<WaitpointBinding, Refusal> {
     match binding {
         Binding::Fresh { waitpoint_id, waitpoint_key } => {
             let given = fields::parse_optional("waitpoint_id", waitpoint_id.as_deref())?;
-            let waitpoint_key = waitpoint_key.unwrap_or_else(|| format!("wpk:{}", api.entropy.uuid()));
+            let waitpoint_key = waitpoint_key.unwrap_or_else(|| format!("wpk:{}", api.options.entropy.uuid()));
             Ok(WaitpointBinding::Fresh {
-                waitpoint_id: given.unwrap_or_else(|| api.entropy.uuid().into()),
+                waitpoint_id: given.unwrap_or_else(|| api.options.entropy.uuid().into()),
                 waitpoint_key,
             })
         }
@@ -76,7 +76,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
     }
 
     Ok(SuspendArgs {
-        suspension_id: suspension_id.unwrap_or_else(|| api.entropy.uuid().into()),
+        suspension_id: suspension_id.unwrap_or_else(|| api.options.entropy.uuid().into()),
         waitpoints: waitpoints.collect::<Result<_, _>>()?,
         resume_condition: request.resume_condition.into(),
         resume_policy: request.resume_policy,

@@ -1,7 +1,7 @@
 //! The harness of a server that asks for keys.
 
 use super::{Harness, json};
-use crate::{Extras, Metrics, Secret};
+use crate::{HttpOptions, Metrics, Secret};
 use axum::body::Body;
 use axum::http::{Method, Request, StatusCode};
 use axum::response::Response;
@@ -28,11 +28,11 @@ impl Harness {
     pub const ROOT: &str = "hunter2";
 
     /// A server with a token and with `/metrics`. The requests carry that token.
-    pub async fn keyed(change: impl FnOnce(&mut Extras)) -> Self {
-        let api = Self::with_extras(|options, extras| {
+    pub async fn keyed(change: impl FnOnce(&mut HttpOptions)) -> Self {
+        let api = Self::with(|options| {
             options.token = Some(Secret::try_new(Self::ROOT).unwrap());
-            extras.metrics = Some(Arc::new(NoMetrics));
-            change(extras);
+            options.metrics = Some(Arc::new(NoMetrics));
+            change(options);
         });
         api.await.bearing(Some(Self::ROOT))
     }

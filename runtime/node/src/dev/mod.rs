@@ -28,7 +28,7 @@ use leasehold::{Node, NodeBuilder};
 use leasehold_cli::{DevArgs, output};
 use leasehold_contract::{EngineError, Leases};
 use leasehold_core::command::RevokeLease;
-use leasehold_http::{ConnectionLimits, TestClock, router_with, serve_on};
+use leasehold_http::{ConnectionLimits, TestClock, router, serve_on};
 use rustix::process::Signal;
 use std::future::{Pending, pending};
 use std::io::ErrorKind;
@@ -158,13 +158,13 @@ pub(crate) async fn serve_during<T>(
     work: impl Future<Output = T>,
 ) -> Result<T, String> {
     let engine = node.engine();
-    let (mut options, mut extras) = http_defaults(node);
+    let mut options = http_defaults(node);
     options.token.clone_from(&edge.token);
-    extras.test_clock = test_clock;
-    edge.complete(&mut extras);
+    options.test_clock = test_clock;
+    edge.complete(&mut options);
     let tls = edge.tls.map(|tls| tls.clock(engine.env().clock.clone()));
     let (limits, no_linger) = (ConnectionLimits::default(), None::<Pending<()>>);
-    let router = router_with(Arc::new(engine.clone()), options, extras);
+    let router = router(Arc::new(engine.clone()), options);
     // The workers have ended by then, so open requests are not waited for.
     let ended = tokio::select! {
         Err(error) = serve_on(listener, tls, router, limits, pending(), no_linger) => {

@@ -44,7 +44,7 @@ pub fn router_with(engine: EngineHandle, access: AccessOptions, options: Options
     leasehold_dashboard::router_with(Access::new(Arc::new(engine), access), options)
 }
 
-/// Returns the value for [`leasehold_http::Extras::pages`], which serves the pages beside the API.
+/// Returns the value for [`leasehold_http::HttpOptions::pages`], which serves the pages beside the API.
 ///
 /// Without a prefix they lie under `/ui`.
 #[doc(hidden)]

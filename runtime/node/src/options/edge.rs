@@ -3,7 +3,7 @@
 use crate::config::{Access, Config, Dashboard, Http};
 use leasehold_access::{AccessOptions, Grant, GrantTerms, Proxy};
 use leasehold_contract::EngineError;
-use leasehold_http::{Cors, Extras, Hosts, Pages, Secret, Tls};
+use leasehold_http::{Cors, Hosts, HttpOptions, Pages, Secret, Tls};
 
 /// The first words of the server's own paths.
 const TAKEN: [&str; 5] = ["v1", "metrics", "healthz", "livez", "readyz"];
@@ -19,11 +19,11 @@ pub struct Edge {
 }
 
 impl Edge {
-    /// Adds these settings to the hooks of a node.
-    pub fn complete(&self, extras: &mut Extras) {
+    /// Adds these settings to the options of a node's router.
+    pub fn complete(&self, options: &mut HttpOptions) {
         let mut access = self.access.clone();
-        (access.keystore, access.clock) = (extras.access.keystore.take(), extras.access.clock.take());
-        (extras.access, extras.hosts, extras.pages) = (access, self.hosts.clone(), self.pages.clone());
+        (access.keystore, access.clock) = (options.access.keystore.take(), options.access.clock.take());
+        (options.access, options.hosts, options.pages) = (access, self.hosts.clone(), self.pages.clone());
     }
 
     /// Returns the address of the dashboard of the server at `url`.

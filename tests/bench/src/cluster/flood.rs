@@ -54,7 +54,9 @@ pub(super) async fn run(args: &Flood) -> BenchResult<()> {
         .map_err(|error| format!("{error}\nthe log of the node:\n{}", seat.log()))?;
 
     let mut report = Report::on("flood", "sqlite", args.json);
-    let bound = leasehold_http::Extras::default().in_flight_bytes as f64 / MIB as f64;
+    let entropy = std::sync::Arc::new(leasehold_backend::SystemEntropy::default());
+    let http = leasehold_http::HttpOptions::new(leasehold_core::partition::PartitionConfig::default(), entropy);
+    let bound = http.in_flight_bytes as f64 / MIB as f64;
     let admitted = values(&seat.log(), "admitted_bytes=").reduce(f64::max).ok_or("the node has logged no body")?;
     let accepted = callers.iter().filter(|(is_accepted, _)| *is_accepted).count();
     figure(&mut report, "bulks_accepted", accepted as f64, "bulks", &[]);

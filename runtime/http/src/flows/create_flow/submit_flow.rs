@@ -31,7 +31,7 @@ pub(super) async fn submit(
     members: Vec<MemberRequest>,
     edges: Vec<EdgeRequest>,
 ) -> Result<Submitted, Refusal> {
-    let partition = api.partitions.of_flow(flow_id);
+    let partition = api.options.partitions.of_flow(flow_id);
     let mut nodes = Vec::with_capacity(members.len());
     let ends = |edge: &EdgeRequest| (edge.upstream.clone(), edge.downstream.clone());
     let mut declared: HashSet<(String, String)> = edges.iter().map(ends).collect();

@@ -37,9 +37,8 @@ mod waits;
 
 use leasehold::Node;
 use leasehold::embed::{EngineOptions, http_defaults};
-use leasehold_backend::SystemEntropy;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
+use leasehold_http::{HttpOptions, Secret, serve};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -141,25 +140,26 @@ impl Server {
     }
 
     async fn with(change: impl FnOnce(&mut HttpOptions)) -> Self {
-        Self::with_extras(change, |_| Extras::default()).await
+        Self::on_new_node(|full| {
+            let mut bare = HttpOptions { health: full.health, ..HttpOptions::new(full.partitions, full.entropy) };
+            change(&mut bare);
+            bare
+        })
+        .await
     }
 
     /// Returns a server that knows API keys. [`ROOT`] is its token.
     async fn with_keys() -> Self {
-        Self::with_extras(|options| options.token = Some(Secret::try_new(ROOT).unwrap()), |node| http_defaults(node).1)
-            .await
+        Self::on_new_node(|full| HttpOptions { token: Some(Secret::try_new(ROOT).unwrap()), ..full }).await
     }
 
-    async fn with_extras(change: impl FnOnce(&mut HttpOptions), extras: fn(&Node) -> Extras) -> Self {
+    async fn on_new_node(change: impl FnOnce(HttpOptions) -> HttpOptions) -> Self {
         let partitions = PartitionConfig { num_flow_partitions: PARTITIONS, ..PartitionConfig::default() };
         let options = EngineOptions { partitions, ..EngineOptions::default() };
         let node = Node::builder().memory().options(options).open().await.unwrap();
-        let mut options = HttpOptions::new(partitions, Arc::new(SystemEntropy::default()));
-        options.health = http_defaults(&node).0.health;
-        change(&mut options);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let router = router_with(Arc::new(node.engine().clone()), options, extras(&node));
+        let router = leasehold_http::router(Arc::new(node.engine().clone()), change(http_defaults(&node)));
         tokio::spawn(serve(listener, router, std::future::pending()));
         Self { node, address }
     }

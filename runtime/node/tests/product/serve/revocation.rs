@@ -10,7 +10,7 @@ use leasehold::embed::{EngineOptions, MemoryStore, dashboard};
 use leasehold_backend::{Clock, SeededEntropy, Sleep};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
-use leasehold_http::{HttpOptions, Secret, router_with};
+use leasehold_http::{HttpOptions, Secret};
 use leasehold_memory::MemoryBackend;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -48,10 +48,9 @@ async fn cluster() -> Vec<Router> {
         let builder = Node::builder().backend(Arc::new(MemoryBackend::new(store.clone(), clock.clone())));
         let builder = builder.options(EngineOptions { partitions, ..EngineOptions::default() }).cluster(member);
         let node = Box::pin(builder.clock(clock.clone()).entropy(entropy.clone()).open()).await.unwrap();
-        let mut extras = leasehold::embed::http_defaults(&node).1;
-        extras.pages = Some(dashboard::pages(dashboard::Options::default()));
-        let options = HttpOptions { token: Secret::try_new(ROOT).ok(), ..HttpOptions::new(partitions, entropy) };
-        routers.push(router_with(Arc::new(node.engine().clone()), options, extras));
+        let (token, pages) = (Secret::try_new(ROOT).ok(), Some(dashboard::pages(dashboard::Options::default())));
+        let options = HttpOptions { token, entropy, pages, ..leasehold::embed::http_defaults(&node) };
+        routers.push(leasehold_http::router(Arc::new(node.engine().clone()), options));
         nodes.push(node);
     }
     let has_share = |node: &Node| node.engine().cluster_report().is_some_and(|it| it.is_balanced && it.served > 0);

@@ -9,7 +9,7 @@ use leasehold_client::{Client, HttpEngine, Request};
 use leasehold_contract::{PollTasks, Reads, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
+use leasehold_http::{HttpOptions, Secret, router, serve};
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use leasehold_sdk::{FleetOptions, RemoteWorker};
 use leasehold_services::TcpProxy;
@@ -35,12 +35,12 @@ impl Site {
             EngineOptions { partitions, permits_holders: 1, permit_wait: PATIENCE, ..EngineOptions::default() };
         let env = Env::new(Arc::new(backend), clock, entropy.clone(), options);
         let engine = EngineHandle::start(env).await.unwrap();
-        let (mut options, mut extras) = (HttpOptions::new(partitions, entropy), Extras::default());
+        let mut options = HttpOptions::new(partitions, entropy);
         options.token = Some(Secret::try_new(ROOT).unwrap());
-        extras.access.keystore = Some(Arc::new(engine.clone()));
+        options.access.keystore = Some(Arc::new(engine.clone()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = Client::new(&format!("http://{}", listener.local_addr().unwrap()), Some(ROOT)).unwrap();
-        tokio::spawn(serve(listener, router_with(Arc::new(engine.clone()), options, extras), std::future::pending()));
+        tokio::spawn(serve(listener, router(Arc::new(engine.clone()), options), std::future::pending()));
         Self { engine, client }
     }
 

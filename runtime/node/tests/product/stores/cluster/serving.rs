@@ -3,9 +3,7 @@
 use super::{Member, PARTITIONS, balanced, owners, postgres, steer, valkey};
 use crate::stores::{PATIENCE, assert_found};
 use leasehold::{Node, RedisOptions};
-use leasehold_backend::SystemEntropy;
-use leasehold_core::partition::PartitionConfig;
-use leasehold_http::{ConnectionLimits, HttpOptions, router_with, serve_with};
+use leasehold_http::{ConnectionLimits, serve_with};
 use leasehold_services::Authority;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -104,8 +102,7 @@ async fn a_stopped_node_hands_over_and_forwards_while_it_is_not_ready() {
 #[tokio::test]
 async fn an_old_connection_is_closed_and_a_programs_router_keeps_its_probe_paths() {
     let node = Box::pin(Node::builder().memory().open()).await.unwrap();
-    let options = HttpOptions::new(PartitionConfig::default(), Arc::new(SystemEntropy::default()));
-    let router = router_with(Arc::new(node.engine().clone()), options, leasehold::embed::http_defaults(&node).1);
+    let router = leasehold_http::router(Arc::new(node.engine().clone()), leasehold::embed::http_defaults(&node));
     let (listener, mut limits) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), ConnectionLimits::default());
     limits.max_age = Some(Duration::ZERO);
     let mut stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
