@@ -215,13 +215,10 @@ impl PlacementTable {
     ///
     /// Pinned partitions and those of a leaving node always move. Others move only if `balances` is true and no
     /// partition is free.
-    pub fn to_give(&self, node: NodeId, balances: bool, receives: impl Fn(NodeId) -> bool) -> Option<PlannedMove> {
-        self.to_give_up_to(MOVE_SIZE_MAX, node, balances, receives)
-    }
-
-    /// Like [`Self::to_give`], for up to `most` partitions. On a slow store, `most` exceeds [`MOVE_SIZE_MAX`], and a
+    ///
+    /// The move has up to `most` partitions. On a slow store, `most` exceeds [`MOVE_SIZE_MAX`], and a
     /// move may then mix families.
-    pub fn to_give_up_to(
+    pub fn to_give(
         &self,
         most: usize,
         node: NodeId,

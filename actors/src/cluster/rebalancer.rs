@@ -426,7 +426,7 @@ impl Rebalancer {
         let receives = |node| receivers.iter().any(|peer| peer.node == node);
 
         let planned_move =
-            table.to_give_up_to(timeouts::move_size(member.env()), member.incarnation.node, balances, receives);
+            table.to_give(timeouts::move_size(member.env()), member.incarnation.node, balances, receives);
         if let Some(planned_move) = planned_move
             && let Some(peer) = receivers.into_iter().find(|peer| peer.node == planned_move.to)
         {

@@ -38,11 +38,6 @@ use leasehold_access::Access;
 use std::sync::Arc;
 
 /// Returns the dashboard, to be nested under any prefix. `access` holds the engine, and decides who may do what.
-pub fn router(access: Access) -> Router {
-    router_with(access, Options::default())
-}
-
-/// Returns the dashboard with options.
 ///
 /// A [`leasehold_access::Caller`] among the extensions of a request takes the place of the login.
 /// To recognise a trusted proxy, the router needs the extension `ConnectInfo<SocketAddr>`.
@@ -50,7 +45,7 @@ pub fn router(access: Access) -> Router {
 /// # Panics
 ///
 /// If [`Options::check`] refuses the options.
-pub fn router_with(access: Access, options: Options) -> Router {
+pub fn router(access: Access, options: Options) -> Router {
     options.check().unwrap_or_else(|error| panic!("{error}"));
     let prefix = options.clean_prefix();
     let dashboard = Arc::new(serve::Dashboard::new(access, options));

@@ -92,4 +92,4 @@ pub use options::{
 };
 pub use router::router;
 pub use secret::{Secret, SecretError};
-pub use serve::{ConnectionLimits, Tls, TlsError, mounted_router, serve, serve_on, serve_with};
+pub use serve::{ConnectionLimits, Tls, TlsError, mounted_router, serve, serve_on};

@@ -140,7 +140,9 @@ struct Shared {
     spares: Arc<Semaphore>,
 }
 
-/// Serves like [`serve_with`] under the default limits.
+/// Serves `router` on `listener` until `shutdown` ends. Then nothing new is
+/// accepted, requests that wait for work are answered with none, and the
+/// others have ten seconds to end.
 ///
 /// # Errors
 ///
@@ -150,26 +152,10 @@ pub async fn serve(
     router: Router,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    serve_with(listener, router, ConnectionLimits::default(), shutdown).await
+    serve_on(listener, None, router, ConnectionLimits::default(), shutdown, None::<std::future::Ready<()>>).await
 }
 
-/// Serves `router` on `listener` until `shutdown` ends. Then nothing new is
-/// accepted, requests that wait for work are answered with none, and the
-/// others have ten seconds to end.
-///
-/// # Errors
-///
-/// The listener has no address.
-pub async fn serve_with(
-    listener: TcpListener,
-    router: Router,
-    limits: ConnectionLimits,
-    shutdown: impl Future<Output = ()> + Send + 'static,
-) -> io::Result<()> {
-    serve_on(listener, None, router, limits, shutdown, None::<std::future::Ready<()>>).await
-}
-
-/// Serves like [`serve_with`]. With `tls` the port speaks only HTTPS.
+/// Serves like [`serve()`], under `limits`. With `tls` the port speaks only HTTPS.
 ///
 /// With `linger`, which starts when `shutdown` ends, the server goes on accepting until that has ended too. Requests
 /// that wait at its start are answered, and every later answer closes its connection. Clients of a load balancer

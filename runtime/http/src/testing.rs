@@ -42,7 +42,14 @@ pub(crate) fn plain(id: &str) -> String {
 pub(crate) async fn listen(router: Router, limits: crate::ConnectionLimits) -> std::net::SocketAddr {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    tokio::spawn(crate::serve_with(listener, router, limits, std::future::pending()));
+    tokio::spawn(crate::serve_on(
+        listener,
+        None,
+        router,
+        limits,
+        std::future::pending(),
+        None::<std::future::Ready<()>>,
+    ));
     address
 }
 

@@ -46,7 +46,7 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     let mut stop = Stop::new().map_err(|error| format!("cannot install signal handlers: {error}"))?;
     let (listener, address) = crate::dev::listen(args.port).await?;
     let (home, url) = (options.prefix.clone(), format!("http://{address}{}", options.prefix));
-    let mut router = leasehold_dashboard::router_with(Access::fixed(Arc::new(engine), caller), options);
+    let mut router = leasehold_dashboard::router(Access::fixed(Arc::new(engine), caller), options);
     if !home.is_empty() {
         router = router.route("/", axum::routing::get(move || std::future::ready(Redirect::to(&home))));
     }

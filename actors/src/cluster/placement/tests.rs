@@ -41,7 +41,7 @@ impl World {
                 steps.push((node, table.to_take(node, TakeScope::Own), false));
                 steps.extend(
                     table
-                        .to_give(node, balances, |_| true)
+                        .to_give(MOVE_SIZE_MAX, node, balances, |_| true)
                         .map(|planned_move| (planned_move.to, planned_move.partitions, true)),
                 );
             }

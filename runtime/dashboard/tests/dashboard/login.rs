@@ -142,10 +142,10 @@ async fn the_pages_work_nested_merged_and_at_the_root() {
     let access = || Access::open(Arc::new(site.engine.clone()));
     let mut options = Options::default();
     (options.prefix, options.frame_ancestors) = ("ui/".to_owned(), vec!["https://portal.example".to_owned()]);
-    let framed = leasehold_dashboard::router_with(access(), options);
+    let framed = leasehold_dashboard::router(access(), options);
     for (prefix, router) in [
-        ("", leasehold_dashboard::router(access())),
-        ("/a/b", Router::new().nest_service("/a/b", leasehold_dashboard::router(access()))),
+        ("", leasehold_dashboard::router(access(), Options::default())),
+        ("/a/b", Router::new().nest_service("/a/b", leasehold_dashboard::router(access(), Options::default()))),
         ("/a/ui", Router::new().nest("/a", framed)),
     ] {
         let mut visitor = site.stranger();

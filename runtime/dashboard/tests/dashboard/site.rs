@@ -80,7 +80,7 @@ impl Site {
         change(&mut access);
         let mut options = Options::default();
         PREFIX.clone_into(&mut options.prefix);
-        let router = leasehold_dashboard::router_with(Access::new(Arc::new(engine.clone()), access), options);
+        let router = leasehold_dashboard::router(Access::new(Arc::new(engine.clone()), access), options);
         Self { client: Client::embedded(engine.clone()), engine, clock, router }
     }
 

@@ -56,7 +56,14 @@ async fn the_feed_of_a_page_takes_a_seat_and_ends_with_the_server() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (client, (stop, stopped)) = (client(listener.local_addr().unwrap()), tokio::sync::oneshot::channel::<()>());
     let limits = ConnectionLimits { max_connections: Some(4), ..ConnectionLimits::default() };
-    tokio::spawn(crate::serve_with(listener, api.router, limits, async { drop(stopped.await) }));
+    tokio::spawn(crate::serve_on(
+        listener,
+        None,
+        api.router,
+        limits,
+        async { drop(stopped.await) },
+        None::<std::future::Ready<()>>,
+    ));
     let mut feeds = Vec::new();
     for status in [200, 200, 200, 503] {
         let feed = client.download(leasehold_client::Request::get("/ui")).await.unwrap();

@@ -41,7 +41,7 @@ pub fn router(engine: EngineHandle, access: AccessOptions) -> Router {
 /// Returns the pages of [`router`] with further settings.
 pub fn router_with(engine: EngineHandle, access: AccessOptions, options: Options) -> Router {
     let access = with_keys(&engine, access);
-    leasehold_dashboard::router_with(Access::new(Arc::new(engine), access), options)
+    leasehold_dashboard::router(Access::new(Arc::new(engine), access), options)
 }
 
 /// Returns the value for [`leasehold_http::HttpOptions::pages`], which serves the pages beside the API.
@@ -51,5 +51,5 @@ pub fn router_with(engine: EngineHandle, access: AccessOptions, options: Options
 pub fn pages(mut options: Options) -> Pages {
     let words: Vec<_> = options.prefix.split('/').filter(|word| !word.is_empty()).collect();
     options.prefix = if words.is_empty() { "/ui".to_owned() } else { format!("/{}", words.join("/")) };
-    Pages::new(options.prefix.clone(), move |access| leasehold_dashboard::router_with(access, options.clone()))
+    Pages::new(options.prefix.clone(), move |access| leasehold_dashboard::router(access, options.clone()))
 }

@@ -3,7 +3,7 @@
 use super::{Member, PARTITIONS, balanced, owners, postgres, steer, valkey};
 use crate::stores::{PATIENCE, assert_found};
 use leasehold::{Node, RedisOptions};
-use leasehold_http::{ConnectionLimits, serve_with};
+use leasehold_http::{ConnectionLimits, serve_on};
 use leasehold_services::Authority;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -106,7 +106,7 @@ async fn an_old_connection_is_closed_and_a_programs_router_keeps_its_probe_paths
     let (listener, mut limits) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), ConnectionLimits::default());
     limits.max_age = Some(Duration::ZERO);
     let mut stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-    tokio::spawn(serve_with(listener, router, limits, std::future::pending()));
+    tokio::spawn(serve_on(listener, None, router, limits, std::future::pending(), None::<std::future::Ready<()>>));
     stream.write_all(b"GET /readyz HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
     let answer = rest(stream).await;
     assert!(answer.starts_with("HTTP/1.1 404") && answer.contains("connection: close"), "{answer}");
