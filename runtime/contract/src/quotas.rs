@@ -239,20 +239,6 @@ pub struct CheckAdmission {
     pub jitter_ms: Option<u64>,
 }
 
-impl CheckAdmission {
-    /// Leaves every optional field unset.
-    pub const fn new(quota_policy_id: QuotaPolicyId, execution_id: ExecutionId) -> Self {
-        Self {
-            quota_policy_id,
-            execution_id,
-            window_seconds: None,
-            max_requests_per_window: None,
-            max_concurrent: None,
-            jitter_ms: None,
-        }
-    }
-}
-
 /// Arguments of `release_admission`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReleaseAdmission {

@@ -110,7 +110,7 @@ pub async fn pages_follow_each_other_by_id(case: &mut Case) {
     let mut bindings = args.waitpoints.clone();
     bindings.reverse();
     let held = case.leased().await;
-    let waiting = case.suspend(held, args.with_waitpoints(bindings)).await;
+    let waiting = case.suspend(held, leasehold_contract::SuspendArgs { waitpoints: bindings, ..args }).await;
     let id = waiting.id;
     let mut all: Vec<_> = waiting.waitpoints().iter().map(|issued| issued.waitpoint_id).collect();
     all.sort_unstable();

@@ -39,8 +39,8 @@ pub async fn an_open_one_is_shown_as_it_was_asked_for(case: &mut Case) {
             *args = args
                 .clone()
                 .with_timeout(deadline, TimeoutBehavior::Escalate)
-                .with_continuation_metadata_pointer("step 3")
-                .with_requester(Requester::Operator);
+                .with_continuation_metadata_pointer("step 3");
+            args.requested_by = Requester::Operator;
         })
         .await;
     case.advance(10);

@@ -103,11 +103,9 @@ pub async fn what_is_asked_for_is_kept(case: &mut Case) {
         .suspended(|args| {
             args.resume_policy = policy.clone();
             args.reason_code = SuspensionReason::Other("for the moon".into());
-            *args = args
-                .clone()
-                .with_timeout(at, TimeoutBehavior::Escalate)
-                .with_requester(Requester::Policy)
-                .with_continuation_metadata_pointer("step-2");
+            args.requested_by = Requester::Policy;
+            *args =
+                args.clone().with_timeout(at, TimeoutBehavior::Escalate).with_continuation_metadata_pointer("step-2");
         })
         .await;
     case.kill().await;

@@ -79,7 +79,7 @@ pub fn suspend(dice: &Dice, now: TimestampMs, pending: Option<(WaitpointId, &str
     ];
     let id = SuspensionId::from_uuid(dice.uuid());
     let mut args = SuspendArgs::new(id, bindings[0].clone(), condition, dice.pick(&reasons), now);
-    args = args.with_waitpoints(bindings);
+    args.waitpoints = bindings;
     if timed {
         let within = dice.pick(&[1, 1500, 1500, 12_500, 12_500, 12_500, 12_500, 12_500]);
         args = args.with_timeout(now.plus(dice.below(within)), dice.pick(TimeoutBehavior::ALL));

@@ -87,7 +87,8 @@ impl Harness {
     pub fn suspension_on(&self, keys: &[&str], condition: ResumeCondition) -> SuspendArgs {
         let reason = SuspensionReason::WaitingForSignal;
         let bindings = keys.iter().map(|key| self.fresh(key)).collect();
-        SuspendArgs::new(self.suspension_id(), self.fresh(""), condition, reason, self.now()).with_waitpoints(bindings)
+        let args = SuspendArgs::new(self.suspension_id(), self.fresh(""), condition, reason, self.now());
+        SuspendArgs { waitpoints: bindings, ..args }
     }
 
     /// Arguments that suspend until any signal comes to a pending waitpoint.

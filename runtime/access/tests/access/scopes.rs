@@ -22,7 +22,7 @@ pub async fn wait_for(world: &World, handle: &Handle, keys: &[&str], n: u32) -> 
     let args = SuspendArgs::new(Uuid::from_u128(1).into(), bindings[0].clone(), condition, reason, world.now());
     world
         .engine
-        .suspend(handle, args.with_waitpoints(bindings).with_subject("MARKER-subject"))
+        .suspend(handle, SuspendArgs { waitpoints: bindings, ..args }.with_subject("MARKER-subject"))
         .await
         .unwrap()
         .details()

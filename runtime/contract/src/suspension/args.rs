@@ -73,13 +73,6 @@ impl SuspendArgs {
         self
     }
 
-    /// Says who asks.
-    #[must_use]
-    pub const fn with_requester(mut self, requester: Requester) -> Self {
-        self.requested_by = requester;
-        self
-    }
-
     /// Sets the text by which the worker recognises the wait.
     #[must_use]
     pub fn with_continuation_metadata_pointer(mut self, pointer: impl Into<String>) -> Self {
@@ -128,13 +121,6 @@ impl SuspendArgs {
     #[must_use]
     pub fn with_waitpoint(mut self, waitpoint: WaitpointBinding) -> Self {
         self.waitpoints.push(waitpoint);
-        self
-    }
-
-    /// Names all waitpoints anew.
-    #[must_use]
-    pub fn with_waitpoints(mut self, waitpoints: Vec<WaitpointBinding>) -> Self {
-        self.waitpoints = waitpoints;
         self
     }
 
@@ -233,9 +219,8 @@ mod tests {
     #[test]
     fn every_addition_reaches_the_command() {
         let execution_id = ExecutionId::from_parts(3, Uuid::from_u128(7));
-        let command = plain()
+        let command = SuspendArgs { requested_by: Requester::Operator, ..plain() }
             .with_timeout(TimestampMs(50), TimeoutBehavior::Escalate)
-            .with_requester(Requester::Operator)
             .with_continuation_metadata_pointer("step-2")
             .with_idempotency_key("once")
             .with_waitpoint(waitpoint(2))
@@ -247,6 +232,5 @@ mod tests {
         assert_eq!(command.requested_by, Requester::Operator);
         assert_eq!(command.note.pointer.as_deref(), Some("step-2"));
         assert_eq!(command.idempotency_key.as_deref(), Some("once"));
-        assert_eq!(plain().with_waitpoints(vec![waitpoint(3)]).waitpoints, [waitpoint(3)]);
     }
 }

@@ -53,7 +53,8 @@ pub async fn what_came_before_may_satisfy_and_the_lease_is_kept(case: &mut Case)
     assert_eq!(case.deliver(sent.clone()).await, "buffered_for_pending_waitpoint");
     case.advance(5);
     let before = (case.record(id).await, case.story(id).await);
-    let args = case.suspension_at(&pending, keyed("a")).with_requester(Requester::Operator);
+    let mut args = case.suspension_at(&pending, keyed("a"));
+    args.requested_by = Requester::Operator;
     let outcome = case.engine.suspend(&held.handle, args.clone()).await.unwrap();
     let SuspendOutcome::AlreadySatisfied { details } = outcome else { panic!("{outcome:?}") };
     assert_eq!((details.suspension_id, &details.primary.waitpoint_token), (args.suspension_id, &pending.hmac_token));

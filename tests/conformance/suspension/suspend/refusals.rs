@@ -74,7 +74,7 @@ pub async fn a_waitpoint_is_named_once(case: &mut Case) {
     let id = case.waitpoint_id();
     let fresh = |key: &str| WaitpointBinding::Fresh { waitpoint_id: id, waitpoint_key: key.into() };
     let twice = case.suspension_on(&[], ResumeCondition::all_of_waitpoints(["a", "b"]));
-    let twice = twice.with_waitpoints(vec![fresh("a"), fresh("b")]);
+    let twice = SuspendArgs { waitpoints: vec![fresh("a"), fresh("b")], ..twice };
     let same_key = case.suspension_on(&["a", "a"], ResumeCondition::all_of_waitpoints(["a"]));
     let by_id = format!("duplicate_waitpoint_binding: {id}");
     refused(case, vec![(twice, by_id), (same_key, "duplicate_waitpoint_binding: a".into())]).await;

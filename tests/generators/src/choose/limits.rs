@@ -87,7 +87,15 @@ impl Chooser<'_> {
             16 => c::DeleteQuotaPolicy { quota_policy_id }.into(),
             17 => c::ReadQuotaPolicyLimits { quota_policy_id }.into(),
             18 => c::ListQuotaPolicies::default().into(),
-            19 => c::CheckAdmission::new(quota_policy_id, execution_id).into(),
+            19 => c::CheckAdmission {
+                quota_policy_id,
+                execution_id,
+                window_seconds: None,
+                max_requests_per_window: None,
+                max_concurrent: None,
+                jitter_ms: None,
+            }
+            .into(),
             20 => c::ReleaseAdmission { quota_policy_id, execution_id, rollback: dice.one_in(2) }.into(),
             21 => c::StopBudget::new(budget_id).into(),
             22 => c::ResumeBudget::new(budget_id).into(),

@@ -236,7 +236,7 @@ async fn a_returned_suspension_that_is_satisfied_already_runs_the_handler_again_
             };
             client.signal(&issued, "early").send().await.unwrap();
             let pending = WaitpointBinding::UsePending { waitpoint_id: pending.waitpoint_id };
-            HandlerOutcome::Suspend(Box::new(args(&context, 30).with_waitpoints(vec![pending])))
+            HandlerOutcome::Suspend(Box::new(SuspendArgs { waitpoints: vec![pending], ..args(&context, 30) }))
         }
     };
     rig.worker().on("early", early).start().await.unwrap();
