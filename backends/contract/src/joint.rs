@@ -57,7 +57,6 @@ pub struct HeadPages {
 
 /// One load among those of [`load_many`](crate::Loads::load_many).
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Wanted {
     /// The partition.
     pub partition: Partition,

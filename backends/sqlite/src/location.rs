@@ -55,7 +55,6 @@ pub(crate) fn warnings(path: &Path) -> Vec<Obstacle> {
 
 /// The surroundings of a store's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LocationReport {
     /// Conditions under which a store cannot open or cannot write.
     pub failures: Vec<Obstacle>,

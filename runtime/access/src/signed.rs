@@ -42,7 +42,6 @@ pub fn is_read_token(bearer: &[u8]) -> bool {
 
 /// A cookie's value or a read token.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Signed {
     /// The text, which needs no escaping in a cookie or a URL. It belongs in no log.
     pub text: String,

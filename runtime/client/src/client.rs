@@ -61,7 +61,6 @@ impl Client {
     }
 
     /// Opens all connections on this runtime, so that a caller whose own runtime is blocked delays no other caller.
-    #[doc(hidden)]
     #[must_use]
     pub fn on_runtime(self, runtime: Handle) -> Self {
         Self { runtime: Some(runtime), ..self }

@@ -67,7 +67,6 @@ impl fmt::Debug for Request<'_> {
 
 /// A complete response.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Response {
     /// The status.
     pub status: StatusCode,
@@ -82,7 +81,6 @@ pub struct Response {
 
 impl Response {
     /// Returns the error of a 429 from a node or a proxy, with the pause that its body or else its header advises.
-    #[doc(hidden)]
     pub fn too_many_requests(&self) -> Option<EngineError> {
         if self.status != StatusCode::TOO_MANY_REQUESTS {
             return None;

@@ -56,7 +56,6 @@ pub fn router(access: Access, options: Options) -> Router {
 }
 
 /// Returns the path of each route, and whether it accepts a `POST`. Tests use it to check that they cover all routes.
-#[doc(hidden)]
 pub fn paths() -> Vec<(&'static str, bool)> {
     pages::routes().map(|route| (route.path, route.post.is_some())).collect()
 }

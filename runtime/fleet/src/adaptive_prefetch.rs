@@ -19,7 +19,6 @@ const MEAN_MAX: Duration = Duration::from_millis(10);
 const TASKS_MAX: u32 = 512;
 
 /// The maximum total payload size of an adaptive prefetch.
-#[doc(hidden)]
 pub const PREFETCH_BYTES_MAX: usize = 4 << 20;
 
 /// The number of recent tasks that the moving averages cover.

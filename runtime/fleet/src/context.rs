@@ -84,19 +84,16 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     }
 
     /// Returns true if user code may have returned early because of a shutdown or an outage. Discard its result then.
-    #[doc(hidden)]
     pub fn may_have_stopped_early(&self) -> bool {
         self.lease.may_have_stopped_early()
     }
 
     /// Records that user code has returned. Storing its outcome does not count toward the attempt's timeout.
-    #[doc(hidden)]
     pub fn note_return(&self) {
         self.lease.note_return(&*self.pool.host);
     }
 
     /// Returns true if the lease has expired on this worker's clock, but the engine may still accept finished work.
-    #[doc(hidden)]
     pub fn is_lease_presumed_lost(&self) -> bool {
         self.lease.is_presumed_lost()
     }
@@ -119,7 +116,6 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
     /// Returns true if the engine may be waiting for this handler to return. It does so after the execution [has
     /// ended](Self::has_ended), and before it retries a timed-out actor message or task with a quota.
-    #[doc(hidden)]
     pub fn is_lingering(&self) -> bool {
         self.lease.is_lingering()
     }

@@ -21,7 +21,6 @@ use std::convert::Infallible;
 
 impl HandlerContext {
     /// Awaits a notification. If the handler drops this future, the fleet calls `suspend` with `closing`.
-    #[doc(hidden)]
     pub async fn closing_on_drop<T>(&self, closing: SuspendArgs, notification: impl Future<Output = T>) -> T {
         let mut guard = Guard { wait: &self.lease.pausing.dropped_wait, closing: Some(Box::new(closing)) };
         let output = notification.await;
@@ -31,13 +30,11 @@ impl HandlerContext {
     }
 
     /// Ends the run if the handler has dropped a wait with several waitpoints. Call this before starting more work.
-    #[doc(hidden)]
     pub async fn leave_after_dropped_wait(&self) {
         leave_if_needed(&self.lease).await;
     }
 
     /// Closes a dropped wait now, or ends the run if that wait has several waitpoints.
-    #[doc(hidden)]
     pub async fn close_dropped_wait(&self) {
         close(&self.pool, &self.lease).await;
     }

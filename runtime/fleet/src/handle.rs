@@ -190,7 +190,6 @@ impl FleetHandle {
     }
 
     /// Returns true if the fleet claims on only one node at a time.
-    #[doc(hidden)]
     pub fn is_single(&self) -> bool {
         self.pool.profile.is_single
     }

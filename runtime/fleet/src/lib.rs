@@ -174,7 +174,6 @@ pub trait Host: Send + Sync + 'static {
     fn fleet_failed(&self, _options: &FleetOptions, _cause: &str) {}
 
     /// Returns the runtime for everything but the handlers. By default the fleet shares the application's.
-    #[doc(hidden)]
     fn background(&self) -> Background {
         Background::default()
     }
@@ -185,7 +184,6 @@ pub trait Host: Send + Sync + 'static {
     }
 
     /// Reports a renewal: `None` for a success, or the error of an outage.
-    #[doc(hidden)]
     fn note_renewal(&self, _outage: Option<&EngineError>) {}
 
     /// Accepts a fleet that is about to start, or refuses it.
@@ -220,7 +218,6 @@ pub trait Intake: Send + Sync {
     fn grant(&self, credits: u32);
 
     /// Adds credits of a fleet with an adaptive prefetch. Only a host that implements this may get such a fleet.
-    #[doc(hidden)]
     fn grant_ahead(&self, credits: u32, _ahead: Ahead) {
         self.grant(credits);
     }
@@ -267,7 +264,6 @@ impl Fault {
 }
 
 /// Returns true for a permanent failure of the store or the engine, for which the call itself is not to blame.
-#[doc(hidden)]
 pub fn is_breakdown(error: &EngineError) -> bool {
     match error.root() {
         EngineError::Transport { .. } => !error.is_retryable(),

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 impl HandlerContext {
     /// Counts a wait as time that the handler has lost, like the retries of a call to the engine.
-    #[doc(hidden)]
     pub async fn losing_time<T>(&self, wait: impl Future<Output = T>) -> T {
         // A task without a timeout has nothing to make up for.
         let _guards = self.lease.limits.timeout.map(|_| {
@@ -29,7 +28,6 @@ impl HandlerContext {
     ///
     /// The lease is not renewed while the task makes up for lost time, so a hung request must be retried before the
     /// lease expires.
-    #[doc(hidden)]
     pub fn patience(&self) -> Option<Duration> {
         let halfway = self.lease.limits.halfway()?;
         // Wait until half of the attempt timeout has passed. Later requests still get a sixth of a lease each,

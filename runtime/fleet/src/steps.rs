@@ -24,7 +24,6 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     }
 
     /// Returns false once the token is cancelled, or the worker is shutting down and leaves further steps to others.
-    #[doc(hidden)]
     pub fn may_begin_step(&self) -> bool {
         !self.lease.token.is_cancelled() && !self.pool.is_handing_over.load(Ordering::Acquire)
     }

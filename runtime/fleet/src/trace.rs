@@ -73,7 +73,6 @@ pub fn step_span(name: &str) -> Span {
 }
 
 /// Gives the span of a run or a try the status of a failure.
-#[doc(hidden)]
 pub fn mark_failed(span: &Span) {
     span.record("otel.status_code", "ERROR");
 }

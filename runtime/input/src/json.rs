@@ -14,7 +14,6 @@ const NO_VARIANT: &str = "expected value";
 
 /// JSON that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct JsonError {
     /// The place in the document, like `members[2].join`; empty at the top.
     pub path: String,

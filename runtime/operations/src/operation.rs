@@ -146,7 +146,6 @@ impl Operation {
     }
 
     /// Returns a row with no other attribute than `needs`. `GET` implies `reads`.
-    #[doc(hidden)]
     pub const fn new(
         concern: &'static str,
         name: &'static str,

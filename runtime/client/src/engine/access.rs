@@ -17,7 +17,6 @@ impl HttpEngine {
     }
 
     /// Returns the store's number of flow partitions.
-    #[doc(hidden)]
     pub async fn partition_count(&self) -> EngineResult<u16> {
         #[derive(Deserialize)]
         struct Placement {

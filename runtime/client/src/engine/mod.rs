@@ -158,7 +158,6 @@ impl HttpEngine {
     }
 
     /// Passes the bodies of all calls through a filter.
-    #[doc(hidden)]
     pub fn filtered(self, filter: Arc<dyn Filter>) -> Self {
         Self { filter: Some(filter), ..self }
     }

@@ -60,7 +60,6 @@ impl HttpEngine {
     }
 
     /// Measures waits with another monotonic clock, for a server whose time a test moves.
-    #[doc(hidden)]
     pub fn timed_by(mut self, clock: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
         self.waits.clock = Arc::new(clock);
         self
