@@ -13,6 +13,8 @@ pub enum StoreError {
     Busy {
         /// A human-readable description.
         message: String,
+        /// How far the call got.
+        kind: BusyKind,
     },
     /// The call was sent and nobody knows whether it was applied.
     #[error("outcome unknown: {message}")]
@@ -43,10 +45,21 @@ pub enum StoreError {
     },
 }
 
+/// The cause of a [`StoreError::Busy`], as far as the engine reacts to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BusyKind {
+    /// The call may have reached the store.
+    Failed,
+    /// The call never left the node.
+    Unsent,
+    /// The read never left the node, because the store has no capacity for it.
+    Surplus,
+}
+
 impl StoreError {
     /// Returns a [`Self::Busy`] error.
     pub fn busy(message: impl Into<String>) -> Self {
-        Self::Busy { message: message.into() }
+        Self::Busy { message: message.into(), kind: BusyKind::Failed }
     }
 
     /// Returns a [`Self::Unknown`] error.
@@ -68,38 +81,31 @@ impl StoreError {
     pub fn refused(message: impl Into<String>) -> Self {
         Self::Refused { message: message.into() }
     }
-}
 
-/// The message suffix for a call that never left the node.
-const UNSENT: &str = " (not sent)";
-
-/// The message prefix for a read that was refused because of overload.
-const SURPLUS: &str = "more reads arrive than the store answers";
-
-/// The causes of [`StoreError::Busy`], which are encoded in its message.
-#[doc(hidden)]
-impl StoreError {
     /// Marks a busy error as that of a call which never left the node.
+    #[must_use]
     pub fn unsent(self) -> Self {
-        match &self {
-            Self::Busy { message } if !self.is_unsent() => Self::busy(format!("{message}{UNSENT}")),
-            _ => self,
+        match self {
+            Self::Busy { message, kind: BusyKind::Failed } => {
+                Self::Busy { message: format!("{message} (not sent)"), kind: BusyKind::Unsent }
+            }
+            other => other,
         }
     }
 
     /// Returns true if the call never left the node, so that its size cannot be the cause.
     pub fn is_unsent(&self) -> bool {
-        matches!(self, Self::Busy { message } if message.ends_with(UNSENT))
+        matches!(self, Self::Busy { kind: BusyKind::Unsent | BusyKind::Surplus, .. })
     }
 
     /// Returns the refusal of a read that the store has no capacity for.
     pub fn surplus() -> Self {
-        Self::busy(SURPLUS).unsent()
+        Self::Busy { message: "more reads arrive than the store answers (not sent)".into(), kind: BusyKind::Surplus }
     }
 
     /// Returns true for [`Self::surplus`], which means overload rather than a failure of the store.
     pub fn is_surplus(&self) -> bool {
-        matches!(self, Self::Busy { message } if message.starts_with(SURPLUS))
+        matches!(self, Self::Busy { kind: BusyKind::Surplus, .. })
     }
 }
 

@@ -54,7 +54,7 @@ pub use audit::{AUDIT_PAGE, AuditCursor, AuditPage, Flaw, FlawKind};
 pub use batch::{
     Acknowledged, Batch, Commits, Expected, Part, PartOutcome, Prerequisite, Replication, replaces_execution,
 };
-pub use error::{StoreError, StoreResult};
+pub use error::{BusyKind, StoreError, StoreResult};
 pub use inbox::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
 pub use inspect::{Capacity, ClockReading, Holdings, Obstacle};
 pub use joint::{HeadLimits, HeadPages, JointReads, Wanted};

@@ -175,7 +175,7 @@ pub(crate) fn of_write(failed: &Failed) -> StoreError {
 
 /// Returns true if the server has ended a statement that waited too long for a lock.
 pub(crate) fn is_lock_timeout(error: &StoreError) -> bool {
-    matches!(error, StoreError::Busy { message } if message.ends_with("[55P03]"))
+    matches!(error, StoreError::Busy { message, .. } if message.ends_with("[55P03]"))
 }
 
 /// Formats an error as one line, including the server's detail, which names the affected row.

@@ -39,7 +39,7 @@ pub(crate) async fn switch(store: &PostgresBackend, gone: &[NodeRow]) -> StoreRe
         let mut older = ownership::of_older_programs(store, &mut transaction).await?;
         if !any_may_run(&older) {
             match transaction.run_plain(&store.texts().get(LOCK)).await {
-                Err(StoreError::Busy { message: cause }) => {
+                Err(StoreError::Busy { message: cause, .. }) => {
                     drop(transaction);
                     tracing::warn!(cause, "the format upgrade is waiting for a slow transaction on the table `nodes`");
                     SystemClock::default().sleep(PAUSE).await;

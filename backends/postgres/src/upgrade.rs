@@ -127,7 +127,7 @@ impl PostgresBackend {
             let mut transaction = self.long_transaction().await?;
             transaction.run_plain(&self.texts().get(LOCK_VERSION)).await?;
             match transaction.run_plain(&self.texts().get(LOCK_NODES)).await {
-                Err(StoreError::Busy { message: cause }) => {
+                Err(StoreError::Busy { message: cause, .. }) => {
                     tracing::warn!(
                         cause,
                         "the upgrade is waiting for a lock on the table `nodes`; a running backup may hold it"

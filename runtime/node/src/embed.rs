@@ -384,7 +384,7 @@ fn refused(backend: &'static str, error: StoreError) -> EngineError {
         StoreError::Busy { .. } | StoreError::Unknown { .. } => BackendErrorKind::Timeout,
         _ => BackendErrorKind::Other,
     };
-    let message = if let StoreError::Busy { message } = error { message } else { error.to_string() };
+    let message = if let StoreError::Busy { message, .. } = error { message } else { error.to_string() };
     EngineError::Transport { backend, kind, message }
 }
 

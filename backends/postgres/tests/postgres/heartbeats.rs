@@ -103,7 +103,7 @@ async fn a_heartbeat_ends_with_the_lease() {
     let mut raw = place.raw().await;
     raw.execute("BEGIN; SELECT FROM leases FOR UPDATE").await.unwrap();
     let error = engine.store.heartbeat_node(engine.node, 300).await.unwrap_err();
-    assert!(matches!(&error, StoreError::Busy { message } if message.contains("within 300 ms")), "{error:?}");
+    assert!(matches!(&error, StoreError::Busy { message, .. } if message.contains("within 300 ms")), "{error:?}");
     raw.execute("ROLLBACK").await.unwrap();
     assert!(engine.store.heartbeat_node(engine.node, TTL_MS).await.unwrap().is_some());
 }

@@ -90,7 +90,7 @@ async fn a_full_pool_in_session_mode_is_named() {
         let _first = PostgresBackend::open(options.clone()).await.unwrap();
         (options.timeouts.statement, options.timeouts.answer) = (Duration::from_millis(50), Duration::ZERO);
         let error = PostgresBackend::open(options).await.unwrap_err();
-        assert!(matches!(&error, StoreError::Busy { message } if message.contains("default_pool_size")), "{error}");
+        assert!(matches!(&error, StoreError::Busy { message, .. } if message.contains("default_pool_size")), "{error}");
     }
 }
 

@@ -120,7 +120,7 @@ impl Group {
             Err(error) => {
                 for &(at, _) in &self.members {
                     answers[at] = Some(Answer::Unreached(match &error {
-                        StoreError::Busy { message } => message.clone(),
+                        StoreError::Busy { message, .. } => message.clone(),
                         other => other.to_string(),
                     }));
                 }

@@ -113,7 +113,7 @@ async fn a_closed_port_may_open_and_an_unreadable_address_is_refused(server: Ser
     let address = closed.local_addr().unwrap().to_string();
     wrong.urls = vec![format!("redis://{address}")];
     let error = open(wrong.clone(), &clock()).await.unwrap_err();
-    assert!(matches!(&error, StoreError::Busy { message } if message.contains(&address)), "{error:?}");
+    assert!(matches!(&error, StoreError::Busy { message, .. } if message.contains(&address)), "{error:?}");
     wrong.urls = vec!["somewhere".to_owned()];
     assert!(refusal(open(wrong, &clock()).await).contains("redis://"));
 }

@@ -104,7 +104,7 @@ async fn within(limit: Duration, mut look: impl Future<Output = Vec<Finding>> + 
 /// Describes a failure to reach a store.
 pub fn cause(error: &StoreError) -> String {
     match error {
-        StoreError::Busy { message } => message.clone(),
+        StoreError::Busy { message, .. } => message.clone(),
         other => other.to_string(),
     }
 }

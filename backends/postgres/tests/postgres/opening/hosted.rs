@@ -29,7 +29,7 @@ fn replicating() -> PostgresConfig {
 
 fn busy<T: std::fmt::Debug>(result: StoreResult<T>) -> String {
     match result {
-        Err(StoreError::Busy { message }) => message,
+        Err(StoreError::Busy { message, .. }) => message,
         other => panic!("{other:?}"),
     }
 }

@@ -51,7 +51,7 @@ async fn begins_anew(engine: &Engine) -> bool {
 
 #[track_caller]
 fn assert_busy(result: StoreResult<impl Debug>, cause: &str) {
-    assert!(matches!(&result, Err(StoreError::Busy { message }) if message.contains(cause)), "{result:?}");
+    assert!(matches!(&result, Err(StoreError::Busy { message, .. }) if message.contains(cause)), "{result:?}");
 }
 
 #[track_caller]
