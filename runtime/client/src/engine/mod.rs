@@ -158,6 +158,7 @@ impl HttpEngine {
     }
 
     /// Passes the bodies of all calls through a filter.
+    #[must_use]
     pub fn filtered(self, filter: Arc<dyn Filter>) -> Self {
         Self { filter: Some(filter), ..self }
     }

@@ -60,6 +60,7 @@ impl HttpEngine {
     }
 
     /// Measures waits with another monotonic clock, for a server whose time a test moves.
+    #[must_use]
     pub fn timed_by(mut self, clock: impl Fn() -> Duration + Send + Sync + 'static) -> Self {
         self.waits.clock = Arc::new(clock);
         self

@@ -280,6 +280,7 @@ impl Mergeable for SendToActor {
 
 impl HttpEngine {
     /// Merges concurrent calls of `Routes::submit`, and concurrent sends whose messages have idempotency keys.
+    #[must_use]
     pub fn merging(self) -> Self {
         // A request with asks stays open until their results arrive. So messages get more requests than creates, and
         // one slow actor cannot occupy them all.
