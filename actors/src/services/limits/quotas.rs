@@ -119,7 +119,7 @@ pub(crate) async fn update_quota_policy(engine: &EngineHandle, args: UpdateQuota
     refresh_keys(engine, id, REFRESH_PAGES, has_waiters).await;
     let mut status = status(engine, &quota)?;
     status.warnings = quota_zeros(rate, cap);
-    status.warnings.extend(total_zeros(total));
+    status.warnings.extend(total_zeros(total.unwrap_or_default()));
     Ok(status)
 }
 

@@ -1,6 +1,6 @@
 //! Tests that inbox entries are inserted in the application's transaction.
 
-use crate::support::{engine, insert_create, options, raw_options};
+use crate::support::{engine, options, raw_options};
 use leasehold_backend::prelude::*;
 use leasehold_backend_suite::create_command;
 use leasehold_core::partition::Partition;
@@ -63,4 +63,13 @@ async fn a_store_of_the_first_version_gets_its_inbox() {
     let after = engine(&folder).await;
     assert_eq!(after.inbox().await, []);
     assert_eq!(after.store.list_executions(Partition::flow(1), None, 10).await.unwrap().len(), 1);
+}
+
+/// Inserts a create into the inbox, as an application does.
+pub async fn insert_create(connection: &mut sqlx::SqliteConnection, create: &leasehold_core::command::CreateExecution) {
+    let insert = sqlx::query("INSERT INTO inbox (partition, execution, create_bytes) VALUES (?, ?, ?)")
+        .bind(i64::from(create.execution_id.partition()))
+        .bind(create.execution_id.uuid().as_bytes().to_vec())
+        .bind(leasehold_core::inbox::encode(create).unwrap());
+    insert.execute(connection).await.unwrap();
 }

@@ -44,7 +44,7 @@ impl SqlTestStore for Folder {
     }
 
     async fn leave_in_inbox(&self, create: &CreateExecution) {
-        support::insert_create(&mut self.raw().await, create).await;
+        crate::inbox::insert_create(&mut self.raw().await, create).await;
     }
 }
 

@@ -2,7 +2,6 @@
 
 use leasehold_backend::{Clock, ManualClock, StoreResult};
 use leasehold_backend_suite::START;
-use leasehold_core::command::CreateExecution;
 use leasehold_sqlite::{SqliteBackend, SqliteOptions};
 use std::path::Path;
 use std::sync::Arc;
@@ -33,13 +32,4 @@ pub async fn engine_with(options: SqliteOptions, seed: u64, partitions: &[u16]) 
     let clock = Arc::new(ManualClock::new(START));
     let store = Arc::new(open(options, &clock).await.unwrap());
     Engine::on(store, clock, seed, partitions).await
-}
-
-/// Inserts a create into the inbox, as an application does.
-pub async fn insert_create(connection: &mut sqlx::SqliteConnection, create: &CreateExecution) {
-    let insert = sqlx::query("INSERT INTO inbox (partition, execution, create_bytes) VALUES (?, ?, ?)")
-        .bind(i64::from(create.execution_id.partition()))
-        .bind(create.execution_id.uuid().as_bytes().to_vec())
-        .bind(leasehold_core::inbox::encode(create).unwrap());
-    insert.execute(connection).await.unwrap();
 }

@@ -83,6 +83,7 @@ pass!(Scans {
     scan_due(at: Partition, after: Option<(TimestampMs, Uuid)>, limit: usize) -> Vec<DueEntry>, Vec::len;
     scan_active(at: Partition, after: Option<Uuid>, limit: usize) -> Executions, Vec::len;
     scan_kept(at: Partition, range: RecordRange, after: Option<&RecordKey>, limit: usize) -> Vec<Record>, Vec::len;
+    scan_kept_many(at: &[Partition], range: RecordRange, after: Option<&RecordKey>, limit: usize) -> Vec<Record>, Vec::len;
     scan_idempotency(at: Partition, cursor: Option<&[u8]>, limit: usize) -> KeyPage, (|_| limit);
 });
 pass!(Lists {
@@ -99,6 +100,7 @@ pass!(Lists {
 pass!(Audits {
     audit(from: &AuditCursor) -> AuditPage, (|_| leasehold_backend::AUDIT_PAGE);
     mend(flaw: &Flaw) -> bool;
+    blank_event(at: Partition, id: EventId) -> ();
 });
 pass!(Ownership {
     register_node(node: NodeId, ttl_ms: u64) -> ();
