@@ -202,6 +202,13 @@ pub(crate) fn is_answered_yes(question: &str, read_line: &mut dyn FnMut(&mut Str
     read_line(&mut answer).is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
+impl Table {
+    /// Prints a table with headings, or the note if it has no other rows.
+    pub(crate) fn show_or(&self, if_empty: &str) {
+        if self.has_rows() { data(&self.to_string()) } else { note(if_empty) }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

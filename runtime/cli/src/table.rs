@@ -1,6 +1,5 @@
 //! Formats text tables.
 
-use crate::output;
 use std::fmt;
 use unicode_width::UnicodeWidthStr;
 
@@ -11,6 +10,11 @@ pub struct Table {
 }
 
 impl Table {
+    /// Returns true if it has a row below its headings.
+    pub(crate) const fn has_rows(&self) -> bool {
+        self.rows.len() > 1
+    }
+
     /// A table with headings.
     pub fn new<'a>(headings: impl IntoIterator<Item = &'a str>) -> Self {
         Self { rows: vec![headings.into_iter().map(str::to_owned).collect()] }
@@ -24,11 +28,6 @@ impl Table {
     /// Appends a row. Control characters are shown, not sent.
     pub fn row<'a>(&mut self, cells: impl IntoIterator<Item = &'a str>) {
         self.rows.push(cells.into_iter().map(printable).collect());
-    }
-
-    /// Prints a table with headings, or the note if it has no other rows.
-    pub(crate) fn show_or(&self, note: &str) {
-        if self.rows.len() > 1 { output::data(&self.to_string()) } else { output::note(note) }
     }
 }
 

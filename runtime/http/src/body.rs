@@ -137,8 +137,8 @@ impl<T: Requested> FromRequest<Api> for Headed<T> {
 }
 
 fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Refusal> {
-    let json = leasehold_input::text(bytes).map_err(|error| Refusal::invalid_input(format!("body: {error}")))?;
-    leasehold_input::from_json_ignoring(json.as_bytes(), IGNORED).map_err(|error| invalid_json(&error))
+    let json = leasehold_input::json_bytes(bytes).map_err(|error| Refusal::invalid_input(format!("body: {error}")))?;
+    leasehold_input::from_json_ignoring(&json, IGNORED).map_err(|error| invalid_json(&error))
 }
 
 fn invalid_json(error: &JsonError) -> Refusal {

@@ -1,48 +1,15 @@
 //! Reads JSON strictly, and words the parser's errors for people.
 
 use crate::erased::{self, Reader};
-use crate::{fields, unknown};
+use crate::{JsonError, fields, unknown};
 use leasehold_core::error::RefusedField;
 use serde::Deserialize;
-use std::fmt;
 
 /// Bytes of a found value that a message repeats.
 const FOUND_MAX: usize = 120;
 
 /// The parser's message for a number or a list in the place of an enum. It counts that as an error of syntax.
 const NO_VARIANT: &str = "expected value";
-
-/// JSON that cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JsonError {
-    /// The place in the document, like `members[2].join`; empty at the top.
-    pub path: String,
-    /// The cause, without the place.
-    pub message: String,
-    /// The line, from 1; 0 if the parser did not stop at the cause.
-    pub line: usize,
-    /// The column, from 1.
-    pub column: usize,
-    /// True if the text is not JSON at all.
-    pub is_syntax: bool,
-    /// The field, if it was refused as unknown.
-    pub refused: Option<Box<RefusedField>>,
-}
-
-impl fmt::Display for JsonError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !self.path.is_empty() {
-            write!(f, "{}: ", self.path)?;
-        }
-        f.write_str(&self.message)?;
-        if self.is_syntax {
-            write!(f, " at line {} column {}", self.line, self.column)?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for JsonError {}
 
 impl JsonError {
     fn new(path: &str, error: &serde_json::Error) -> Self {

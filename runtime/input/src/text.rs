@@ -7,6 +7,14 @@ use std::io::{self, Read};
 
 const CHUNK_BYTES: u64 = 64 << 10;
 
+/// Decodes JSON that has a byte-order mark. Without one, the parser checks the bytes, and a field may accept bad ones.
+pub fn json_bytes(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InputError> {
+    match Encoding::for_bom(bytes) {
+        Some(_) => Ok(text(bytes)?.into_owned().into_bytes().into()),
+        None => Ok(bytes.into()),
+    }
+}
+
 /// Decodes a whole text. Line ends stay as they are.
 pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, InputError> {
     let (text, encoding, is_malformed) = UTF_8.decode(bytes);
@@ -27,7 +35,7 @@ pub struct TextReader<'a> {
     chunk: String,
     /// The bytes of `chunk` that are consumed.
     consumed: usize,
-    /// What follows `chunk`, once that is known: the end of the stream, or a fault.
+    /// The end of the stream or the fault that follows `chunk`, once that is known.
     end: Option<Result<(), InputError>>,
 }
 

@@ -1,4 +1,4 @@
-//! What the server and the client share of a batch, which is several calls of a worker in one request.
+//! Defines the JSON of a batch, which is several calls of a worker in one request.
 
 use crate::work::PollTasksRequest;
 use serde::{Deserialize, Serialize};

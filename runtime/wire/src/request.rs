@@ -19,7 +19,7 @@ pub trait Request<P>: Sized {
     fn read(self, route: &Route) -> EngineResult<P>;
 }
 
-/// What the server adds to a request: the parameters of its path, and new ids.
+/// The values that the server adds to a request: the parameters of its path, and new ids.
 pub struct Route {
     path: Vec<(&'static str, String)>,
     new_uuid: Box<dyn Fn() -> Uuid + Send + Sync>,

@@ -43,7 +43,7 @@ pub(super) struct Replica {
     polled_at: Duration,
 }
 
-/// What the earlier polls of a replica have shown.
+/// The findings of a replica's earlier polls.
 #[derive(Clone, Copy)]
 enum Lag {
     None,

@@ -27,7 +27,7 @@ const BYTES_MAX: u64 = 16 << 20;
 /// The number of commands under way.
 const AT_ONCE: usize = 16;
 
-/// What the ids name.
+/// The kind of thing that the ids name.
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
     Execution,

@@ -33,7 +33,7 @@ enum Format {
     Ids,
 }
 
-/// Where the JSON of a command has its list.
+/// The place of the list in a command's JSON.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct List {
     /// The field that holds the items.

@@ -21,7 +21,7 @@ pub(crate) fn is_read(words: &str) -> bool {
     OTHER_READS.contains(&words) || (rows.peek().is_some() && rows.all(|row| row.reads))
 }
 
-/// What a command line asks for, as far as a protected profile needs to know.
+/// A command line's request, as far as a protected profile needs to know.
 pub(crate) struct Intent {
     /// The words of the command, such as `flow cancel`.
     pub words: String,

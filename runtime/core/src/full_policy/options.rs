@@ -12,7 +12,7 @@ use crate::trace::TraceContext;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// What an option describes, which decides where it applies.
+/// The subject of an option, which decides where it applies.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum About {
     /// The work. The option is shown, is kept by a copy, and is compared with that of a duplicate.

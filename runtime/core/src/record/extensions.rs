@@ -49,7 +49,7 @@ pub(crate) enum Tag {
     DebouncedSince = 215,
     /// The execution that must settle before it starts.
     Predecessor = 64,
-    /// What waits until it has settled.
+    /// The work that waits until it has settled.
     AwaitingEnd = 65,
     /// The time by which it must start.
     StartDeadline = 231,
@@ -93,7 +93,7 @@ pub(crate) enum Tag {
     Posted = 130,
     /// The hash from which the idempotency keys of its steps derive.
     Seed = 250,
-    /// How often it has used each name for a child or an undo.
+    /// The number of times that it has used each name for a child or an undo.
     Occurrences = 251,
     /// Its failed undos that have been erased.
     ErasedUndos = 253,
@@ -111,7 +111,7 @@ pub(crate) enum Tag {
     BlocksMailbox = 131,
     /// The time that its method sees as `now`.
     MessageTime = 193,
-    /// How often it has given way in a deadlock.
+    /// The number of times that it has given way in a deadlock.
     Yields = 194,
     /// The earlier message whose outcome it gets.
     RepeatOf = 195,

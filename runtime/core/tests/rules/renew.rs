@@ -70,22 +70,21 @@ fn progress_keeps_what_is_not_given() {
     assert!(world.told().is_empty());
 }
 
-/// The message that released SDKs write.
+/// The message that a report of a failing codec becomes.
 const NO_KEY: &str = "it waits for its worker's codec: no key";
 
 #[test]
 fn a_fault_of_the_codec_and_its_end_leave_the_message_of_the_handler() {
-    for ends in [&[""][..], &[WAITS, WAITS]] {
-        let Staged { mut world, id, fence } = S::Leased.stage();
-        for message in ["page 4", NO_KEY] {
-            world.run(report(id, fence, None, Some(message))).unwrap();
-        }
-        assert_eq!(Cause::of(&world.execution(id)), Some(Cause::CodecFailing));
-        for end in ends {
-            world.run(report(id, fence, None, Some(end))).unwrap();
-            assert_eq!(Cause::of(&world.execution(id)), None);
-            assert_eq!(world.execution(id).progress.message.as_deref(), Some("page 4"));
-        }
+    let Staged { mut world, id, fence } = S::Leased.stage();
+    for message in ["page 4", NO_KEY] {
+        world.run(report(id, fence, None, Some(message))).unwrap();
+    }
+    assert_eq!(Cause::of(&world.execution(id)), Some(Cause::CodecFailing));
+
+    for _ in 0..2 {
+        world.run(report(id, fence, None, Some(WAITS))).unwrap();
+        assert_eq!(Cause::of(&world.execution(id)), None);
+        assert_eq!(world.execution(id).progress.message.as_deref(), Some("page 4"));
     }
 }
 

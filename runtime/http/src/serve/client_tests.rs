@@ -150,7 +150,8 @@ async fn a_poll_learns_the_store() {
 /// Returns a client of a server that reports this version, and knows neither the fields of a replay nor other routes.
 async fn lacking(version: Version) -> HttpEngine {
     let capabilities = json!({"identity": {"family": "memory", "version": version}, "supports": {}});
-    let unknown_field = Refusal::invalid_input("unknown field `force`");
+    let unknown_field =
+        Refusal::from(leasehold_contract::RefusalCause::UnknownField.of("force").error("unknown field `force`"));
     let router = Router::new()
         .route("/v1/capabilities", get(|| async { Json(capabilities) }))
         .route("/v1/executions/{execution_id}/replay", post(|| async { unknown_field }))

@@ -2,7 +2,6 @@
 //!
 //! The ledger lives in the demo's own process, so it survives the kills and does not depend on what the store says.
 
-use super::shop::has_wrong_address;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashSet};
 
@@ -65,6 +64,13 @@ impl Ledger {
         let reruns = self.charged_late.iter().map(|order| format!("order {order} ran its stored step `charge` again"));
         wrong_effects.chain(reruns).collect()
     }
+}
+
+/// Each order whose number is a multiple of this has a wrong address.
+pub(super) const WRONG_ADDRESS_EVERY: u32 = 25;
+
+pub(super) const fn has_wrong_address(order: u32) -> bool {
+    order.is_multiple_of(WRONG_ADDRESS_EVERY)
 }
 
 #[cfg(test)]

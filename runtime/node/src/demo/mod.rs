@@ -29,7 +29,7 @@ const PROBLEMS_SHOWN: usize = 20;
 
 type Fallible<T = ()> = Result<T, Box<dyn Error>>;
 
-/// What the demo does once its check has passed.
+/// The action that the demo takes once its check has passed.
 #[derive(Clone, Copy, PartialEq)]
 enum Afterwards {
     Exit,

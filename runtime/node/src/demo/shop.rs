@@ -1,6 +1,6 @@
 //! The shop's tasks, as a user of the SDK would write them, and the services that they call.
 
-use super::ledger::{Call, Effect};
+use super::ledger::{Call, Effect, has_wrong_address};
 use leasehold::client::policy::Backoff;
 use leasehold::{Data, HandlerError, RemoteWorker, Step, Steps, TaskDef, Wait};
 use leasehold_backend::{Clock, SystemClock};
@@ -10,9 +10,6 @@ use std::time::Duration;
 
 pub(super) const ORDER: TaskDef<Order, String> = TaskDef::new("order").lane("shop");
 const REFUND: TaskDef<u32> = TaskDef::new("refund").lane("shop");
-
-/// Each order whose number is a multiple of this has a wrong address.
-pub(super) const WRONG_ADDRESS_EVERY: u32 = 25;
 
 /// The first charge of each order whose number is a multiple of this times out.
 const TIMEOUT_EVERY: u32 = 20;
@@ -24,10 +21,6 @@ const LATENCY: Duration = Duration::from_millis(30);
 pub(super) struct Order {
     pub number: u32,
     pub needs_review: bool,
-}
-
-pub(super) const fn has_wrong_address(order: u32) -> bool {
-    order.is_multiple_of(WRONG_ADDRESS_EVERY)
 }
 
 /// The service that ships parcels.

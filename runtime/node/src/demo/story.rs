@@ -1,9 +1,9 @@
 //! Places the orders, kills the worker after a third of them and the server after two thirds, and checks the result.
 
 use super::Fallible;
-use super::ledger::{Effect, Ledger};
+use super::ledger::{Effect, Ledger, WRONG_ADDRESS_EVERY, has_wrong_address};
 use super::process::{Endpoint, Process};
-use super::shop::{ORDER, Order, WRONG_ADDRESS_EVERY, has_wrong_address};
+use super::shop::{ORDER, Order};
 use futures::{StreamExt, stream};
 use leasehold::RemoteClient;
 use leasehold::contract::SearchExecutions;

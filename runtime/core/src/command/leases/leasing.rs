@@ -106,7 +106,8 @@ pub(crate) struct Grantee {
 impl Grantee {
     /// Returns a remote worker that claims without a poll.
     pub fn remote(worker: &WorkerId, instance: &WorkerInstanceId, lease_id: LeaseId, lease_ttl_ms: u64) -> Self {
-        let (worker_id, worker_instance_id) = (worker.clone(), instance.clone());
+        let worker_id = worker.clone();
+        let worker_instance_id = instance.clone();
         Self { worker_id, worker_instance_id, holder: Holder::Remote, request_id: None, lease_id, lease_ttl_ms }
     }
 }

@@ -8,7 +8,6 @@
 
 use super::records::{LimitRecords, ledger_expiry};
 use super::reset_calendar::CalendarChange;
-use super::total::total_terms;
 use crate::error::{EngineError, Entity, ValidationKind};
 use crate::ids::{BudgetId, QuotaPolicyId};
 use crate::log::Notice;
@@ -21,7 +20,7 @@ use crate::text;
 use std::collections::BTreeSet;
 
 /// The longest window of a rate limit: one year.
-pub(super) const WINDOW_SECONDS_MAX: u64 = 366 * 86_400;
+const WINDOW_SECONDS_MAX: u64 = 366 * 86_400;
 
 /// Outcome of creating, deleting or releasing.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
@@ -361,4 +360,22 @@ impl DeleteLimit {
         }
         Ok(if existed { LimitOutcome::Deleted } else { LimitOutcome::AlreadySatisfied })
     }
+}
+
+/// Merges the given limits into a total's current ones, and validates the result.
+fn total_terms(given: OwnTerms, present: QuotaTerms) -> Result<QuotaTerms, EngineError> {
+    let cap = given.cap.unwrap_or(present.cap);
+    let rate = given.rate.unwrap_or(present.rate);
+    let window_seconds = given.window_seconds.unwrap_or(if rate == 0 { 0 } else { present.window_seconds });
+
+    let detail = if cap > SLOTS_MAX {
+        format!("total_max_concurrent: must be at most {SLOTS_MAX}, but is {cap}")
+    } else if window_seconds > WINDOW_SECONDS_MAX {
+        format!("total_window_seconds: must be at most {WINDOW_SECONDS_MAX}, but is {window_seconds}")
+    } else if window_seconds > 0 && rate == 0 {
+        "total_window_seconds: a window only applies to a rate limit; give total_max_requests_per_window too".to_owned()
+    } else {
+        return Ok(QuotaTerms { window_seconds, rate, cap, jitter_ms: 0 });
+    };
+    Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
 }

@@ -4,32 +4,13 @@
 //! one of them takes a place in the total's queue, so keys take turns. The total's `load` holds the counters, to which
 //! each key contributes its part (see `total_records.rs`).
 
-use super::define::WINDOW_SECONDS_MAX;
 use super::maintenance::TendLimit;
 use super::records::LimitRecords;
-use crate::error::{EngineError, ValidationKind};
+use crate::error::EngineError;
 use crate::ids::QuotaPolicyId;
 use crate::partition::Partition;
 use crate::record::Named;
-use crate::record::limits::{LimitId, OwnTerms, QuotaTerms, SLOTS_MAX, TotalPart, WaitingKey};
-
-/// Merges the given limits into a total's current ones, and validates the result.
-pub(super) fn total_terms(given: OwnTerms, present: QuotaTerms) -> Result<QuotaTerms, EngineError> {
-    let cap = given.cap.unwrap_or(present.cap);
-    let rate = given.rate.unwrap_or(present.rate);
-    let window_seconds = given.window_seconds.unwrap_or(if rate == 0 { 0 } else { present.window_seconds });
-
-    let detail = if cap > SLOTS_MAX {
-        format!("total_max_concurrent: must be at most {SLOTS_MAX}, but is {cap}")
-    } else if window_seconds > WINDOW_SECONDS_MAX {
-        format!("total_window_seconds: must be at most {WINDOW_SECONDS_MAX}, but is {window_seconds}")
-    } else if window_seconds > 0 && rate == 0 {
-        "total_window_seconds: a window only applies to a rate limit; give total_max_requests_per_window too".to_owned()
-    } else {
-        return Ok(QuotaTerms { window_seconds, rate, cap, jitter_ms: 0 });
-    };
-    Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
-}
+use crate::record::limits::{LimitId, TotalPart, WaitingKey};
 
 /// Stores the results of one maintenance pass over a total. A served key with more waiters rejoins the queue's end.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]

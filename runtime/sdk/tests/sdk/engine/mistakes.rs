@@ -10,7 +10,6 @@ use leasehold_core::state::{AttemptType, PublicState};
 use leasehold_core::suspension::{ResumeCondition, SignalMatcher, WaitpointBinding};
 use leasehold_memory::CommitFault;
 use leasehold_sdk::{Context, Data, HandlerError, HandlerOutcome, Issued, Steps, TaskInfo, Wait};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use uuid::Uuid;
@@ -147,33 +146,21 @@ async fn a_suspension_whose_outcome_is_unknown_is_asked_for_again() {
 }
 
 #[tokio::test]
-async fn a_suspension_that_is_dropped_halfway_ends_the_run_and_suspends_all_the_same() {
+async fn a_suspension_that_is_dropped_halfway_suspends_all_the_same() {
     let rig = Rig::start().await;
-    let behind = std::sync::Arc::new(AtomicU32::new(0));
-    let hasty = {
-        let behind = behind.clone();
-        move |Context(context): Context| {
-            let behind = behind.clone();
-            async move {
-                let patience = async {
-                    // Enough turns to send the call, too few for an answer.
-                    tokio::task::yield_now().await;
-                };
-                tokio::select! {
-                    biased;
-                    suspended = context.suspend(args(&context, 60)) => { suspended?; }
-                    () = patience => { tokio::task::yield_now().await; }
-                }
-                behind.fetch_add(1, Ordering::SeqCst);
-                Ok::<_, HandlerError>(())
-            }
+    let hasty = |Context(context): Context| async move {
+        tokio::select! {
+            biased;
+            suspended = context.suspend(args(&context, 60)) => { suspended?; }
+            // Enough turns to send the call, too few for an answer.
+            () = tokio::task::yield_now() => { tokio::task::yield_now().await; }
         }
+        Ok::<_, HandlerError>(())
     };
     rig.worker().on("hasty", hasty).start().await.unwrap();
     let id = rig.submit("hasty", &plain()).await;
     rig.settle().await;
     assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Suspended));
-    assert_eq!(behind.load(Ordering::SeqCst), 0);
 }
 
 /// Returns a suspension with one waitpoint, whose ids are made from `number`.

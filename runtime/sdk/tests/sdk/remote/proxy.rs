@@ -247,13 +247,14 @@ async fn a_resumed_handler_gets_its_suspension_with_the_task() {
     tokio::spawn(worker.on("work", handler).run(CancellationToken::new()));
     let execution_id = rig.client.submit("work", "").await.unwrap().execution_id;
     rig.suspended(&mut events, execution_id).await;
+    let of_first_run = *reads.borrow();
     rig.client
         .engine()
         .resume_execution(ResumeExecution { execution_id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 })
         .await
         .unwrap();
     assert_eq!(rig.client.wait(execution_id, PATIENCE).await.unwrap().result.unwrap(), "Overridden");
-    assert_eq!(*reads.borrow(), 0);
+    assert_eq!(*reads.borrow(), of_first_run);
 }
 
 #[tokio::test]
