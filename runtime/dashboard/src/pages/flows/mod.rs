@@ -49,9 +49,11 @@ async fn list(cx: &Cx) -> Answer {
     let cursor = cx.query.parse::<FlowId>("after")?;
     let sieve = WordFilter::read(cx);
     let limit = if sieve.is_set() { FILTERED_MAX as usize } else { PAGE };
-    let read = match &cx.namespace {
-        Some(namespace) => cx.engine.list_recent_flows_of(namespace, cursor, limit),
-        None => cx.engine.list_recent_flows(cursor, limit),
+    // The page is filtered here, because asking for a rare namespace would read the header of every flow.
+    let read = async {
+        let mut page = cx.engine.list_recent_flows(cursor, limit).await?;
+        page.flows.retain(|flow| cx.namespace.as_ref().is_none_or(|namespace| flow.namespace == *namespace));
+        Ok(page)
     };
     let page = cx.cached(&format!("{cursor:?} {limit}"), SHARED_MS, read).await?;
 

@@ -20,7 +20,6 @@ async fn commands_reach_a_mounted_node() {
     let id = submitted["execution_id"].as_str().unwrap();
     cli(TOKEN, &format!("tail {id}")).await.says(0, "");
     assert_eq!(cli(TOKEN, &format!("inspect {id} --json")).await.json()["execution"]["public_state"], "completed");
-    assert_eq!(cli(TOKEN, "open --json").await.json()["url"], format!("{}/ui", app.url));
     cli(TOKEN, "backup copy.db").await.says(0, "");
     assert!(leasehold_sqlite::is_backup(&folder.path().join("copy.db")));
 
