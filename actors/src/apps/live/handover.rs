@@ -13,8 +13,8 @@
 //! The two waits are separate, so an old actor can still send messages, even to itself. The partition moves at once,
 //! and a slow hook delays only its own key.
 //!
-//! If the key moves again while messages are being forwarded, the owner in between holds the oldest of them.
-//! A forwarded message therefore waits for the actors of all epochs after its own.
+//! If a key moves from A to B to C while A is still forwarding, B holds A's oldest messages, and A sends the rest to C.
+//! To keep their order, a forwarded message waits until the actors of all epochs after its own have forwarded theirs.
 
 use super::activity::Name;
 use super::mailbox::Mailbox;
@@ -83,6 +83,7 @@ fn has_earlier_actors(engine: &EngineHandle, partition: Partition, epoch: u64) -
 /// Returns the reachable peers that may still have earlier actors of the ownership term's partition.
 fn peers_to_ask(engine: &EngineHandle, term: &OwnershipTerm) -> Vec<Arc<Peer>> {
     let Some(cluster) = &engine.env.cluster else { return Vec::new() };
+    // `None`: any other node may have earlier actors. A list: only those nodes may. An empty list: no other node has.
     let mut candidates = term.predecessors();
     if candidates.as_ref().is_some_and(Vec::is_empty) {
         return Vec::new();

@@ -30,14 +30,15 @@ impl Cause {
                 _ => Self::SignalMissing,
             },
             (_, EligibilityState::BlockedByOperator) => Self::Held,
-            // A waiting message keeps an operator's hold in the extension `Beneath`, because its state shows only one
-            // wait.
+            // The state shows only one wait, here the one for earlier messages. The record's extension `Beneath` keeps
+            // the wait that this hides, such as an operator's hold.
             _ if execution.is_behind_in_mailbox() => match execution.extension::<Beneath>() {
                 Ok(Some(beneath)) if beneath.is_hold() => Self::Held,
                 Ok(_) => Self::BehindInMailbox,
                 Err(_) => Self::Blocked,
             },
             (_, EligibilityState::BlockedByDependencies) => Self::DependencyOpen,
+            // `unhandled()` is `Some` if a worker has declined it for lack of a handler, and none has leased it since.
             _ if !matches!(execution.unhandled(), Ok(None)) => Self::HandlerMissing,
             _ if execution.admission().waits_for.is_some() => Self::LimitQueue,
             (_, EligibilityState::EligibleNow | EligibilityState::NotApplicable) => Self::Queued,
@@ -60,8 +61,11 @@ pub(super) fn worker_fault(execution: &Execution) -> Option<(Cause, String)> {
     // fixed.
     let waits = matches!(vector.public_state(), PublicState::Delayed | PublicState::RateLimited);
     (is_leased || waits).then(|| match report.strip_prefix(BUG_PREFIX) {
+        // A worker delays until `NEVER` only if the handler has run but its result cannot be stored. Another run would
+        // repeat its effects, so an operator must start it.
         Some(bug) if execution.delay_until.is_some_and(|at| at >= NEVER) => (Cause::StepUnstored, bug.to_owned()),
         Some(bug) => (Cause::StepMisused, bug.to_owned()),
+        // `WAITS` is the text "it waits for its worker's codec: ".
         None => (Cause::CodecFailing, format!("{WAITS}{report}")),
     })
 }

@@ -1,8 +1,9 @@
 //! Makes the child of a workflow wait for a fix after a bug, also if it has no steps.
 //!
 //! A failed child fails its parent, whose undos then run. So without this, a bug in a child would refund every open
-//! order. A park would create a journal, which no handler without steps may run. So the child is delayed instead, and
-//! tells operators why in a progress report.
+//! order. A real park would write to the journal, and a handler without steps refuses a task that has journal entries,
+//! because it would repeat their effects. So "park" in this file means a plain delay, with a progress report that tells
+//! operators why.
 
 use super::ending::{cannot_start, is_retried, unstorable_result, unstored_child};
 use super::options::FAIL_ON_PURPOSE;

@@ -9,9 +9,11 @@ use std::fmt::{self, Display};
 /// `?` fails the execution for good, under the error's category. A replay then runs the failed step again.
 ///
 /// A final error is stored once the running bodies have finished, so a crash or a shutdown before then may run the
-/// failed step again. Later runs get the stored error, even if you catch it and return a delay. If the handler catches
-/// it and fails before its next step, a retry of the task runs the step again with the same key. If the handler
-/// continues with another step, the step stays failed, even if a deploy later removes that code.
+/// failed step again. Later runs get the stored error, even if you catch it and return a delay.
+///
+/// The exception is a handler that catches it and then fails before its next step. That discards the stored error, so a
+/// retry of the task runs the step again with the same key. If the handler continues with another step, the step stays
+/// failed, even if a deploy later removes that code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StepFailed {
@@ -71,7 +73,8 @@ impl StepFailed {
 
 impl Display for StepFailed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Displaying a `HandlerError` is what carries the class through an application's own error type.
+        // An application's error may wrap this one. Its conversion to a `HandlerError` finds the first one that gets
+        // displayed, so displaying one here keeps the failure permanent.
         HandlerError::from(self.clone()).with_message(self.summary()).fmt(f)
     }
 }

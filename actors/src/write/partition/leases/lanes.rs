@@ -19,7 +19,10 @@ impl State {
     pub(crate) fn note_lane(&mut self, key: &RecordKey) {
         let RecordKey::Lane(id) = key else { return };
         let Some(Some(Record::Lane(lane))) = self.generation.cache.find(key) else { return };
+        // `unserved` tracks polls that get no work. It must know when a lane's polls are empty on purpose.
         self.env.workers.unserved.note_lane(id, lane.state.hands_out());
+        // True if the lane has just opened or closed here. Other partitions may not know its state yet, as after a
+        // restart, so wake the duty that applies lane orders to all of them.
         if self.generation.ready.set_lane(id, lane.state.hands_out()) {
             self.env.workers.orders.notify_one();
         }
@@ -34,6 +37,7 @@ impl State {
     /// Applies a staged change to the lane states, and notifies the node's duties that it affects.
     pub(crate) fn follow_lanes(&mut self, change: &Change) {
         self.note_lane(&change.key);
+        // If the record holds a lane's fairness settings, pass them to the ready queues and the dispatcher.
         if let Some(shares) = change.new.as_ref().and_then(Record::named) {
             self.note_shares(shares);
         }
@@ -41,6 +45,7 @@ impl State {
         let workers = &self.env.workers;
         match (&change.old, &change.new) {
             // An execution of a raised priority got a lease. Lower priorities in its lane may be starving.
+            // An aged one does not count: it was moved ahead of all priorities because of its own long wait.
             (Some(Record::Execution(old)), Some(Record::Execution(new)))
                 if old.priority > 0 && old.lease_epoch != new.lease_epoch && !old.is_aged() =>
             {

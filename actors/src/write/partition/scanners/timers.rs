@@ -26,9 +26,10 @@ pub(crate) struct Timers {
     claimed: BTreeSet<Key>,
     /// Executions whose timer has fired, and whose records are being loaded.
     settling: HashSet<Uuid>,
-    /// The commits of fired timers that are not durable yet. The node counts them by the references to the `Arc`.
+    /// The commit of each fired timer that is not durable yet, added by `tick.rs`. The node counts them by the
+    /// references to the `Arc`, to limit timers to half of the commit capacity and leave room for claims.
     pub fired: VecDeque<(u64, Arc<()>)>,
-    /// True if due timers wait for the end of a commit.
+    /// True if due timers wait for room in a commit. `tick.rs` sets it, and the end of a commit clears it.
     pub awaits_room: bool,
     /// The task that sends the next tick, with its monotonic time.
     alarm: Option<(Duration, Task)>,
@@ -60,7 +61,7 @@ impl Timers {
         }
     }
 
-    /// Returns the empty state for the next generation, which takes over the alarm.
+    /// Returns the empty state for the partition's next load from the store (`Generation`). Only the alarm is kept.
     pub fn successor(&mut self) -> Self {
         Self { alarm: self.alarm.take(), ..Self::new(self.capacity) }
     }

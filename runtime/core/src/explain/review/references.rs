@@ -17,6 +17,8 @@ use uuid::fmt::Hyphenated;
 pub(super) struct References {
     /// The first two lines of the text whose hash is a key.
     origin: String,
+    /// True if the keys derive from a seed: a hash of the work's origin, such as its parent and step name. Unlike an
+    /// id, it is the same when the work is created again after a restore from a backup.
     has_seed: bool,
     /// The entry of each step's last result, and the number of its results.
     results: BTreeMap<String, (u64, u64)>,
@@ -42,6 +44,8 @@ impl References {
     /// Notes that the entry `seq` is a result of the step `name`.
     pub fn add(&mut self, name: &str, seq: u64) {
         let (last, count) = self.results.get(name).copied().unwrap_or_default();
+        // Both numbers give a repeated step a new key. A key from a seed must survive a restore, which can shift entry
+        // numbers, so it uses the count of earlier results. Other keys use the entry of the previous result.
         let text = format!("{}\n{}\n{name}", self.origin, if self.has_seed { count } else { last });
         let hash = Sha1::new().chain_update([0; 16]).chain_update(text).finalize();
         let key = uuid::Builder::from_sha1_bytes(std::array::from_fn(|at| hash[at])).into_uuid();
