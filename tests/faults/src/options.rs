@@ -171,6 +171,12 @@ pub struct Upgrade {
     /// The older `leasehold` program.
     #[arg(long)]
     pub older: PathBuf,
+    /// The source tree of the older release, in which the SDKs' drivers are built.
+    #[arg(long)]
+    pub older_tree: PathBuf,
+    /// The folders in which to find Node, and a Python with psycopg and the SDK's requirements.
+    #[arg(long, env = "PATH", hide_env_values = true)]
+    pub search_path: String,
     /// The stores, one after the other.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis")]
     pub backend: Vec<Server>,

@@ -59,8 +59,7 @@ impl Load {
     ///
     /// Each node is the first address of one client and of one worker. All of them know all addresses.
     pub fn start(nodes: &Nodes, node_lease: Duration, rate: NonZeroU32) -> Fallible<Self> {
-        let routes = (0..nodes.seats.len()).map(|first| nodes::route(&nodes.seats, first));
-        Self::through(&routes.collect::<Fallible<Vec<_>>>()?, nodes.config, node_lease * 3, rate)
+        Self::through(&nodes::routes(&nodes.seats)?, nodes.config, node_lease * 3, rate)
     }
 
     /// Starts the load with a client for each route, and as many workers but at least two.
@@ -70,6 +69,13 @@ impl Load {
         lease: Duration,
         rate: NonZeroU32,
     ) -> Fallible<Self> {
+        let load = Self::without_workers(routes, config, rate);
+        load.add_workers(routes, lease, rate)?;
+        Ok(load)
+    }
+
+    /// Starts only the submissions, with a client for each route.
+    pub(crate) fn without_workers(routes: &[Route], config: PartitionConfig, rate: NonZeroU32) -> Self {
         let clients = Arc::new(Clients {
             engines: routes.iter().map(|(engine, _)| engine.clone()).collect(),
             config,
@@ -78,6 +84,13 @@ impl Load {
             calls: Mutex::default(),
         });
         let (callers, workers, interval) = (Group::default(), Group::default(), Duration::from_secs(1) / rate.get());
+        callers.tasks.spawn(pace(clients.clone(), interval, callers.clone()));
+        Self { clients, interval, callers, workers }
+    }
+
+    /// Starts a worker for each route, but at least two.
+    pub(crate) fn add_workers(&self, routes: &[Route], lease: Duration, rate: NonZeroU32) -> Fallible {
+        let Self { clients, workers, .. } = self;
         let (waitpoints, issued) = mpsc::unbounded_channel();
         for (number, (_, urls)) in routes.iter().cycle().take(routes.len().max(2)).enumerate() {
             // Every second worker has few slots, so that its tasks wait.
@@ -88,8 +101,7 @@ impl Load {
             workers.tasks.spawn(async move { clients.note("worker", running.await.map_err(Into::into)) });
         }
         workers.tasks.spawn(send_signals(clients.clone(), issued, workers.clone()));
-        callers.tasks.spawn(pace(clients.clone(), interval, callers.clone()));
-        Ok(Self { clients, interval, callers, workers })
+        Ok(())
     }
 
     /// Adds the [operators](super::operators), for proofs in which calls may fail.

@@ -104,13 +104,14 @@ impl Seat {
         Ok(())
     }
 
-    /// Starts another command of a program, with the settings of this seat.
+    /// Starts another command of a program, with the settings of this seat. Spaces separate its arguments.
     pub fn beside(&self, program: &Path, command: &str) -> Fallible<Program> {
         // The seat's own process holds its port.
         let free = |(key, value): &(String, String)| {
             (key.clone(), if key.ends_with("HTTP__LISTEN") { "127.0.0.1:0".to_owned() } else { value.clone() })
         };
-        Ok(Program::start(program, &[command], &self.variables.iter().map(free).collect::<Vec<_>>())?)
+        let arguments: Vec<_> = command.split(' ').collect();
+        Ok(Program::start(program, &arguments, &self.variables.iter().map(free).collect::<Vec<_>>())?)
     }
 
     /// Returns true from a start until [`Self::end`].
@@ -254,6 +255,11 @@ pub(crate) fn route(seats: &[Seat], first: usize) -> Fallible<Route> {
         engine = engine.or(Client::new(url, None)?);
     }
     Ok((engine, urls))
+}
+
+/// Returns a route for each seat, which tries that seat first.
+pub(crate) fn routes(seats: &[Seat]) -> Fallible<Vec<Route>> {
+    (0..seats.len()).map(|first| route(seats, first)).collect()
 }
 
 /// Returns a route whose client tries each seat only once, so that the ledger has the time of each try.

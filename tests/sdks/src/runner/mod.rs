@@ -11,7 +11,7 @@
 
 mod facts;
 mod matrix;
-mod process;
+pub mod process;
 mod programs;
 mod proxy;
 mod script;

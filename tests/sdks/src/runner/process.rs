@@ -7,6 +7,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::fmt;
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -22,6 +23,7 @@ const LINE_CHARS: usize = 1_000;
 
 /// An SDK, or one of the two styles of the Python SDK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, clap::ValueEnum)]
+#[expect(missing_docs, reason = "the names are those of the command line")]
 pub enum Language {
     Rust,
     Python,
@@ -30,6 +32,7 @@ pub enum Language {
 }
 
 impl Language {
+    /// Returns its name on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Rust => "rust",
@@ -43,23 +46,26 @@ impl Language {
 /// A driver program, from this source tree or from that of `--older`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Driver {
+    /// Its SDK.
     pub language: Language,
+    /// True if it belongs to an earlier release.
     pub is_older: bool,
 }
 
 impl Driver {
+    /// Returns the driver of an earlier release.
     pub const fn older(language: Language) -> Self {
         Self { language, is_older: true }
     }
 
-    fn command(self, options: &Options) -> std::io::Result<Command> {
-        let root = options.older.as_ref().filter(|_| self.is_older).unwrap_or(&options.root);
-        let python = root.join("sdks/python/tests/driver.py");
+    /// Returns the command that starts it from a source tree.
+    pub fn command(self, root: &Path, python: &Path) -> std::io::Result<Command> {
+        let script = root.join("sdks/python/tests/driver.py");
         let (program, args) = match self.language {
             Language::Rust if self.is_older => (root.join("target/debug/sdks"), vec!["driver".into()]),
             Language::Rust => (std::env::current_exe()?, vec!["driver".into()]),
-            Language::Python => (options.python.clone(), vec![python, "blocking".into()]),
-            Language::Asyncio => (options.python.clone(), vec![python, "asyncio".into()]),
+            Language::Python => (python.into(), vec![script, "blocking".into()]),
+            Language::Asyncio => (python.into(), vec![script, "asyncio".into()]),
             Language::Typescript => ("node".into(), vec![root.join("sdks/typescript/test/driver.js")]),
         };
 
@@ -90,6 +96,7 @@ impl fmt::Display for Driver {
 pub struct Log(Arc<Mutex<Vec<String>>>);
 
 impl Log {
+    /// Adds a line.
     pub fn push(&self, line: impl ToString) {
         self.0.lock().unwrap().push(line.to_string().chars().take(LINE_CHARS).collect());
     }
@@ -104,6 +111,7 @@ impl Log {
         });
     }
 
+    /// Returns the lines that contain a text.
     pub fn lines_with(&self, part: &str) -> Vec<String> {
         self.0.lock().unwrap().iter().filter(|line| line.contains(part)).cloned().collect()
     }
@@ -129,7 +137,9 @@ pub type Answer = Result<Value, Value>;
 
 /// A driver's process. Dropping it kills it.
 pub struct Process {
+    /// The driver that it runs.
     pub driver: Driver,
+    /// Its stderr.
     pub log: Log,
     child: Child,
     link: Arc<Link>,
@@ -144,13 +154,17 @@ struct Link {
 }
 
 impl Process {
+    /// Starts a driver from the source tree that the options name.
     pub fn start(driver: impl Into<Driver>, options: &Options, world: Arc<dyn Outside>) -> Verdict<Self> {
         let driver = driver.into();
-        let spawn = |mut command: Command| {
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()
-        };
-        let child = driver.command(options).and_then(spawn);
-        let mut child = child.map_err(|error| format!("the driver {driver} does not start: {error}"))?;
+        let root = options.older.as_ref().filter(|_| driver.is_older).unwrap_or(&options.root);
+        Self::spawn(driver, driver.command(root, &options.python).map_err(|error| error.to_string())?, world)
+    }
+
+    /// Starts a driver with a command from [`Driver::command`].
+    pub fn spawn(driver: Driver, mut command: Command, world: Arc<dyn Outside>) -> Verdict<Self> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().map_err(|error| format!("the driver {driver} does not start: {error}"))?;
         let (log, (input, lines)) = (Log::default(), mpsc::unbounded_channel());
         let open = Mutex::new(Some(HashMap::new()));
         let link = Arc::new(Link { input, next: AtomicU64::default(), open, world: Mutex::new(world) });
@@ -173,6 +187,7 @@ impl Process {
         async { answer.await.map_err(|_| "the driver has ended".to_owned()) }
     }
 
+    /// Returns true once the process has closed its output.
     pub fn has_ended(&self) -> bool {
         self.link.open.lock().unwrap().is_none()
     }
@@ -188,6 +203,7 @@ impl Process {
         kill_process_group(group, Signal::TERM).map_err(|error| format!("the driver cannot be signalled: {error}"))
     }
 
+    /// Kills the process, and waits for its end.
     pub async fn kill(&mut self) -> Verdict {
         self.child.kill().await.map_err(|error| format!("the driver cannot be killed: {error}"))
     }
@@ -230,7 +246,7 @@ async fn read(output: ChildStdout, link: Arc<Link>, log: Log) {
 }
 
 /// The processes that no scenario uses now. A start costs more than most scenarios.
-pub struct Pool<'a> {
+pub(super) struct Pool<'a> {
     options: &'a Options,
     idle: Mutex<HashMap<Driver, Vec<Process>>>,
 }
