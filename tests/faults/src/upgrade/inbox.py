@@ -7,7 +7,6 @@ import sys
 import time
 
 import psycopg
-
 from leasehold import Client
 
 url, schema, kind, payload = sys.argv[1:]
