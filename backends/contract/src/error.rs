@@ -13,7 +13,7 @@ pub enum StoreError {
     Busy {
         /// A human-readable description.
         message: String,
-        /// How far the call got.
+        /// The point that the call reached.
         kind: BusyKind,
     },
     /// The call was sent and nobody knows whether it was applied.

@@ -5,7 +5,10 @@
 use crate::case::{Case, meets};
 use crate::journal::spawn;
 use crate::timed::put;
-use leasehold_contract::{Task, CreateExecution, DescribeLane, GiveBack, LaneDescription, PollTasks, SetLaneShares, SetLaneState, TriggerSchedule, WriteSteps};
+use leasehold_contract::{
+    CreateExecution, DescribeLane, GiveBack, LaneDescription, PollTasks, SetLaneShares, SetLaneState, Task,
+    TriggerSchedule, WriteSteps,
+};
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::state::LaneState;
 use leasehold_tests::harness::{LANE, act};
