@@ -102,7 +102,9 @@ async fn a_stopped_node_hands_over_and_forwards_while_it_is_not_ready() {
 #[tokio::test]
 async fn an_old_connection_is_closed_and_a_programs_router_keeps_its_probe_paths() {
     let node = Box::pin(Node::builder().memory().open()).await.unwrap();
-    let router = leasehold_http::router(Arc::new(node.engine().clone()), leasehold::embed::http_defaults(&node));
+    let mut options = leasehold::embed::http_defaults(&node);
+    options.readiness = None;
+    let router = leasehold_http::router(Arc::new(node.engine().clone()), options);
     let (listener, mut limits) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), ConnectionLimits::default());
     limits.max_age = Some(Duration::ZERO);
     let mut stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
