@@ -159,11 +159,19 @@ impl Server {
     ) -> Result<Vec<Task>, RemoteError> {
         let id = PollId(self.entropy().next_u64());
         poll.request_id = Some(id.first());
+        let mut has_met_page = false;
         loop {
             let due = self.clock().monotonic() + poll.max_wait;
             let pause = match self.poll(poll.clone(), prefetch).await {
                 Err((error, pause)) if error.is_retryable() => {
                     self.shared.outage.failed(self.clock().monotonic(), &error);
+                    pause
+                }
+                // One error page of a proxy must not stop the worker, unless it rejects the credentials.
+                Err((RemoteError::Refused { status, code, .. }, pause))
+                    if code.is_empty() && status != 401 && !has_met_page =>
+                {
+                    has_met_page = true;
                     pause
                 }
                 Err((error, _)) => return Err(error),

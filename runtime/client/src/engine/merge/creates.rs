@@ -145,7 +145,9 @@ impl HttpEngine {
         let (engine, failures) = self.recording_failures();
         let mut response = engine.post_bulk(items.clone()).await;
         failures.correct(&mut response);
-        let mut results = response.map_err(|error| (error, failures.refused.get().is_some()))?;
+        // A refused retry says nothing about an earlier try whose answer was lost.
+        let is_refused = failures.refused.get().is_some() && failures.unknown.get().is_none();
+        let mut results = response.map_err(|error| (error, is_refused))?;
 
         let resend = |refused| engine.post_bulk(refused);
         let limit = self.times.overload_limit();

@@ -224,6 +224,13 @@ async fn a_refused_token_ends_the_worker_and_an_outage_does_not() {
 }
 
 #[tokio::test]
+async fn one_error_page_of_a_proxy_does_not_end_the_worker() {
+    let rig = Rig::start().await;
+    let page = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+    drain(&rig, proxy(&rig, "/exchange HTTP", page).0, 4).await;
+}
+
+#[tokio::test]
 async fn a_result_that_a_firewall_refuses_fails_the_attempt() {
     let mut rig = Rig::start().await;
     let refusal = "HTTP/1.1 403 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
