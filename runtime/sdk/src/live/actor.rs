@@ -12,7 +12,7 @@ use leasehold_actors::apps::live::HookError;
 ///
 /// ```
 /// # mod leasehold { pub use leasehold_sdk::{live::*, Client, HookError, Method}; }
-/// # use leasehold::{Client, embed::LiveActorBuilder};
+/// # use leasehold::{Client, LiveActorBuilder};
 /// use leasehold::{HookError, Live, LiveActor, LiveContext, Method, Topic};
 ///
 /// struct Room {
