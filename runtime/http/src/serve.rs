@@ -157,7 +157,7 @@ pub async fn serve(
 
 /// Serves like [`serve()`], under `limits`. With `tls` the port speaks only HTTPS.
 ///
-/// With `linger`, which starts when `shutdown` ends, the server goes on accepting until that has ended too. Requests
+/// With `linger`, which starts when `shutdown` ends, the server keeps accepting until that has ended too. Requests
 /// that wait at its start are answered, and every later answer closes its connection. Clients of a load balancer
 /// therefore move to other servers before this one stops.
 ///

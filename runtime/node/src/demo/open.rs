@@ -50,7 +50,7 @@ async fn place_orders(client: &RemoteClient, first: u32) -> Fallible {
     for (index, number) in (first..).enumerate() {
         let order = Order { number, needs_review: index.is_multiple_of(REVIEW_EVERY) };
         let placed = client.submit_task(ORDER, &order).tag("shop.order", number.to_string()).await;
-        // A visitor may close the lane, and the shop goes on.
+        // A visitor may close the lane, and the shop continues.
         if let Some(error) = placed.err().filter(|error| !error.is_retryable() && error.code() != "invalid_input") {
             return Err(error.into());
         }

@@ -90,7 +90,7 @@ impl Connection {
         if self.server.shared.refused.initialized() { Duration::ZERO } else { grace }
     }
 
-    /// Repeats the declarations until `end`. Returns earlier if the server refuses them or the polls for good.
+    /// Repeats the declarations until `end`. Returns earlier if the server permanently refuses them or the polls.
     async fn refusal(&self, mut declaring: Declaring, end: impl Future<Output = ()>) -> Option<RemoteError> {
         tokio::select! {
             biased;

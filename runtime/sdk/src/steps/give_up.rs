@@ -2,7 +2,7 @@
 //!
 //! A handler drops a step when the step loses a `select!` or a timeout. The run then gives the step up with a `gave_up`
 //! entry, and the step stays pending in later runs. A `forget` entry can *lift* the `gave_up`, after which the step
-//! goes on.
+//! continues.
 
 use super::abandoned::AbandonedStep;
 use super::entries::{forget_entry, lift_entry};

@@ -9,7 +9,7 @@ use {super::extract::Origin, super::handler::Handlers, std::sync::Arc};
 impl WorkerBuilder {
     /// Starts the worker, which claims at once. The worker of a server first waits until that server is reachable.
     ///
-    /// If the server later refuses the worker for good, as for a wrong token, the worker logs that and stops. `run`
+    /// If the server later rejects the worker, as for a wrong token, the worker logs that and stops. `run`
     /// returns that error instead.
     ///
     /// # Errors
