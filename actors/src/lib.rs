@@ -21,9 +21,7 @@
 //! EngineHandle → Router → PartitionActor → Slot → committer → Backend
 //! ```
 //!
-//! An *incarnation* is the period in which a node has one identity and one lease.
-//!
-//! A *duty* is a background loop of the node, which reads the store and sends commands like any other caller.
+//! A new incarnation means that the node registers again, under a new node id and with a new lease.
 //!
 //! # Authority
 //!
@@ -48,12 +46,14 @@ pub mod env;
 #[doc(hidden)]
 pub mod node;
 mod reads;
+mod repairs;
 mod services;
 mod shared;
 mod supervision;
 #[cfg(test)]
 mod tests;
-mod write;
+#[doc(hidden)]
+pub mod write;
 
 pub use apps::shutdown::ShutdownReport;
 pub use engine::EngineHandle;
@@ -61,20 +61,4 @@ pub use engine::EngineHandle;
 pub use env::Auditor;
 pub use env::{EngineOptions, Env, WaitpointKey};
 pub use node::NodeStatus;
-#[doc(hidden)]
 pub use services::actors::check::mailbox_flaw;
-pub use shared::hub::{Received, Subscription};
-
-// The paths of release 0.1.0.
-#[cfg(any(test, feature = "chaos"))]
-#[doc(hidden)]
-pub use env::observer as sighting;
-#[doc(hidden)]
-pub use {
-    apps::{fleet, fleet_control, live},
-    env::time,
-    node::{identity, lease},
-    services::inbox::actor as inbox,
-    shared::hub as events,
-    write::{committer, dispatcher, partition, permits, router, routes, slot},
-};

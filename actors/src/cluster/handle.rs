@@ -1,8 +1,7 @@
 //! The cluster methods of `EngineHandle`: reporting this node's view, and leaving the cluster gracefully.
 //!
-//! The *directory* is this node's cached view of the members and of each partition's owner. A *move* hands a partition
-//! to another node. A node that leaves first moves all its partitions away, so that no caller has to wait for its lease
-//! to expire.
+//! Reports come from the cached [`Directory`](super::directory::Directory). A node that leaves first moves all its
+//! partitions to other nodes, so that no caller has to wait for its lease to expire.
 
 use super::directory::Moving;
 use super::peer::Reachability;
@@ -30,9 +29,9 @@ impl EngineHandle {
         };
 
         let lost = cluster.lost_nodes(self.env.clock.monotonic());
-        let actor_kinds = Some(self.node.kinds.names());
+        let actor_kinds = self.node.kinds.names();
         let singles = self.fleets().into_iter().filter(leasehold_fleet::FleetHandle::is_single);
-        let single_fleets = Some(singles.map(|fleet| fleet.options().worker_id.to_string()).collect());
+        let single_fleets = singles.map(|fleet| fleet.options().worker_id.to_string()).collect();
 
         let directory = cluster.directory();
         let table = directory.table(config);

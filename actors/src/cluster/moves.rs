@@ -11,20 +11,16 @@
 //! arrives, the previous owner re-acquires the partition under a new epoch, which the store grants only while that node
 //! still owns it. So exactly one of the two nodes gets the partition.
 //!
-//! A move rebalances the cluster, or empties a node that is leaving, without failing any command. It is *needed* if the
-//! node is leaving or an operator has pinned the partition elsewhere. Other moves only balance, and the receiver
-//! refuses them beyond its *share*, the number of partitions that it should own.
+//! A move rebalances the cluster, or empties a node that is leaving, without failing any command. `is_needed` is true
+//! if the node is leaving or an operator has pinned the partition elsewhere. Other moves only balance, and the receiver
+//! refuses them if it already has its [share](super::placement) of the partitions.
 //!
 //! The previous owner runs `give`, which calls `release` to stop each partition and `hand_over` to send `go`. The
 //! receiver answers the offer in `consider`, and `go` in `receive`, which calls `take`.
 //!
-//! The *directory* is this node's cached view of the members and of each partition's owner. A *family* is one kind of
-//! partition: those for executions (called `Flow`), for budgets, for quotas, or the system partition for global
-//! records. An *incarnation* is the period in which a node runs under one node id. The node registers under a new id
-//! after it has lost its own lease in the store, or after an essential component has failed.
+//! Both nodes record the move in their [`Directory`](super::directory::Directory).
 
 use super::directory::Moving;
-use super::lock;
 use super::member::Member;
 use super::peer::Peer;
 use super::placement::{NodeRole, PlannedMove};
@@ -41,9 +37,10 @@ use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BugKind;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -111,7 +108,7 @@ impl MoveRunner {
     /// Returns the time at which each receiver's backoff ends, or `None` while a move is in progress.
     pub fn backoffs(&self) -> Option<BTreeMap<NodeId, Duration>> {
         let is_idle = !self.is_busy.load(Ordering::Acquire);
-        is_idle.then(|| lock(&self.backoffs).iter().map(|(node, (until, _))| (*node, *until)).collect())
+        is_idle.then(|| self.backoffs.lock().iter().map(|(node, (until, _))| (*node, *until)).collect())
     }
 
     /// Starts a move in the background, and wakes the rebalancer when it finishes.
@@ -128,7 +125,7 @@ impl MoveRunner {
             let given = give(member, &peer, planned_move, &mut moved, &is_postponed).await;
 
             let now = member.now();
-            let mut backoffs = lock(&mover.backoffs);
+            let mut backoffs = mover.backoffs.lock();
             // Forget the backoffs that ended long ago, so that they start from the minimum again.
             backoffs.retain(|_, (until, _)| now < *until + BACKOFF_MAX);
             let last_backoff = backoffs.remove(&peer.node).map(|(_, length)| length);

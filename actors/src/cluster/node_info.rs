@@ -1,11 +1,9 @@
 //! The cluster data in the store: each node's info, the operators' placement overrides and the shared secret.
 //!
-//! The store's API and some messages call node info a *card*, and the overrides *wishes*.
+//! The store's API and some messages call node info a `card`, and the overrides `wishes`.
 //!
 //! Nodes find each other only through the store. The node info tells peers how to reach a node, the overrides tell all
-//! nodes where operators want partitions, and the secret authenticates connections between nodes. An *incarnation* is
-//! the period in which a node runs under one node id. The node registers under a new id after it has lost its own lease
-//! in the store, or after an essential component has failed.
+//! nodes where operators want partitions, and the secret authenticates connections between nodes.
 //!
 //! Node info and overrides are JSON. Readers ignore unknown fields, so different versions can run side by side.
 
@@ -23,7 +21,6 @@ const SWAPS_MAX: usize = 16;
 /// The description that a node publishes of itself.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct NodeInfo {
     /// Identifies the process. Unlike the node id, it is the same for all incarnations.
     pub process: Uuid,
@@ -51,8 +48,6 @@ pub struct NodeInfo {
     pub writes: u8,
     /// True once the process is shutting down.
     pub leaving: bool,
-    /// Always true. It tells a 0.5.0 node that this node starts a key's next actor only after the previous one stops.
-    pub awaits_actors: bool,
 }
 
 impl NodeInfo {
@@ -79,7 +74,6 @@ pub struct Hold {
 /// Operators' overrides of the automatic placement. Every node reads them with each heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct PlacementOverrides {
     /// Stops balancing. Leaving, drained and dead nodes still lose their partitions.
     pub hold: Option<Hold>,

@@ -1,12 +1,12 @@
 //! Decides which node should own which partition. The algorithm is pure, and every node runs it independently.
 //!
-//! A *family* is one kind of partition: those for executions (called `Flow`), for budgets, for quotas, or the system
-//! partition for global records. Each family is divided separately among the nodes, in proportion to their weights. The
-//! number that a node should own is its *share*, and its *room* is how far it is below that. A partition stays where it
-//! is unless its owner is above its share. Rendezvous hashing, which gives each pair of node and partition a
-//! pseudo-random *score*, breaks ties. Every move brings both nodes closer to their shares, so rebalancing terminates.
+//! Each `PartitionFamily` (`Flow` for executions, `Budget`, `Quota` and `System`) is divided separately among the
+//! nodes, in proportion to their weights. The number that a node should own is its *share*, and its *room* is how far
+//! it is below that. A partition stays where it is unless its owner is above its share. Rendezvous hashing, which gives
+//! each pair of node and partition a pseudo-random score, breaks ties. Every move brings both nodes closer to their
+//! shares, so rebalancing terminates.
 //!
-//! A partition is *free* while it has no live owner. An operator can *pin* a partition to a node, or *drain* a node.
+//! A partition without a live owner is free. An operator can pin a partition to a node, or drain a node.
 
 use super::node_info::{NodeInfo, PlacementOverrides};
 use leasehold_core::ids::NodeId;
@@ -215,13 +215,10 @@ impl PlacementTable {
     ///
     /// Pinned partitions and those of a leaving node always move. Others move only if `balances` is true and no
     /// partition is free.
-    pub fn to_give(&self, node: NodeId, balances: bool, receives: impl Fn(NodeId) -> bool) -> Option<PlannedMove> {
-        self.to_give_up_to(MOVE_SIZE_MAX, node, balances, receives)
-    }
-
-    /// Like [`Self::to_give`], for up to `most` partitions. On a slow store, `most` exceeds [`MOVE_SIZE_MAX`], and a
+    ///
+    /// The move has up to `most` partitions. On a slow store, `most` exceeds [`MOVE_SIZE_MAX`], and a
     /// move may then mix families.
-    pub fn to_give_up_to(
+    pub fn to_give(
         &self,
         most: usize,
         node: NodeId,

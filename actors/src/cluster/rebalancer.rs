@@ -4,19 +4,17 @@
 //! round reads the store itself only after a change, or when another task suspects stale data (`refresh_roster`,
 //! `refresh_owners`). An idle cluster therefore sends the store nothing but heartbeats.
 //!
-//! The *directory* is this node's cached view of the members and of each partition's owner. A partition is *free* while
-//! it has no live owner, and a node's *share* is the number of partitions that it should own. A *move* hands a
-//! partition to another live node. A *lease* here is a node's registration in the store. An *incarnation* is the period
-//! in which a node runs under one node id. The node registers under a new id after it has lost its own lease in the
-//! store, or after an essential component has failed. The store's API calls a node's published info its *card*, the
-//! operators' overrides *wishes*, and marking a node as dead *burying* it.
+//! The loop writes the members and owners to the [`Directory`](super::directory::Directory), and
+//! [`placement`](super::placement) decides which partitions to take or give away. A node is dead once its
+//! [lease](crate::node::lease) has expired, and `bury_node` records that in the store. The store's API calls `NodeInfo`
+//! a `card`, and `PlacementOverrides` `wishes`.
 
 use super::directory::Moving;
 use super::member::Member;
 use super::node_info::{NodeInfo, PlacementOverrides};
 use super::peer::{Peer, Reachability};
 use super::placement::{self, NodeRole, PlacementTable, TakeScope};
-use super::{lock, moves, peer_status, timeouts};
+use super::{moves, peer_status, timeouts};
 use crate::supervision::{Role, Task};
 use leasehold_backend::{NodeRow, Roster, StoreError, StoreResult, StretchedLeases};
 use leasehold_core::ids::NodeId;
@@ -171,7 +169,6 @@ impl Rebalancer {
             record: leasehold_core::codec::RECORD_VERSION,
             writes: leasehold_core::codec::RECORD_VERSION,
             leaving: cluster.is_leaving(),
-            awaits_actors: true,
         };
 
         self.member.store().publish_card(self.member.incarnation.node, &info.encode()).await?;
@@ -185,7 +182,7 @@ impl Rebalancer {
         let member = self.member.clone();
         let cluster = &*member.cluster;
 
-        let from_heartbeat = lock(&cluster.heard).take().filter(|(_, sent, _)| *sent > self.roster_sent);
+        let from_heartbeat = cluster.heard.lock().take().filter(|(_, sent, _)| *sent > self.roster_sent);
         if let Some((roster, sent, received)) = from_heartbeat {
             self.apply_roster(roster, sent, received).await?;
         }
@@ -266,7 +263,7 @@ impl Rebalancer {
                 tracing::warn!(
                     %node,
                     "a node on this store is outside the cluster, so its partitions cannot be reached from here; it \
-                     has no cluster.listen or runs an older version. Stop it, and start it as part of the cluster"
+                     has no cluster.listen. Stop it, and start it as part of the cluster"
                 );
             }
         }
@@ -429,7 +426,7 @@ impl Rebalancer {
         let receives = |node| receivers.iter().any(|peer| peer.node == node);
 
         let planned_move =
-            table.to_give_up_to(timeouts::move_size(member.env()), member.incarnation.node, balances, receives);
+            table.to_give(timeouts::move_size(member.env()), member.incarnation.node, balances, receives);
         if let Some(planned_move) = planned_move
             && let Some(peer) = receivers.into_iter().find(|peer| peer.node == planned_move.to)
         {

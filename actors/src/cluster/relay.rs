@@ -2,9 +2,9 @@
 //!
 //! A subscriber on any node must see the events of all partitions, without polling the store for them.
 //!
-//! The *head* of a partition's log is its latest position. A stream sends the heads when it starts and after any gap. A
-//! subscriber that is behind a head reads the missing entries from the store, so a broken connection or a partition
-//! move loses none.
+//! A stream sends the latest position of each partition's log, its [head](crate::shared::logs), when it starts and
+//! after any gap. A subscriber that is behind a head reads the missing entries from the store, so a broken connection
+//! or a partition move loses none.
 
 use super::forward::Holding;
 use super::member::Member;
@@ -72,13 +72,7 @@ pub(super) async fn follow(member: &Member, peer: &Peer) -> EngineResult<Infalli
                 logged = responses.next() => logged?,
             };
 
-            // Also publish to the in-process event hub if it has subscribers. It only gets the entries with `facts`,
-            // which say what happened to an execution.
-            let hub = member.engine.node.events.as_ref().filter(|hub| hub.is_heard());
             for Entry { partition, id, entry } in logged.entries {
-                if let Some(hub) = hub.filter(|_| !entry.facts.is_empty()) {
-                    hub.publish(Arc::new(entry.event.clone()));
-                }
                 log.relayed(partition, LoggedEvent { id, event: entry });
             }
             // Advance the known heads, so that subscribers read any gap from the store.

@@ -5,8 +5,7 @@
 //! node's partitions, and `cluster/relay.rs` those of other nodes. A subscriber that has missed pushes compares its
 //! position with the heads, and reads the missing entries from the store.
 //!
-//! A *push* is a broadcast to the subscribers on this node. A log's *tip* is its head together with what else the node
-//! knows about its end.
+//! A `Tip` holds a log's head, and what else the node knows about the log's end.
 
 use crate::shared::watched::Watched;
 use leasehold_backend::{LoggedEvent, Part, Taken};
@@ -14,8 +13,9 @@ use leasehold_contract::SUBSCRIPTIONS_MAX;
 use leasehold_core::event::EventId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{Semaphore, broadcast, watch};
 use uuid::Uuid;
 
@@ -183,7 +183,7 @@ impl Logs {
 }
 
 fn lock(tip: &Mutex<Tip>) -> MutexGuard<'_, Tip> {
-    tip.lock().unwrap_or_else(PoisonError::into_inner)
+    tip.lock()
 }
 
 /// Counts subscribers.

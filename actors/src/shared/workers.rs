@@ -1,19 +1,18 @@
 //! Holds what a node knows about workers and lanes only in memory, and wakes the duties that maintain them.
 //!
-//! A *poller* is a worker that has recently asked for work. A lane's *order* is a change of its state, such as a pause,
-//! that must be copied to every partition. *Ageing* gives old work of a low priority a turn after [`URGENT_TURNS`]
-//! claims have overtaken it.
+//! It remembers which workers have recently polled each lane. It wakes a duty in four cases:
 //!
-//! In a *fair* lane, keys such as tenants alternate. A lane becomes fair when its first execution with a *fair key*
-//! arrives. A *rank* is an execution's sort key in the queue, which combines priority and age. The *registry* is the
-//! stored list of workers.
+//! * The stored registry of workers may hold one that can expire.
+//! * An order to change a lane's state, such as a pause, must be copied to every partition.
+//! * Old work of a low priority is owed a turn, because [`URGENT_TURNS`] claims have overtaken it.
+//! * A lane gets its first execution with a fair key, such as a tenant. From then on, its keys take turns.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
 use leasehold_core::record::RANK_PER_PRIORITY;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -26,7 +25,7 @@ const POLLER_KEPT: Duration = Duration::from_mins(2);
 /// Urgent work has this many turns for each one of less urgent work that must not starve.
 pub(crate) const URGENT_TURNS: u32 = 8;
 
-/// Returns a rank between those of a priority and those of the next lower one.
+/// Returns a sort key for the queue between those of a priority and those of the next lower one.
 pub(crate) fn rank_below(now: TimestampMs, priority: i32) -> i64 {
     now.0 - i64::from(priority) * RANK_PER_PRIORITY + RANK_PER_PRIORITY / 2
 }
@@ -62,32 +61,28 @@ pub(crate) struct WorkerState {
     overtaking: Mutex<BTreeMap<LaneId, Overtaking>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl WorkerState {
     /// Locks the lanes whose last staged order has not reached every partition.
     ///
     /// The store may not show those orders yet.
     pub(crate) fn unsettled(&self) -> MutexGuard<'_, BTreeSet<LaneId>> {
-        lock(&self.unsettled)
+        self.unsettled.lock()
     }
 
     /// Notes a lane that is to become fair in all partitions.
     pub(crate) fn saw_fair_key(&self, lane: &LaneId) {
-        lock(&self.newly_fair).insert(lane.clone());
+        self.newly_fair.lock().insert(lane.clone());
         self.fair.notify_one();
     }
 
     /// Takes the lanes that are to become fair.
     pub(crate) fn take_newly_fair(&self) -> BTreeSet<LaneId> {
-        std::mem::take(&mut lock(&self.newly_fair))
+        std::mem::take(&mut self.newly_fair.lock())
     }
 
     /// Records a worker's poll.
     pub(crate) fn saw(&self, instance: &WorkerInstanceId, lanes: &[LaneId], offered: &CapabilitySet, now: Duration) {
-        let mut pollers = lock(&self.pollers);
+        let mut pollers = self.pollers.lock();
         if pollers.len() >= ENTRIES_MAX {
             pollers.retain(|_, (until, _)| now < *until);
             // Dropping active pollers is harmless, because their next call adds them again.
@@ -106,19 +101,19 @@ impl WorkerState {
 
     /// Forgets a poller that has left.
     pub(crate) fn forget(&self, gone: &WorkerInstanceId) {
-        lock(&self.pollers).retain(|(_, instance), _| instance != gone);
+        self.pollers.lock().retain(|(_, instance), _| instance != gone);
     }
 
     /// Returns the recent pollers of a lane.
     pub(crate) fn pollers(&self, lane: &LaneId, now: Duration) -> Vec<(WorkerInstanceId, CapabilitySet)> {
-        let pollers = lock(&self.pollers);
+        let pollers = self.pollers.lock();
         let recent = pollers.iter().filter(|((polled, _), (until, _))| polled == lane && now < *until);
         recent.map(|((_, instance), (_, offered))| (instance.clone(), offered.clone())).collect()
     }
 
     /// Counts a claim that may have passed work of a lower priority.
     pub(crate) fn overtook(&self, lane: &LaneId, priority: i32) {
-        let mut lanes = lock(&self.overtaking);
+        let mut lanes = self.overtaking.lock();
         if lanes.len() >= ENTRIES_MAX {
             lanes.clear();
         }
@@ -131,6 +126,6 @@ impl WorkerState {
 
     /// Takes the counts of the lanes that owe a turn.
     pub(crate) fn take_overtaking(&self) -> Vec<(LaneId, Overtaking)> {
-        lock(&self.overtaking).extract_if(.., |_, count| count.claims >= URGENT_TURNS).collect()
+        self.overtaking.lock().extract_if(.., |_, count| count.claims >= URGENT_TURNS).collect()
     }
 }

@@ -1,13 +1,11 @@
 //! Defines the messages to a partition actor and the handle that sends them.
 //!
 //! The actor never awaits the store, so the results of its background reads and commits also arrive as messages. Each
-//! names its *generation*, the period from one load of the partition to the next, so that the actor can ignore results
-//! from before a reload.
+//! has a `generation`, which counts the partition's loads, so that the actor can ignore results from before a reload.
 //!
-//! A *group* is the ready executions of one lane that require the same worker capabilities. An execution's *rank* is
-//! its sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of
-//! ranks of one priority. A *window* holds the first entries of a stored queue in memory. A *blob* is an execution's
-//! payload or result, which is stored apart from its record.
+//! Claims and scans address a [group](leasehold_backend::ReadyGroup) of ready executions. They give positions in its
+//! queue as a [rank](leasehold_core::record::Execution::rank), and priorities as a
+//! [band](leasehold_core::record::band).
 
 use crate::reads::lanes::LaneTicket;
 use crate::write::admission_queue::QueuePosition;
@@ -16,7 +14,7 @@ use crate::write::dispatcher::Demand;
 use crate::write::gather::Round;
 use crate::write::permits::{Permit, Permits};
 use leasehold_backend::{Acknowledged, DueEntry, Loaded, ReadyGroup, StoreResult, Taken, Wanted};
-use leasehold_contract::{Assignment, EngineResult};
+use leasehold_contract::{EngineResult, Task};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{Command, Reply};
 use leasehold_core::error::EngineError;
@@ -95,7 +93,7 @@ pub struct FullKey {
 }
 
 /// Receives the tasks of a claim once they are durable. Returns those that it could not deliver.
-pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Assignment>>) -> Vec<Assignment> + Send>;
+pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Task>>) -> Vec<Task> + Send>;
 
 /// Receives an execution when it has ended.
 pub type Watcher = oneshot::Sender<EngineResult<Arc<Execution>>>;
@@ -291,7 +289,6 @@ impl PartitionHandle {
 
 /// The state of a partition between two messages.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct PartitionSnapshot {
     /// True while a load, a commit, a delivery or a step of a flow is under way.
     pub is_busy: bool,

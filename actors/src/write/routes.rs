@@ -1,15 +1,14 @@
 //! Maps each partition to the actor that serves it.
 //!
-//! A partition has a *route* while its actor runs on this node, and is *unserved* otherwise. *Flow partitions* are the
-//! ones that hold executions.
+//! A partition has a route only while its actor runs on this node.
 
 use crate::write::messages::PartitionHandle;
 use leasehold_core::partition::Partition;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use parking_lot::{RwLock, RwLockReadGuard};
 
 /// Handles of the partitions served by this node.
 pub struct Routes {
-    /// Sorted, so flow partitions come first.
+    /// Sorted, so the partitions of executions come first.
     partitions: Vec<Partition>,
     /// One entry for each of `partitions`, in the same order.
     table: RwLock<Vec<Option<PartitionHandle>>>,
@@ -25,7 +24,7 @@ impl Routes {
 
     /// Returns a partition's index in `table`.
     fn position(&self, partition: Partition) -> Option<usize> {
-        // Flow partitions come first, so their index is normally their position and no search is needed.
+        // Partitions of executions come first, so their index is normally their position and no search is needed.
         let at = usize::from(partition.index);
         if self.partitions.get(at) == Some(&partition) {
             Some(at)
@@ -35,7 +34,7 @@ impl Routes {
     }
 
     fn table(&self) -> RwLockReadGuard<'_, Vec<Option<PartitionHandle>>> {
-        self.table.read().unwrap_or_else(PoisonError::into_inner)
+        self.table.read()
     }
 
     /// Returns the handle of a partition.
@@ -46,7 +45,7 @@ impl Routes {
     /// Sets or removes a route.
     pub fn set(&self, partition: Partition, handle: Option<PartitionHandle>) {
         if let Some(at) = self.position(partition) {
-            self.table.write().unwrap_or_else(PoisonError::into_inner)[at] = handle;
+            self.table.write()[at] = handle;
         }
     }
 

@@ -7,19 +7,22 @@
 //!
 //! # Authority
 //!
-//! Exactly one node owns a partition. Ownership is the pair *(epoch, nonce)* stored with the partition. Every commit
-//! carries the pair that its node expects, and the store rejects each part whose pair differs. This check alone
-//! protects the data from a delayed write, a process that resumes after a pause, or a second node.
-//!
-//! The *nonce* is a random number that a node draws each time it registers. A *part* is one partition's share of a
-//! commit.
+//! Exactly one node owns a partition. The partition stores its epoch and its owner's random nonce. Every commit carries
+//! the values that its node expects ([`Expected`]), and the store rejects the changes of each partition whose values
+//! differ. This check alone protects the data from a delayed write, a process that resumes after a pause, or a second
+//! node.
 //!
 //! # Terms
 //!
-//! A node has a *lease* of its own, which its heartbeats renew. To *bury* a node is to mark it as dead, which frees its
-//! partitions. A *blob* is a payload or a result. *Kept* records are those that a store holds as opaque bytes under a
-//! name, which is all but executions, attempts, lanes and idempotency keys. A ready execution's *rank* is its position
-//! in its queue, lowest first. The *checker* is the consistency check that compares indexes with records.
+//! All stores use these words:
+//!
+//! * A *node lease* is the time for which a node may keep its partitions without another heartbeat.
+//! * To *bury* a node is to mark it as dead, which frees its partitions.
+//! * A *blob* is a payload or a result, which is stored apart from its execution.
+//! * A *kept* record is held as opaque bytes under a name. Those are all records but executions, attempts, lanes and
+//!   idempotency keys.
+//! * A ready execution's *rank* is its position in its queue, lowest first.
+//! * The *checker* compares a store's indexes with its records.
 
 mod audit;
 mod batch;
@@ -48,20 +51,17 @@ pub mod upgrade;
 pub mod urgency;
 
 pub use audit::{AUDIT_PAGE, AuditCursor, AuditPage, Flaw, FlawKind};
-// Earlier releases exported the type under this name, so it must stay available.
-#[doc(hidden)]
-pub use audit::AuditCursor as AuditPlace;
 pub use batch::{
     Acknowledged, Batch, Commits, Expected, Part, PartOutcome, Prerequisite, Replication, replaces_execution,
 };
-pub use error::{StoreError, StoreResult};
+pub use error::{BusyKind, StoreError, StoreResult};
 pub use inbox::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
 pub use inspect::{Capacity, ClockReading, Holdings, Obstacle};
 pub use joint::{HeadLimits, HeadPages, JointReads, Wanted};
 pub use kept::{kept_bounds, kept_name, kept_record, kept_row};
 #[doc(hidden)]
 pub use leasehold_platform::background;
-pub use leasehold_platform::{Clock, Entropy, ManualClock, SeededEntropy, Sleep, SystemClock, SystemEntropy};
+pub use leasehold_platform::{Backoff, Clock, Entropy, ManualClock, SeededEntropy, Sleep, SystemClock, SystemEntropy};
 pub use membership::{Member, Membership, Owner, Roster, Setting};
 #[doc(hidden)]
 pub use read_gate::ReadGate;
@@ -133,11 +133,7 @@ pub trait Lifecycle {
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity>;
 
     /// Reads the format of an existing store, at most [`upgrade::FORMAT`].
-    ///
-    /// The default suits a store that never needs a switch.
-    async fn format(&self) -> StoreResult<u32> {
-        Ok(upgrade::FORMAT)
-    }
+    async fn format(&self) -> StoreResult<u32>;
 
     /// Atomically sets a prepared store to [`upgrade::FORMAT`], marks the nodes of older releases as dead and locks
     /// those releases out. Nodes of this release keep their leases, node info and partitions.
@@ -284,13 +280,7 @@ pub trait Scans {
         range: RecordRange,
         after: Option<&RecordKey>,
         limit: usize,
-    ) -> StoreResult<Vec<Record>> {
-        let mut records = Vec::new();
-        for partition in partitions {
-            records.extend(self.scan_kept(*partition, range, after, limit).await?);
-        }
-        Ok(records)
-    }
+    ) -> StoreResult<Vec<Record>>;
 
     /// Returns about `limit` idempotency keys of creates, in any order. A key may come twice, and a page may be empty.
     async fn scan_idempotency(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize)
@@ -360,7 +350,7 @@ pub trait Lists {
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
 }
 
-/// Compares derived data with the records, while commits go on.
+/// Compares derived data with the records, while commits continue.
 #[async_trait]
 pub trait Audits {
     /// Checks one page of the store. A full audit starts at the default [`AuditCursor`].
@@ -375,9 +365,7 @@ pub trait Audits {
     ///
     /// This needs no owner: commits only append and trim events, and a row is replaced only while it is as it was read.
     /// An event that is blank or trimmed is left alone.
-    async fn blank_event(&self, _partition: Partition, _id: EventId) -> StoreResult<()> {
-        Err(StoreError::permanent("this store does not support erasing events, so the erasure cannot finish"))
-    }
+    async fn blank_event(&self, partition: Partition, id: EventId) -> StoreResult<()>;
 }
 
 /// Reads the submissions that applications write directly to the store.

@@ -1,8 +1,7 @@
 //! Holds the stored data, which outlives every node.
 //!
 //! Tests also use this module to make the store resemble one of the real ones, and to simulate restores and failovers.
-//! A commit has one *part* for each partition. A part is applied only if it matches the partition's *head*: its epoch,
-//! its owner's nonce and its commit count.
+//! A commit changes a partition only if that partition has the [expected head](leasehold_backend::Expected).
 
 use crate::fault::LateAfter;
 use crate::inbox::InboxRows;
@@ -18,8 +17,9 @@ use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::tag_index::{TagEntry, TagProgress};
 use leasehold_core::record::{BlobKey, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -242,7 +242,7 @@ impl MemoryStore {
     }
 
     pub(crate) fn with<T>(&self, f: impl FnOnce(&mut Data) -> T) -> T {
-        f(&mut self.data.lock().unwrap_or_else(PoisonError::into_inner))
+        f(&mut self.data.lock())
     }
 }
 

@@ -5,8 +5,8 @@
 //! # Model
 //!
 //! One schema holds all tables, which `docs/internals/stores/postgres.md` lists. Open and finished executions are in
-//! separate tables. A *batch* is the changes of many partitions that one committer writes together. A batch of any size
-//! is one statement of data-modifying `WITH` queries (`write`), and each read is one statement too (`read`).
+//! separate tables. A commit of any size, for any number of partitions, is one statement of data-modifying `WITH`
+//! queries (`write`), and each read is one statement too (`read`).
 //!
 //! # Round trips
 //!
@@ -25,9 +25,9 @@
 //!
 //! # Authority
 //!
-//! A partition's epoch and nonce decide who may write to it. Each committer of a node has a *head*, a row that every
-//! commit locks and advances. A takeover locks all heads of the nodes that lose a partition, so it never overlaps with
-//! their commits. `write` explains how a former owner's commit is detected.
+//! A partition's epoch and nonce decide who may write to it. Each committer of a node has a row in `heads`, which every
+//! commit locks and advances. A takeover locks all those rows of the nodes that lose a partition, so it never overlaps
+//! with their commits. `write` explains how a former owner's commit is detected.
 //!
 //! # Failures
 //!
@@ -45,7 +45,6 @@ mod connection;
 mod dialer;
 mod errors;
 mod idle;
-pub mod inbox;
 mod indexes;
 #[doc(hidden)]
 pub mod inspect;
@@ -62,7 +61,6 @@ mod prepare;
 mod read;
 mod refusal;
 mod restart_detector;
-mod restore;
 mod row;
 mod schema;
 mod session;
@@ -72,15 +70,16 @@ mod takeover;
 mod texts;
 mod timeouts;
 mod transfer;
+mod trigger_repair;
 mod triggers;
 mod upgrade;
 mod watch;
 mod write;
 
 pub use options::PostgresOptions;
-pub use restore::restore_triggers;
 pub use stats::{RecordedCommit, Stats};
 pub use timeouts::Timeouts;
+pub use trigger_repair::restore_triggers;
 
 use binds::Binds;
 use connection::Purpose;

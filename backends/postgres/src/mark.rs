@@ -1,5 +1,6 @@
-//! Reads and writes the *mark*, which records the stage of a *move*, in which `leasehold migrate --to` copies all data
-//! to another store. The mark blocks other writers, so that no work runs from both copies.
+//! Marks a store while `leasehold migrate --to` copies all data to another one. The
+//! [mark](leasehold_backend::transfer::Mark) records the stage of that move and blocks other writers, so that no work
+//! runs from both copies.
 //!
 //! The mark is the comment on the function `reject_during_move`, which exists only while the store is marked. Every
 //! role can read a comment without a grant. Triggers on `inbox` and `nodes` call the function, so they also stop
@@ -37,9 +38,7 @@ pub(crate) async fn read_mark(store: &PostgresBackend, transaction: &mut Transac
 }
 
 fn schema_name(store: &PostgresBackend) -> Binds {
-    let mut binds = Binds::default();
-    binds.text(store.texts().schema());
-    binds
+    Binds::of(&[&store.texts().schema()])
 }
 
 fn parse_mark(rows: &[Row]) -> StoreResult<Option<Mark>> {
@@ -56,9 +55,7 @@ pub(crate) async fn adopt(
     let versions = 1..=MIGRATIONS.len() as i32;
     let first_version = versions.take_while(|version| format_of(*version) <= new.identity.born_format).count();
 
-    let mut binds = Binds::default();
-    binds.uuid(new.identity.store_id);
-    binds.int(first_version as i64);
+    let binds = Binds::of(&[&new.identity.store_id, &(first_version as i64)]);
     transaction.run(store.texts().get(ADOPT), binds).await?;
     write_mark(store, transaction, new.mark).await
 }

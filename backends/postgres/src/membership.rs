@@ -1,9 +1,8 @@
-//! Implements the calls that a cluster needs: the list of nodes (the *roster*), the description that each node
-//! publishes (its *card*), partition handovers and shared settings. The setting `wishes` holds the operators' placement
-//! overrides.
+//! Implements the [calls that a cluster needs](leasehold_backend::Membership): listing live nodes, publishing their
+//! addresses, handing partitions over and sharing settings, such as the operators' placement overrides (`wishes`).
 //!
-//! A cluster has no leader, so its nodes learn of each other only through these calls. A *lease* here is a node's own,
-//! which its heartbeats renew. In SQL texts, `@name` is a table in the store's schema.
+//! A cluster has no leader, so its nodes learn of each other only through these calls. In SQL texts, `@name` is a table
+//! in the store's schema.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -46,13 +45,7 @@ const READ_SETTING: &str = "SELECT value FROM @settings WHERE name = ?";
 #[async_impl]
 impl Membership for PostgresBackend {
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
-        let published = self.run_on_ownership(PUBLISH, || {
-            let mut binds = Binds::default();
-            binds.bytes(card);
-            binds.uuid(node.as_uuid());
-            binds
-        });
-        published.await.map(drop)
+        self.run_on_ownership(PUBLISH, || Binds::of(&[&card, &node.as_uuid()])).await.map(drop)
     }
 
     async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
@@ -63,12 +56,7 @@ impl Membership for PostgresBackend {
     }
 
     async fn roster(&self) -> StoreResult<Roster> {
-        let rows = self.read(ROSTER, || {
-            let mut binds = Binds::default();
-            binds.maybe_int(self.given_time());
-            binds
-        });
-        let rows = rows.await?;
+        let rows = self.read(ROSTER, || Binds::of(&[&self.given_time()])).await?;
         let first = rows.first().ok_or_else(|| corrupt("leases", "roster", "now", "the query returned no rows"))?;
         roster(TimestampMs(Column::of(first, "leases", &"roster").int(0, "now")?), &rows)
     }
@@ -100,11 +88,7 @@ impl Membership for PostgresBackend {
     }
 
     async fn read_setting(&self, setting: Setting) -> StoreResult<Option<Vec<u8>>> {
-        let rows = self.read(READ_SETTING, || {
-            let mut binds = Binds::default();
-            binds.text(setting.name());
-            binds
-        });
+        let rows = self.read(READ_SETTING, || Binds::of(&[&setting.name()]));
         value(setting, &rows.await?)
     }
 }

@@ -4,8 +4,8 @@
 //! `keep_heads`, nothing would block the writes of a node that has lost its partitions. So a node refuses to start
 //! while a trigger is missing, disabled or outdated, and `leasehold migrate` restores it.
 //!
-//! Each committer of a node has a row in `heads`, which its commits check. The node's *fence* is a counter that a
-//! takeover raises, so that those checks fail.
+//! Each committer of a node has a row in `heads`, which its commits check. A takeover raises the node's counter
+//! `fence`, so that [those checks](crate::write#authority) fail.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
@@ -17,7 +17,7 @@ use leasehold_backend::{Obstacle, StoreResult};
 /// Creates and deletes a node's rows in `heads`, and copies its fence to them.
 pub(crate) const KEEP_HEADS: &str = "keep_heads";
 
-/// Rejects the nodes of older releases. Its message names the format, which `inbox::create` reads.
+/// Rejects the nodes of older releases. Its message names the format, which the SDKs of 0.6.0 read before a submit.
 pub(crate) const REFUSE_OLDER: &str = "this_store_needs_a_newer_program";
 
 /// Counts the enabled triggers of a name whose function matches a pattern. `A` means that a trigger always fires. `O`
@@ -41,9 +41,7 @@ pub(crate) async fn broken(
     let format = format!("switched to format ([{}-9]|\\d\\d)", format_of(version.cast_signed()));
     let mut broken = Vec::new();
     for (name, pattern) in [(KEEP_HEADS, "heads"), (REFUSE_OLDER, format.as_str())] {
-        let mut binds = Binds::default();
-        binds.text(name);
-        binds.text(pattern);
+        let binds = Binds::of(&[&name, &pattern]);
         let rows = transaction.run(store.texts().get(FIRING), binds).await?;
         let Some(row) = rows.first() else {
             return Err(corrupt("pg_trigger", name, "count", "the query returned no rows"));

@@ -3,15 +3,15 @@
 //! The steps lock out older nodes, convert the records of format 1, and apply the remaining migrations. Later formats
 //! are reached through `switch`.
 //!
-//! *Kept* records are stored as bytes under a name, whose first byte gives their kind. A *move* replaces one of them by
-//! one or more *successors* under new names. `gone` lists the nodes that are known to have stopped, and an *unburied*
-//! node is one that is not marked as dead. In SQL texts, `@name` is a table in the store's schema.
+//! The conversion replaces a row of `kept` by one or more rows under new names. The first byte of a name gives the
+//! record's kind. `gone` lists the nodes that are known to have stopped. In SQL texts, `@name` is a table in the
+//! store's schema.
 
 use crate::binds::Binds;
 use crate::pool::Transaction;
 use crate::schema::{MIGRATIONS, UNCONVERTED, WITH_LEASES, shutting_out};
 use crate::{PostgresBackend, inspect, ownership, prepare};
-use leasehold_backend::sql::Column;
+use leasehold_backend::sql::{Column, parse};
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Upgrade, UpgradeBatch};
 use leasehold_backend::{NodeRow, StoreError, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};
@@ -71,21 +71,10 @@ impl Upgrade for PostgresBackend {
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
     ) -> StoreResult<UpgradeBatch> {
-        let rows = self
-            .read(OLD, || {
-                let mut binds = Binds::default();
-                binds.partition(partition);
-                binds.bytes(cursor.unwrap_or(&[*kinds.start()]));
-                binds.bytes(&[kinds.end() + 1]);
-                binds.int(TURN_RECORDS as i64);
-                binds
-            })
-            .await?;
-        let rows = rows.iter().map(|row| {
-            let column = Column::of(row, "kept", &partition);
-            Ok((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()))
-        });
-        rows.collect::<StoreResult<_>>().map(UpgradeBatch::ordered)
+        let (first, end) = ([*kinds.start()], [*kinds.end() + 1]);
+        let start: &[u8] = cursor.unwrap_or(&first);
+        let rows = self.read(OLD, || Binds::of(&[&partition, &start, &end.as_slice(), &(TURN_RECORDS as i64)])).await?;
+        parse::kept_rows(&rows, partition, TURN_RECORDS as i64)
     }
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {
@@ -138,7 +127,7 @@ impl PostgresBackend {
             let mut transaction = self.long_transaction().await?;
             transaction.run_plain(&self.texts().get(LOCK_VERSION)).await?;
             match transaction.run_plain(&self.texts().get(LOCK_NODES)).await {
-                Err(StoreError::Busy { message: cause }) => {
+                Err(StoreError::Busy { message: cause, .. }) => {
                     tracing::warn!(
                         cause,
                         "the upgrade is waiting for a lock on the table `nodes`; a running backup may hold it"

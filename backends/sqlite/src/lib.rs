@@ -4,10 +4,10 @@
 //!
 //! # Model
 //!
-//! One connection writes (`writer`), and a few read. A *batch*, the changes of many partitions, is one transaction of a
-//! few multi-row statements (`write`). It advances a counter in the committing node's row, called the *head*, and
-//! checks the partitions' rows. Each read is one statement, and sees every acknowledged commit. `wal` checkpoints the
-//! write-ahead log, which this crate calls the *log*. `docs/internals/stores/sqlite.md` lists the tables.
+//! One connection writes (`writer`), and a few read. A commit for many partitions is one transaction of a few multi-row
+//! statements (`write`). It advances a counter in the committing node's row, and checks the partitions' rows. Each read
+//! is one statement, and sees every acknowledged commit. `wal` checkpoints the write-ahead log.
+//! `docs/internals/stores/sqlite.md` lists the tables.
 //!
 //! # Authority
 //!
@@ -32,7 +32,6 @@ mod failures;
 mod file_system;
 mod flush;
 mod idle_checkpoint;
-pub mod inbox;
 mod inspect;
 mod location;
 mod lock;
@@ -83,8 +82,8 @@ use sqlx::sqlite::SqlitePool;
 use sqlx::{AssertSqlSafe, Executor};
 use stats::Counters;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
 use wal::Wal;
@@ -111,7 +110,7 @@ pub struct SqliteBackend {
     /// The path as text, for error messages.
     path_text: String,
     /// The lock that keeps other processes out. It is `None` once the store is closed.
-    lock: std::sync::Mutex<Option<FileLock>>,
+    lock: parking_lot::Mutex<Option<FileLock>>,
 }
 
 impl std::fmt::Debug for SqliteBackend {
@@ -152,11 +151,11 @@ impl SqliteBackend {
             counters,
             path_text: opened.path.display().to_string(),
             path: opened.path,
-            lock: std::sync::Mutex::new(Some(opened.lock)),
+            lock: parking_lot::Mutex::new(Some(opened.lock)),
         }
     }
 
-    /// Writes a verified copy of the store to a new file, while commits go on.
+    /// Writes a verified copy of the store to a new file, while commits continue.
     /// It holds everything acknowledged before the call, even if the store's
     /// file was deleted.
     ///
@@ -274,7 +273,7 @@ impl SqliteBackend {
 
     /// Writes the node's id to the lock file.
     fn note_node(&self, node: NodeId) -> StoreResult<()> {
-        match self.lock.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
+        match self.lock.lock().as_mut() {
             Some(lock) => {
                 lock.note_node(node);
                 Ok(())
@@ -336,6 +335,6 @@ impl Lifecycle for SqliteBackend {
         writer.close().await;
 
         // Release the lock last, so that the next process finds the file unused.
-        drop(self.lock.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.lock.lock().take());
     }
 }

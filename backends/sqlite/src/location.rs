@@ -1,7 +1,7 @@
 //! Checks a database's folder, permissions and file system, both for opening and for inspecting it.
 //!
-//! SQLite's own errors for a missing folder or an unwritable file do not say what to fix. An *obstacle* is a problem
-//! together with its remedy. A database's *owner* is the process that has it open as a store.
+//! SQLite's own errors for a missing folder or an unwritable file do not say what to fix, so these checks report each
+//! problem with its remedy.
 
 use crate::disk_space;
 use crate::file_system::FileSystem;
@@ -55,7 +55,6 @@ pub(crate) fn warnings(path: &Path) -> Vec<Obstacle> {
 
 /// The surroundings of a store's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LocationReport {
     /// Conditions under which a store cannot open or cannot write.
     pub failures: Vec<Obstacle>,

@@ -1,5 +1,6 @@
-//! Reads and writes the *mark*, which records the stage of a *move*, in which `leasehold migrate --to` copies all data
-//! to another store. The mark blocks other writers, so that no work runs from both copies.
+//! Marks a store while `leasehold migrate --to` copies all data to another one. The
+//! [mark](leasehold_backend::transfer::Mark) records the stage of that move and blocks other writers, so that no work
+//! runs from both copies.
 //!
 //! The mark is the only row of the table `leasehold_move`, which exists only while the store is marked. The file lock
 //! keeps other nodes and other runs of the command away, so only the inbox needs a trigger.
@@ -28,9 +29,7 @@ pub(crate) async fn read_mark(connection: &mut SqliteConnection) -> StoreResult<
 /// Turns a store into the target of a move, in the transaction that creates it. The store gets the source's id and
 /// original format, and its mark.
 pub(crate) async fn adopt(writer: &mut Writer, new: NewStore<'_>) -> StoreResult<()> {
-    let mut binds = Binds::default();
-    binds.uuid(new.identity.store_id);
-    binds.int(new.identity.born_format.into());
+    let binds = Binds::of(&[&new.identity.store_id, &i64::from(new.identity.born_format)]);
     writer.run(Trip::new("UPDATE meta SET store_id = ?, born_format = ?", binds)).await?;
     write_mark(writer, new.mark).await
 }
@@ -44,7 +43,6 @@ pub(crate) async fn write_mark(writer: &mut Writer, mark: &Mark) -> StoreResult<
     writer.run(Trip::new(trigger, Binds::default())).await?;
     writer.run_plain("CREATE TABLE leasehold_move (mark TEXT NOT NULL)").await?;
 
-    let mut binds = Binds::default();
-    binds.text(&mark.to_string());
+    let binds = Binds::of(&[&mark.to_string().as_str()]);
     writer.run(Trip::new("INSERT INTO leasehold_move VALUES (?)", binds)).await.map(drop)
 }

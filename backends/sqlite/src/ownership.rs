@@ -1,10 +1,9 @@
-//! Registers and lists nodes, renews their leases, and assigns partitions. To *bury* a node is to mark it as dead.
+//! Registers and lists nodes, renews their leases, marks them as dead, and assigns partitions.
 //!
 //! Each change is its own transaction on the writing connection, so it never overlaps with a batch.
 //!
-//! This lease is the node's own, which its heartbeats renew. Only one process can open the file, but each restart
-//! registers a new node, which takes the partitions of the previous one under a new epoch. A `Shape` is a statement
-//! that takes many rows, and a `Trip` is one message to the connection's thread.
+//! Only one process can open the file, but each restart registers a new node, which takes the partitions of the
+//! previous one under a new epoch.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -12,7 +11,7 @@ use crate::row::Row;
 use crate::texts::{ROWS_MAX, Shape, size_for};
 use crate::write::number;
 use crate::writer::{RowCount, Trip, Writer};
-use leasehold_backend::sql::{Column, corrupt};
+use leasehold_backend::sql::{Column, corrupt, parse};
 use leasehold_backend::{NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
@@ -69,10 +68,7 @@ impl Ownership for SqliteBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         let now = self.time();
         let mut writer = self.writer().await?;
-        let mut binds = Binds::with_capacity(3);
-        binds.uuid(node.as_uuid());
-        binds.int(now.plus(ttl_ms).0);
-        binds.int(now.minus(FORGET_AFTER_MS).0);
+        let binds = Binds::of(&[&node.as_uuid(), &now.plus(ttl_ms).0, &now.minus(FORGET_AFTER_MS).0]);
         writer.run(Trip::new(REGISTER, binds)).await?;
         self.note_node(node)
     }
@@ -84,9 +80,7 @@ impl Ownership for SqliteBackend {
         let mut writer = self.writer().await?;
         // Read after the wait for the writer, which may have been long.
         let now = self.time();
-        let mut binds = Binds::with_capacity(2);
-        binds.int(now.plus(ttl_ms).0);
-        binds.uuid(node.as_uuid());
+        let binds = Binds::of(&[&now.plus(ttl_ms).0, &node.as_uuid()]);
         let renewed = writer.run_alone(Trip::new(HEARTBEAT, binds)).await?.changes > 0;
         // Heartbeats alone fill the log of an idle store.
         self.wal.check(self, &mut writer, 0).await;
@@ -95,28 +89,14 @@ impl Ownership for SqliteBackend {
 
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
         let mut writer = self.writer().await?;
-        let mut binds = Binds::with_capacity(3);
-        binds.uuid(node.as_uuid());
-        binds.int(i64::from(proven_gone));
-        binds.int(self.time().0);
+        let binds = Binds::of(&[&node.as_uuid(), &i64::from(proven_gone), &self.time().0]);
         let answers = writer.run(Trip::new(BURY, binds)).await?;
         // The third answer is that of the `SELECT`.
         Ok(answers.get(2).is_some_and(|alive| alive.rows.is_empty()))
     }
 
     async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
-        let rows = self.read(NODES.into(), Binds::default()).await?;
-        rows.iter()
-            .map(|row| {
-                let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
-                let column = Column::of(row, "nodes", &node);
-                Ok(NodeRow {
-                    node,
-                    expires_at: TimestampMs(column.int(1, "expires_at")?),
-                    dead: column.int(2, "dead")? != 0,
-                })
-            })
-            .collect()
+        self.read(NODES.into(), Binds::default()).await?.iter().map(parse::node).collect()
     }
 
     async fn take_partitions(
@@ -127,8 +107,7 @@ impl Ownership for SqliteBackend {
         epoch_floor: u64,
     ) -> StoreResult<Vec<Taken>> {
         let mut writer = self.writer().await?;
-        let mut binds = Binds::with_capacity(1);
-        binds.uuid(node.as_uuid());
+        let binds = Binds::of(&[&node.as_uuid()]);
         let answers = writer.run(Trip::new(TAKER, binds)).await?;
         if answers.get(1).is_none_or(|alive| alive.rows.is_empty()) {
             // A dead node must not own partitions, because they would count as free.

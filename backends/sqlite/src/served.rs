@@ -1,18 +1,18 @@
 //! Notices that the files at the store's path are no longer the open ones.
 //!
-//! Writes to a deleted file succeed, and are gone after a restart. So every write is preceded by a check: two `statx`
-//! and a read of the header. The check never opens a file, because closing it again would drop SQLite's locks (see
-//! `descriptor`). Its messages hold no path, because callers without a token may see them. The *log* is the write-ahead
-//! log, the `-wal` file.
+//! Writes to a deleted database or write-ahead log succeed, and are gone after a restart. So every write is preceded by
+//! a check: two `statx` and a read of the header. The check never opens a file, because closing it again would drop
+//! SQLite's locks (see `descriptor`). Its messages hold no path, because callers without a token may see them.
 
 use crate::descriptor::Descriptor;
 use crate::paths::beside;
 use leasehold_backend::StoreError;
+use parking_lot::Mutex;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::UNIX_EPOCH;
 
 /// The reason why the store must not write.
@@ -106,7 +106,7 @@ impl Served {
 
     /// Detects that the file was overwritten in place, as by `cp`, which keeps the inode.
     pub(crate) fn check_contents(&self) -> Result<(), Changed> {
-        let mut last = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.progress.lock();
         let before = last.ok_or(Changed::Contents)?;
         // The first 56 bytes of the header include all fields that `progress` reads.
         let read = || self.descriptor.head(&mut [0; 56]).map(progress).map_err(Changed::Unchecked);

@@ -8,7 +8,7 @@
 //!
 //! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of the text before it.
 //!
-//! The generation counts the rotations of the key's secret. A *read token* lets a browser read one execution or actor.
+//! The generation counts the rotations of the key's secret.
 
 use crate::caller::{Credential, TokenTarget};
 use base64::Engine as _;
@@ -42,7 +42,6 @@ pub fn is_read_token(bearer: &[u8]) -> bool {
 
 /// A cookie's value or a read token.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Signed {
     /// The text, which needs no escaping in a cookie or a URL. It belongs in no log.
     pub text: String,

@@ -1,119 +1,60 @@
-//! Reads the process's arguments, with the options that many commands share.
-//!
-//! The released types of arguments cannot gain fields. So the shared options are added to clap's commands, and are
-//! read from its matches.
+//! Parses the arguments of the process.
 
+use crate::codec::ProfileCodec;
 use crate::connection::Connection;
-use crate::invocation::{Invocation, mut_leaves};
-use crate::modes::{self, ModalCommand};
-use crate::profile::choice;
-use crate::{ClientCommand, Command, Program, codec, help};
-use clap::{Arg, ArgAction, CommandFactory, FromArgMatches};
+use crate::error::CliError;
+use crate::profile::choice::{self, Intent};
+use crate::variables::Variables;
+use crate::{Cli, ClusterArgs, Command, MigrateArgs, ServeArgs, help};
+use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches};
 
-const OPEN: &str = "open";
+impl Cli {
+    /// Returns the command of this process, completed from the environment and its profile.
+    ///
+    /// Exits on wrong usage, if the profile cannot be used, or if a person declines to change a protected one.
+    pub fn read() -> Command {
+        let mut arguments: Vec<_> = std::env::args_os().collect();
+        let listed = help::Listed::take(&mut arguments);
+        let matches = help::arranged(Self::command(), listed).get_matches_from(arguments);
+        let Self { profile, mut command } = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
 
-/// Returns all commands and options of the binary.
-pub(crate) fn program() -> clap::Command {
-    let help = "Keep the server running with sample traffic, and open the dashboard in a browser";
-    let open = Arg::new(OPEN).long(OPEN).action(ArgAction::SetTrue).help(help);
-    let with_open = |inner: clap::Command| if inner.get_name() == "demo" { inner.arg(&open) } else { inner };
-    with_shared_options(Program::command().mut_subcommands(with_open))
-}
-
-pub(crate) fn with_shared_options(program: clap::Command) -> clap::Command {
-    let add = |command, words: &str| modes::with_options(choice::with_options(command, words), words);
-    mut_leaves(program, "", &add).arg(choice::option())
-}
-
-/// Parses the process's arguments, and exits on wrong usage.
-pub(crate) fn read<T: FromArgMatches>(program: clap::Command) -> (T, Invocation) {
-    let mut arguments: Vec<_> = std::env::args_os().collect();
-    let listed = help::Listed::take(&mut arguments);
-    let mut program = help::arranged(modes::each::prepared(with_clean_variables(program), &arguments), listed);
-    let read = program.try_get_matches_from_mut(&arguments);
-    let (parsed, root) = read
-        .and_then(|root| Ok((T::from_arg_matches(&root)?, root)))
-        .unwrap_or_else(|error| help::with_remedy(error, arguments.get(1).and_then(|word| word.to_str())).exit());
-    let (mut words, mut leaf) = (Vec::new(), &root);
-    while let Some((word, inner)) = leaf.subcommand() {
-        words.push(word);
-        leaf = inner;
-    }
-    let (words, leaf) = (words.join(" "), leaf.clone());
-    (parsed, Invocation { program, arguments, words, root, leaf })
-}
-
-/// Applies the shared options.
-pub(crate) fn apply_to_program(invocation: Invocation, program: Program) -> Program {
-    match program {
-        Program::Common(Command::Demo(args)) if invocation.is_set(OPEN) => {
-            choice::refuse_profile(&invocation);
-            Program::OpenDemo(args)
-        }
-        Program::Common(command) => Program::Common(apply(invocation, command)),
-        Program::Dashboard(mut args) => {
-            aim(&invocation, &mut args.connection);
-            Program::Dashboard(args)
-        }
-        other => {
-            choice::refuse_profile(&invocation);
-            other
-        }
-    }
-}
-
-/// Applies the shared options.
-pub(crate) fn apply(invocation: Invocation, command: Command) -> Command {
-    match command {
-        Command::Client(mut command) => {
-            aim(&invocation, command.connection());
-            if let ClientCommand::Submit(args) = &mut command {
-                args.note_typed(&|id| invocation.is_typed(id));
+        let intent = Intent::of(&matches);
+        match &mut command {
+            Command::Client(command) => connect(command.connection(), profile, &intent, true),
+            Command::Dashboard(args) => connect(&mut args.connection, profile, &intent, true),
+            // The checks read no user data, and must work although a key file is missing.
+            Command::Doctor(args) => connect(&mut args.connection, profile, &intent, false),
+            _ if profile.is_some() => {
+                misuse(&format!("`{}` does not connect to a server, so it does not accept --profile", intent.words));
             }
-            Command::Client(ModalCommand::around(command, invocation))
+            Command::Serve(ServeArgs { config, .. })
+            | Command::Migrate(MigrateArgs { config, .. })
+            | Command::Cluster(ClusterArgs { config, .. }) => *config = config.take().or(Variables::read().config),
+            _ => {}
         }
-        Command::Doctor(mut args) => {
-            if let Some(target) = choice::target(&invocation) {
-                (args.url, args.token, args.ca_file) = (Some(target.url), Some(target.token), target.ca_file);
-            }
-            Command::Doctor(args)
-        }
-        other => {
-            choice::refuse_profile(&invocation);
-            other
-        }
+        command
     }
 }
 
-fn aim(invocation: &Invocation, connection: &mut Connection) {
-    if let Some(target) = choice::target(invocation) {
-        if let Some(Err(error)) = target.codec.as_ref().map(codec::choose) {
-            invocation.refuse(&error);
-        }
-        (connection.url, connection.token, connection.ca_file) = (target.url, Some(target.token), target.ca_file);
+/// Chooses the server of a command, or exits. `profile` is the option before the command's words.
+fn connect(connection: &mut Connection, profile: Option<String>, intent: &Intent, needs_codec: bool) {
+    connection.profile = connection.profile.take().or(profile);
+    if connection.profile.is_some() && !connection.url.is_empty() {
+        misuse("--profile and --url cannot be used together");
     }
+
+    let codec = choice::apply(connection, intent)
+        .and_then(|settings| settings.as_ref().filter(|_| needs_codec).map(ProfileCodec::open).transpose());
+    connection.codec = codec.unwrap_or_else(|error| refuse(&error, connection.json));
 }
 
-/// Removes the blanks, line ends and quotes that `.env` files leave around values, as the server does.
-fn with_clean_variables(command: clap::Command) -> clap::Command {
-    command.mut_subcommands(with_clean_variables).mut_args(|arg| {
-        let Some(given) = arg.get_env().and_then(|name| std::env::var(name).ok()) else { return arg };
-        let unquoted = ['"', '\''].into_iter().find_map(|quote| given.trim().strip_prefix(quote)?.strip_suffix(quote));
-        match unquoted.unwrap_or(&given).trim() {
-            "" => arg.env(None),
-            clean if clean == given => arg,
-            clean => arg.env(None).required(false).hide_default_value(true).default_value(&*clean.to_owned().leak()),
-        }
-    })
+/// Exits as clap does for wrong usage.
+fn misuse(message: &str) -> ! {
+    clap::Error::raw(ErrorKind::ArgumentConflict, format!("{message}\n")).exit()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_shared_option_collides_with_one_of_a_command() {
-        program().debug_assert();
-        modes::each::prepared(program(), &["--stdin".into()]).debug_assert();
-    }
+fn refuse(error: &CliError, as_json: bool) -> ! {
+    error.show(as_json);
+    std::process::exit(error.exit_code().into())
 }

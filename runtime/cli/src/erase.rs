@@ -1,6 +1,5 @@
 //! `leasehold erase`: removes the users' values from ended executions, and lists the copies.
 
-use crate::actor::Consent;
 use crate::bulk::Filter;
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
@@ -8,7 +7,7 @@ use crate::fields::typed;
 use crate::output;
 use crate::server::Server;
 use clap::Args;
-use leasehold_contract::{ERASE_IDS_MAX, EraseExecutions, EraseOutcome, FindExecutions, Looking, Retention};
+use leasehold_contract::{ERASE_IDS_MAX, EraseExecutions, EraseOutcome, Looking, Retention, SearchExecutions};
 use leasehold_core::erasure::ERASED_TAG;
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::time::Rfc3339;
@@ -26,8 +25,9 @@ pub struct EraseArgs {
     ids: Vec<ExecutionId>,
     #[command(flatten)]
     filter: Filter,
-    #[command(flatten)]
-    consent: Consent,
+    /// Show what would change, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
     /// The server.
     #[command(flatten)]
     pub connection: Connection,
@@ -38,7 +38,7 @@ pub(crate) enum Chosen {
     /// These, if they lie in the namespace.
     Ids(Vec<ExecutionId>, Option<Namespace>),
     /// The matches of a search, up to its limit.
-    Found(Box<FindExecutions>),
+    Found(Box<SearchExecutions>),
 }
 
 /// The sum of the answers.
@@ -59,7 +59,7 @@ impl EraseArgs {
         let chosen = self.chosen(&server).await?;
         if let Chosen::Found(search) = &chosen
             && search.error.is_some()
-            && !self.consent.dry_run
+            && !self.dry_run
         {
             // An erasure blanks the error first, so the filter no longer finds one that was interrupted.
             let mut begun = search.clone();
@@ -68,32 +68,32 @@ impl EraseArgs {
             begun.tag = Some(format!("{}={}", ERASED_TAG.0, ERASED_TAG.1));
             run(&server, &Chosen::Found(begun), false, as_json).await?;
         }
-        if self.consent.previews() {
+        if self.dry_run || !self.connection.yes {
             let preview = run(&server, &chosen, true, as_json).await?;
-            if preview.erased.is_empty() && !self.consent.dry_run {
+            if preview.erased.is_empty() && !self.dry_run {
                 return preview.finish(as_json);
             }
-            if self.consent.dry_run || !as_json {
+            if self.dry_run || !as_json {
                 preview.show(as_json);
             }
-            if self.consent.dry_run {
+            if self.dry_run {
                 return Ok(());
             }
-            Consent::ask(&format!("permanently erase these executions ({})", preview.erased.len()), as_json)?;
+            self.connection.confirm_to(&format!("permanently erase these executions ({})", preview.erased.len()))?;
         }
         run(&server, &chosen, false, as_json).await?.finish(as_json)
     }
 
     async fn chosen(&self, server: &Server) -> Result<Chosen, CliError> {
-        let mut search: FindExecutions = typed(&self.filter.0.resolve(server).await?)?;
+        let mut search: SearchExecutions = typed(&self.filter.0.resolve(server).await?)?;
         if !self.ids.is_empty() {
             let namespace = search.namespace.take();
-            if search != FindExecutions::default() {
+            if search != SearchExecutions::default() {
                 return Err(invalid("ID", "pass either ids or a filter, not both"));
             }
             return Ok(Chosen::Ids(self.ids.clone(), namespace));
         }
-        if search.search().filter()? == leasehold_core::search::Filter::default() {
+        if search.bulk_filter().filter()? == leasehold_core::search::Filter::default() {
             return Err(invalid("ID", "pass execution ids or at least one filter, such as --tag app.customer=42"));
         }
         // Work that ends while the operator reads the preview stays out.
@@ -107,7 +107,6 @@ impl EraseArgs {
 pub(crate) async fn run(server: &Server, chosen: &Chosen, dry_run: bool, as_json: bool) -> Result<Report, CliError> {
     let mut report = Report { dry_run, ..Report::default() };
     match chosen {
-        Chosen::Ids(ids, namespace) if ids.is_empty() => report.add(server, &[], namespace.as_ref()).await?,
         Chosen::Ids(ids, namespace) => {
             for ids in ids.chunks(ERASE_IDS_MAX) {
                 report.add(server, ids, namespace.as_ref()).await?;
@@ -119,7 +118,7 @@ pub(crate) async fn run(server: &Server, chosen: &Chosen, dry_run: bool, as_json
             let mut examined = 0;
             while room > 0 {
                 search.limit = Some(room.min(PAGE_MAX));
-                let page = server.ask(server.patient().find_executions(search.clone())).await?;
+                let page = server.ask(server.patient().search_executions(search.clone())).await?;
                 let ids: Vec<_> = page.items.iter().map(|found| found.execution_id).collect();
                 for ids in ids.chunks(ERASE_IDS_MAX) {
                     // The search has checked the namespace, and copies in others must be listed too.

@@ -166,6 +166,11 @@ pub fn note(line: &str) {
     }
 }
 
+/// Writes a warning, whose text may come from outside, to the standard error output.
+pub(crate) fn warn(text: &str) {
+    note(&format!("warning: {}", printable(text)));
+}
+
 /// Shows progress. Without a terminal it writes a note, unless a program reads the notes.
 pub(crate) fn advance(text: &str, as_json: bool) {
     if progress::is_shown() {
@@ -195,6 +200,13 @@ pub(crate) fn is_answered_yes(question: &str, read_line: &mut dyn FnMut(&mut Str
     note(&format!("{question} [y/N]"));
     let mut answer = String::new();
     read_line(&mut answer).is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
+impl Table {
+    /// Prints a table with headings, or the note if it has no other rows.
+    pub(crate) fn show_or(&self, if_empty: &str) {
+        if self.has_rows() { data(&self.to_string()) } else { note(if_empty) }
+    }
 }
 
 #[cfg(test)]

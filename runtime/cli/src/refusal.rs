@@ -35,20 +35,15 @@ impl Refusal {
 
     /// Returns the refused field, if the refusal has this cause.
     pub(crate) fn field_with(&self, cause: RefusalCause) -> Option<String> {
-        self.fields().fault().filter(|fault| fault.cause == cause.as_str()).map(|fault| fault.field)
+        self.fields().fault.filter(|fault| fault.cause == cause.as_str()).map(|fault| fault.field)
     }
 
     /// The refusal for people.
     fn text(&self) -> String {
         let Envelope { error, code, message, limit_bytes, .. } = self.fields();
         let (error, message) = (error.as_str(), message.as_deref().unwrap_or_default());
-        // An older server opens the message with the code.
-        let code = code.as_deref().filter(|code| !message.is_empty() && !message.starts_with(&format!("{code}: ")));
-        let error = code.unwrap_or(error);
-        // The first word may be a code with a detail, which the message has in
-        // more words.
-        let in_full = |(code, detail)| message.starts_with(code) && message.ends_with(detail);
-        let says_all = message.starts_with(error) || error.split_once(": ").is_some_and(in_full);
+        let error = code.as_deref().filter(|_| !message.is_empty()).unwrap_or(error);
+        let says_all = message.starts_with(error);
         let mut text = match (error.is_empty(), message.is_empty() || says_all) {
             (true, _) => format!("the server returned {}", self.status),
             (false, true) => if message.is_empty() { error } else { message }.to_owned(),
@@ -151,9 +146,7 @@ impl ClientError {
     pub(crate) fn of_cause(url: &str, cause: Cause<'_>) -> Self {
         match cause {
             Cause::Unanswered(error) => Self::of_transport(url, error.clone()),
-            Cause::Refused(status, envelope) => {
-                Self::Refused(Box::new(Refusal { status, envelope: json!(envelope.map(Envelope::with_fault)) }))
-            }
+            Cause::Refused(status, envelope) => Self::Refused(Box::new(Refusal { status, envelope: json!(envelope) })),
         }
     }
 }
@@ -190,10 +183,6 @@ mod tests {
             (
                 json!({"error": "payload_too_large", "limit_bytes": 7}),
                 "payload_too_large: the request body is limited to 7 bytes",
-            ),
-            (
-                json!({"error": "invalid_input: too many", "message": "invalid_input: an argument was refused: too many"}),
-                "invalid_input: an argument was refused: too many",
             ),
             (json!(null), "the server returned 409 Conflict"),
         ] {

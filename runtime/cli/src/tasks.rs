@@ -2,9 +2,9 @@
 
 use crate::error::{CliError, invalid};
 use crate::fields::typed;
+use crate::render;
 use crate::server::Server;
 use crate::table::Table;
-use crate::{output, render};
 use leasehold_client::wire::CreateExecutionRequest;
 use leasehold_contract::{ListTasks, TaskEntry, Workers};
 use leasehold_core::full_policy::Policy;
@@ -34,11 +34,7 @@ pub(crate) async fn list(server: Server, fields: Value, as_json: bool) -> Result
             task.description.as_deref().unwrap_or_default(),
         ]);
     }
-    if page.items.is_empty() {
-        output::note("no task is declared; a worker declares its tasks when it starts");
-    } else {
-        output::data(&table.to_string());
-    }
+    table.show_or("no task is declared; a worker declares its tasks when it starts");
     render::more("cursor", page.next.as_deref());
     Ok(())
 }
@@ -174,7 +170,7 @@ fn label(member: &str) -> &str {
     }
 }
 
-/// Compares a submit that has succeeded. An older server, and a key without the scope, have nothing to compare with.
+/// Compares a submit that has succeeded. A key that may not list tasks has nothing to compare with.
 pub(crate) async fn warning(server: &Server, request: &CreateExecutionRequest, namespace: &str) -> Option<String> {
     compared(Declared::read(server, &request.execution_kind, namespace).await.and_then(|all| all.difference(request)))
 }
@@ -195,7 +191,7 @@ pub(crate) async fn hook_warning(server: &Server, request: &CreateExecutionReque
 fn compared(outcome: Result<Option<String>, CliError>) -> Option<String> {
     match outcome {
         Ok(warning) => warning,
-        Err(error) if error.refusal().is_some_and(|refusal| refusal.status.is_client_error()) => None,
+        Err(error) if error.is_forbidden() => None,
         Err(error) => Some(format!("the submission could not be compared with the declared task: {error}")),
     }
 }

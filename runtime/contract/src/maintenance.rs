@@ -1,14 +1,14 @@
-//! Operations that prepare, inspect and shut down the engine.
+//! The outcomes of the operations that prepare, inspect and shut down the engine.
 
-use crate::EngineResult;
-use async_trait::async_trait;
-use leasehold_core::time::TimestampMs;
-use serde::Serialize;
+use crate::word::{Word, word};
+use leasehold_core::wire::intern;
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::fmt;
+use utoipa::ToSchema;
 
 /// The response of `prepare`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum Prepared {
     /// Nothing had to be done.
     NoOp,
@@ -20,7 +20,7 @@ pub enum Prepared {
 }
 
 /// A version of three numbers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Version {
     /// Incompatible changes.
     pub major: u32,
@@ -30,12 +30,37 @@ pub struct Version {
     pub patch: u32,
 }
 
-/// Which engine on which store.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+impl Version {
+    /// The version of this build.
+    pub const CURRENT: Self = Self {
+        major: number(env!("CARGO_PKG_VERSION_MAJOR")),
+        minor: number(env!("CARGO_PKG_VERSION_MINOR")),
+        patch: number(env!("CARGO_PKG_VERSION_PATCH")),
+    };
+}
+
+const fn number(text: &str) -> u32 {
+    match u32::from_str_radix(text, 10) {
+        Ok(number) => number,
+        Err(_) => panic!("a part of the package version is not a number"),
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}.{}", self.major, self.minor, self.patch)
+    }
+}
+
+/// The store and the version of an engine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = IdentityView)]
 pub struct Identity {
-    /// The store's family: `sqlite`, `postgres`, `valkey` or `memory`.
-    pub family: &'static str,
-    /// The version of the build.
+    /// `sqlite`, `postgres`, `valkey` or `memory`.
+    #[serde(deserialize_with = "word")]
+    #[schema(value_type = String)]
+    pub family: Word,
+    /// The version of the server.
     pub version: Version,
 }
 
@@ -43,40 +68,29 @@ pub struct Identity {
 /// listed as true never answers `unavailable`.
 pub type Supports = BTreeMap<&'static str, bool>;
 
-/// Answer of `capabilities`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// The response of `capabilities`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = CapabilitiesAnswer)]
 pub struct Capabilities {
-    /// Which engine on which store.
+    /// The store and the version.
     pub identity: Identity,
-    /// The supported features.
+    /// The operations that the engine carries out, by name.
+    #[serde(deserialize_with = "supports")]
+    #[schema(value_type = BTreeMap<String, bool>)]
     pub supports: Supports,
 }
 
-/// Operations on the engine as a whole.
-#[async_trait]
-pub trait Maintenance: Send + Sync {
-    /// Brings the store up to date. Idempotent.
-    async fn prepare(&self) -> EngineResult<Prepared>;
+fn supports<'de, D: Deserializer<'de>>(from: D) -> Result<Supports, D::Error> {
+    let given = BTreeMap::<String, bool>::deserialize(from)?;
+    Ok(given.into_iter().map(|(name, offered)| (intern(&name), offered)).collect())
+}
 
-    /// One round trip to the store.
-    async fn ping(&self) -> EngineResult<()>;
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    /// Stops taking new work and waits for what is under way; `timeout` when
-    /// it takes longer than `grace`.
-    async fn shutdown_prepare(&self, grace: Duration) -> EngineResult<()>;
-
-    /// The store's clock.
-    async fn server_time_ms(&self) -> EngineResult<TimestampMs>;
-
-    /// Returns the id of the store, which a codec records with its objects. Over HTTP it is part of `whoami`.
-    #[doc(hidden)]
-    async fn store_id(&self) -> EngineResult<Option<String>> {
-        Ok(None)
+    #[test]
+    fn the_version_is_that_of_the_build() {
+        assert_eq!(Version::CURRENT.to_string(), env!("CARGO_PKG_VERSION"));
     }
-
-    /// Returns the capabilities of this engine.
-    fn capabilities(&self) -> Capabilities;
-
-    /// `sqlite`, `postgres`, `valkey` or `memory`.
-    fn backend_label(&self) -> &'static str;
 }

@@ -5,11 +5,10 @@
 
 use crate::terms::PREFETCH_TIMEOUT_MS_MIN;
 use crate::{ActorTask, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::ClaimedExecution;
-use leasehold_core::ids::{ExecutionId, LaneId, Namespace, RequestId, WorkerId, WorkerInstanceId};
+use leasehold_core::ids::{LaneId, Namespace, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use leasehold_core::record::group::GROUP_TAG;
 use leasehold_core::record::{AttemptTimeout, Execution};
@@ -36,6 +35,8 @@ const LANES_MAX: usize = 64;
 pub const LEASE_TTL_MS_MAX: u64 = 24 * 86_400_000;
 
 /// A claimed execution with all a handler needs; no second read.
+///
+/// Before a handler starts, its worker moves `steps`, `trace`, `terms` and `actor` into the handler's context.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Task {
     /// The lease.
@@ -62,19 +63,11 @@ pub struct Task {
     ///
     /// It is left out if it exceeds 64 KiB or is not in the owner's memory. `read_suspension` returns it then.
     pub suspension: Option<Arc<SuspensionView>>,
-}
-
-/// A task with its steps and its trace. It dereferences to the task.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Assignment {
-    /// The task. Its tags do not hold the trace.
-    pub task: Task,
-    /// Its journal at the claim, if the poll offers the capability `leasehold.steps` and the engine serves steps.
+    /// Its journal at the claim, if the poll offers the capability `leasehold.steps`.
     pub steps: Option<TaskSteps>,
     /// The span that submitted the execution, if it was given.
     pub trace: Option<Box<TraceContext>>,
-    /// Its limits. An older server does not send them.
+    /// Its limits.
     pub terms: Option<TaskTerms>,
     /// Its mailbox and the actor's state, if it is a message.
     pub actor: Option<Box<ActorTask>>,
@@ -82,34 +75,11 @@ pub struct Assignment {
     pub fair: bool,
     /// The time by which its claim may precede its arrival. A remote worker measures it, and it is never sent.
     #[doc(hidden)]
+    #[serde(skip)]
     pub transit: Duration,
 }
 
-impl Assignment {
-    /// Takes a task as `poll_tasks` returns it, with the trace among its tags.
-    pub fn new(mut task: Task, steps: Option<TaskSteps>) -> Self {
-        let trace = TraceContext::lift(&mut task.tags).map(Box::new);
-        Self { task, steps, trace, terms: None, actor: None, fair: false, transit: Duration::ZERO }
-    }
-
-    /// Sets its limits.
-    #[must_use]
-    pub fn with_terms(self, terms: Option<TaskTerms>) -> Self {
-        Self { terms, ..self }
-    }
-
-    /// Sets its mailbox.
-    #[must_use]
-    pub fn with_actor(self, actor: Option<ActorTask>) -> Self {
-        Self { actor: actor.map(Box::new), ..self }
-    }
-
-    /// Marks it as a task of a fair lane.
-    #[must_use]
-    pub fn with_fair(self, fair: bool) -> Self {
-        Self { fair, ..self }
-    }
-
+impl Task {
     /// Returns true if a worker may prefetch this task automatically. The function [`may_be_prefetched`] decides the
     /// same before the claim.
     #[doc(hidden)]
@@ -123,15 +93,6 @@ impl Assignment {
             && !self.fair
             && self.actor.is_none()
             && !self.tags.contains_key(GROUP_TAG)
-    }
-
-    /// Returns the arguments of [`Self::new`].
-    pub fn into_parts(self) -> (Task, Option<TaskSteps>) {
-        let Self { mut task, steps, trace, .. } = self;
-        if let Some(trace) = trace {
-            task.tags = trace.among(&task.tags);
-        }
-        (task, steps)
     }
 }
 
@@ -168,21 +129,7 @@ const fn spares_a_reclaim(used: u32, most: u32) -> bool {
     used == 0 && most >= DEFAULT_MAX_RECLAIM_COUNT
 }
 
-impl From<Assignment> for Task {
-    fn from(assignment: Assignment) -> Self {
-        assignment.into_parts().0
-    }
-}
-
-impl std::ops::Deref for Assignment {
-    type Target = Task;
-
-    fn deref(&self) -> &Task {
-        &self.task
-    }
-}
-
-/// Arguments of `poll_tasks` and `poll_assignments`.
+/// Arguments of `poll_tasks`.
 #[derive(Clone, Debug)]
 pub struct PollTasks {
     /// From which lanes; 1 to 64.
@@ -195,6 +142,9 @@ pub struct PollTasks {
     pub capabilities: CapabilitySet,
     /// The number of further executions that the worker can take; 1 to [`CREDITS_MAX`].
     pub credits: u32,
+    /// The number of these credits for which the worker has no free slot. They are filled only from a backlog, and
+    /// only while its next executions can wait in the worker without harm.
+    pub prefetch: u32,
     /// The duration of each lease, in ms; at least 100.
     pub lease_ttl_ms: u64,
     /// The longest wait for the first task; at most [`POLL_WAIT_MAX`].
@@ -205,13 +155,6 @@ pub struct PollTasks {
 }
 
 impl PollTasks {
-    /// Removes the credits for prefetch from the poll. Returns `None` if it has no others.
-    #[doc(hidden)]
-    pub fn without(self, prefetch: u32) -> Option<Self> {
-        // A poll that never had a credit is kept, so that `validate` rejects it.
-        (self.credits > prefetch || prefetch == 0).then(|| Self { credits: self.credits - prefetch, ..self })
-    }
-
     /// Checks the limits of the arguments.
     pub fn validate(&self) -> EngineResult<()> {
         if self.lanes.is_empty() || self.lanes.len() > LANES_MAX {
@@ -225,6 +168,10 @@ impl PollTasks {
                 "credits: must be from 1 to {CREDITS_MAX}, but is {}",
                 self.credits
             )));
+        }
+        if self.prefetch > self.credits {
+            let detail = format!("prefetch: must not exceed credits, but is {}", self.prefetch);
+            return Err(EngineError::invalid_input(detail));
         }
 
         if self.lease_ttl_ms < LEASE_TTL_MS_MIN {
@@ -256,42 +203,3 @@ impl PollTasks {
 /// The final state of an execution, and its result.
 #[doc(hidden)]
 pub type Ending = (PublicState, Option<Bytes>);
-
-/// Taking work and waiting for its end.
-#[async_trait]
-pub trait Work: Send + Sync {
-    /// Waits for work and takes as much of it as there are credits. Empty when
-    /// none came in time. Dropping the future gives back what could not be
-    /// delivered, unless a repeat has delivered it.
-    async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>>;
-
-    /// Polls as [`Self::poll_tasks`] does, and returns each task with its steps and its trace.
-    ///
-    /// The default body calls that method, so its tasks have no steps.
-    async fn poll_assignments(&self, args: PollTasks) -> EngineResult<Vec<Assignment>> {
-        Ok(self.poll_tasks(args).await?.into_iter().map(|task| Assignment::new(task, None)).collect())
-    }
-
-    /// Polls as [`Self::poll_assignments`] does, for a worker that has no slot for `prefetch` of the credits.
-    ///
-    /// Those are filled only from a backlog, and only while its next executions [may wait](may_be_prefetched).
-    #[doc(hidden)]
-    async fn poll_with_prefetch(&self, args: PollTasks, prefetch: u32) -> EngineResult<Vec<Assignment>> {
-        match args.without(prefetch) {
-            Some(args) => self.poll_assignments(args).await,
-            None => Ok(Vec::new()),
-        }
-    }
-
-    /// Waits as [`Self::wait_terminal`] does, and also returns the result. The default body answers `unavailable`.
-    ///
-    /// An erased result is an error with the cause `result_erased`.
-    #[doc(hidden)]
-    async fn wait_result(&self, _execution_id: ExecutionId, _max_wait: Duration) -> EngineResult<Option<Ending>> {
-        Err(EngineError::Unavailable { op: "wait_result" })
-    }
-
-    /// Waits until an execution has ended; none when `max_wait` passes first.
-    /// `execution_not_found`.
-    async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>>;
-}

@@ -1,7 +1,7 @@
-//! Describes and orders the *approvals* that are pending, so that people can see what they have to decide.
+//! Describes and orders the approvals that are pending, so that people can see what they have to decide.
 //!
-//! An approval is a suspension that waits for people, and a *vote* is a signal that it has received. The list also has
-//! the suspensions that wait for an operator's review. The most urgent comes first.
+//! An *approval* is a suspension that waits for people, who vote by sending signals. The list also has the suspensions
+//! that wait for an operator's review. The most urgent comes first.
 
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{BoundWaitpoint, Execution, Signal, Suspension, SuspensionReason, TimeoutBehavior};
@@ -114,13 +114,13 @@ impl PendingApproval {
             kind: execution.spec.kind.to_string(),
             lane_id: execution.lane_id.clone(),
             namespace: execution.spec.namespace.clone(),
-            subject: suspension.note().subject.map(str::to_owned),
+            subject: suspension.note.subject.clone(),
             suspended_at: Rfc3339(suspension.created_at),
             deadline_at: suspension.timeout.map(|timeout| Rfc3339(timeout.at)),
             on_deadline: suspension.timeout.map(|timeout| timeout.behavior),
             needs_review: suspension.reason == SuspensionReason::WaitingForOperatorReview,
             missing,
-            until_rejected: suspension.note().until_rejected,
+            until_rejected: suspension.note.until_rejected,
             waiting_for: open.iter().map(|bound| bound.waitpoint_key.to_string()).collect(),
             votes,
         }

@@ -14,7 +14,7 @@
 //! expects, and a repeated submit is still a duplicate. Replaying an erased execution fails with `invalid_input`.
 //!
 //! An erasure also lists the executions that may hold copies of the values. For that, an actor's message records the
-//! *tells* that it sent: the messages and tasks that it started without waiting for them.
+//! messages and tasks that it started without waiting for them (its [tells](crate::mailbox)).
 
 use crate::access::{AuditDetail, AuditEntry};
 use crate::error::{EngineError, RefusalCause};
@@ -71,7 +71,7 @@ impl Extension for ToldBy {
 
 /// Returns the error for a reader of an erased result, who must not mistake it for an empty one.
 pub fn result_erased(id: ExecutionId) -> EngineError {
-    RefusalCause::ResultErased.error(&[&id])
+    RefusalCause::ResultErased.of("execution_id").error(format!("the result of {id} was erased"))
 }
 
 /// Returns the uuid of the execution that a message starts with its tell number `index`.
@@ -194,13 +194,13 @@ impl StoredStep {
     }
 
     /// Returns the erased record. It keeps what the parent knows about a child in another partition.
-    fn blanked(&self, owner: ExecutionId) -> Result<Option<Record>, EngineError> {
+    fn blanked(&self, owner: ExecutionId) -> Result<Record, EngineError> {
         // The blanked entry has no value, so it fits into one record.
-        let first = Self::records(owner, self.shown_blank(), self.before).pop();
-        match first.as_ref().and_then(Record::named::<Self>).zip(self.posted()?) {
-            Some((step, posted)) => Ok(Some(Arc::new(step.with_posted(&posted)?).into_record())),
-            None => Ok(first),
+        let (mut step, _) = Self::split(owner, self.shown_blank(), self.before);
+        if let Some(posted) = self.posted()? {
+            step = step.with_posted(&posted)?;
         }
+        Ok(Arc::new(step).into_record())
     }
 }
 
@@ -213,7 +213,7 @@ impl Record {
     pub fn erased(&self, owner: ExecutionId) -> Result<Option<Self>, EngineError> {
         Ok(match self {
             Self::Attempt(attempt) => Some(Self::Attempt(Arc::new(attempt.blanked()))),
-            Self::Named(NamedRecord::StepEntry(step)) => step.blanked(owner)?,
+            Self::Named(NamedRecord::StepEntry(step)) => Some(step.blanked(owner)?),
             Self::Wait(WaitRecord::Signal(signal)) => {
                 let signal = Signal { payload: None, correlation_id: None, ..Signal::clone(signal) };
                 Some(Self::Wait(WaitRecord::Signal(Arc::new(signal))))
@@ -221,7 +221,7 @@ impl Record {
             Self::Wait(WaitRecord::Waits(waits)) => {
                 let mut waits = Arc::clone(waits);
                 if let Some(suspension) = &mut Arc::make_mut(&mut waits).current {
-                    suspension.continuation_metadata_pointer = None;
+                    suspension.note = Arc::default();
                 }
                 Some(Self::Wait(WaitRecord::Waits(waits)))
             }
@@ -262,7 +262,6 @@ impl Record {
 
 impl LogEntry {
     /// Replaces the reasons that people and handlers gave. Returns true if it has changed.
-    #[doc(hidden)]
     pub fn blank(&mut self) -> bool {
         let of_facts = self.event.facts.iter_mut().filter_map(|fact| match fact {
             Fact::Lease { what: LeaseFact::Revoked { reason }, .. } | Fact::CreateRefused { message: reason, .. } => {

@@ -9,7 +9,7 @@
 //! was decided and know no rule of their own.
 //!
 //! The modules form four layers. Each uses only itself and those before it, which `cargo xtask tidy` checks.
-//! A module may re-export an item of a later layer, so that the path under which it was released stays valid.
+//! A module may re-export an item of a later layer.
 //!
 //! | Layer | Contents |
 //! |---|---|
@@ -20,13 +20,10 @@
 
 // Layer: values
 pub mod backoff;
-#[doc(hidden)]
 pub mod calendar;
 pub mod capability;
 mod encoding;
 pub mod error;
-#[doc(hidden)]
-pub mod format;
 pub mod handle;
 pub mod ids;
 pub mod partition;
@@ -46,20 +43,15 @@ pub mod trace;
 pub mod access;
 pub mod bulk;
 pub mod catalogue;
-#[doc(hidden)]
 pub mod codec;
-#[doc(hidden)]
 pub mod decision;
-#[doc(hidden)]
 pub mod envelope;
-#[doc(hidden)]
 pub mod erasure;
 pub mod event;
 pub mod flow;
 #[doc(hidden)]
 pub mod full_policy;
 pub mod hook;
-#[doc(hidden)]
 pub mod index;
 pub mod log;
 pub mod mailbox;
@@ -68,7 +60,6 @@ pub mod retention;
 pub mod search;
 pub mod steps;
 pub mod stream;
-#[doc(hidden)]
 pub mod view;
 pub mod wait_view;
 #[doc(hidden)]
@@ -76,13 +67,11 @@ pub mod wire;
 
 // Layer: rules
 pub mod command;
-#[doc(hidden)]
 pub mod inbox;
 pub mod schedule;
 
 // Layer: views
 pub mod approval;
 pub mod explain;
-#[doc(hidden)]
 pub mod invariant;
 pub mod wait_lists;

@@ -10,9 +10,6 @@
 //! Every view has its own URL, and every change is a `POST`, so the pages work without JavaScript. JavaScript adds live
 //! updates, dialogs and keyboard shortcuts.
 //! A page reaches the engine only through the guard of its caller, so it cannot show or change more than the API would.
-//!
-//! Two words recur in this crate. A *confined* caller is restricted to one namespace. A *question* is the page or
-//! dialog that asks for confirmation before a change.
 
 mod assets;
 mod cache;
@@ -41,11 +38,6 @@ use leasehold_access::Access;
 use std::sync::Arc;
 
 /// Returns the dashboard, to be nested under any prefix. `access` holds the engine, and decides who may do what.
-pub fn router(access: Access) -> Router {
-    router_with(access, Options::default())
-}
-
-/// Returns the dashboard with options.
 ///
 /// A [`leasehold_access::Caller`] among the extensions of a request takes the place of the login.
 /// To recognise a trusted proxy, the router needs the extension `ConnectInfo<SocketAddr>`.
@@ -53,7 +45,7 @@ pub fn router(access: Access) -> Router {
 /// # Panics
 ///
 /// If [`Options::check`] refuses the options.
-pub fn router_with(access: Access, options: Options) -> Router {
+pub fn router(access: Access, options: Options) -> Router {
     options.check().unwrap_or_else(|error| panic!("{error}"));
     let prefix = options.clean_prefix();
     let dashboard = Arc::new(serve::Dashboard::new(access, options));
@@ -64,7 +56,6 @@ pub fn router_with(access: Access, options: Options) -> Router {
 }
 
 /// Returns the path of each route, and whether it accepts a `POST`. Tests use it to check that they cover all routes.
-#[doc(hidden)]
 pub fn paths() -> Vec<(&'static str, bool)> {
     pages::routes().map(|route| (route.path, route.post.is_some())).collect()
 }

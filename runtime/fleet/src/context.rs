@@ -1,7 +1,6 @@
 //! Defines handlers, and the context that one receives with its task.
 //!
-//! The SDK builds its own context on this one. Most of its calls to the engine are retried during an outage. A
-//! *host* is the fleet's access to an engine, which runs in this process or on a server.
+//! The SDK builds its own context on this one. Most of its calls to the engine are retried during an outage.
 
 use crate::lease::Lease;
 use crate::outcome::HandlerOutcome;
@@ -85,19 +84,16 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     }
 
     /// Returns true if user code may have returned early because of a shutdown or an outage. Discard its result then.
-    #[doc(hidden)]
     pub fn may_have_stopped_early(&self) -> bool {
         self.lease.may_have_stopped_early()
     }
 
     /// Records that user code has returned. Storing its outcome does not count toward the attempt's timeout.
-    #[doc(hidden)]
     pub fn note_return(&self) {
         self.lease.note_return(&*self.pool.host);
     }
 
     /// Returns true if the lease has expired on this worker's clock, but the engine may still accept finished work.
-    #[doc(hidden)]
     pub fn is_lease_presumed_lost(&self) -> bool {
         self.lease.is_presumed_lost()
     }
@@ -108,7 +104,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.lease.timing().is_calling()
     }
 
-    /// Returns the limits of the execution. A server before 0.3.0 does not send them.
+    /// Returns the limits of the execution.
     pub fn terms(&self) -> Option<&TaskTerms> {
         self.lease.terms.as_ref()
     }
@@ -120,7 +116,6 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
     /// Returns true if the engine may be waiting for this handler to return. It does so after the execution [has
     /// ended](Self::has_ended), and before it retries a timed-out actor message or task with a quota.
-    #[doc(hidden)]
     pub fn is_lingering(&self) -> bool {
         self.lease.is_lingering()
     }
@@ -177,25 +172,12 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
     /// Returns true if the lease is known to be lost.
     pub fn is_lease_lost(&self) -> bool {
-        self.reveal_loss(self.lease.is_lost())
-    }
-
-    /// Records that the handler was told of a lost lease. It may then return early, as if its token were cancelled.
-    fn reveal_loss(&self, is_lost: bool) -> bool {
+        let is_lost = self.lease.is_lost();
         if is_lost {
+            // A handler that knows of the loss may return early, as if its token were cancelled.
             self.lease.is_token_shared.store(true, Ordering::Release);
         }
         is_lost
-    }
-
-    /// Returns true if the lease is held and fewer than three renewals in a row have failed.
-    pub fn is_lease_healthy(&self) -> bool {
-        !self.reveal_loss(!self.lease.is_healthy())
-    }
-
-    /// Returns the number of renewals that have failed in a row.
-    pub fn consecutive_renewal_failures(&self) -> u32 {
-        self.lease.renewal_failures()
     }
 
     /// Returns the engine's time, by which delays and deadlines are measured.
@@ -284,13 +266,13 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
 /// Counts a call to the engine as in flight until this guard is dropped. The time in such calls is left out when
 /// the fleet judges whether a handler has overrun its timeout.
-struct Calling<'a> {
+pub(crate) struct Calling<'a> {
     pool: &'a Pool,
     lease: &'a Lease,
 }
 
 impl<'a> Calling<'a> {
-    fn begin(pool: &'a Pool, lease: &'a Lease) -> Self {
+    pub fn begin(pool: &'a Pool, lease: &'a Lease) -> Self {
         lease.timing().begin_call(pool.host.steady_now());
         Self { pool, lease }
     }

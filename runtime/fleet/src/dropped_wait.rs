@@ -1,11 +1,11 @@
 //! Handles a wait that a handler drops during its notification, for example in a timeout.
 //!
-//! The *notification* is the application's code that tells others about a new wait, such as an email that asks for
-//! an approval. The SDK calls `suspend` once before it (`Notification::Started`) and once after it. If the handler
-//! drops the wait in between, the fleet makes a second, *closing* call instead.
+//! An application can notify others of a new wait, as with an email that asks for an approval. The SDK calls `suspend`
+//! once before that notification (`Notification::Started`) and once after it. If the handler drops the wait in between,
+//! the fleet makes the second call instead, and closes the wait.
 //!
 //! A wait with one waitpoint is closed, and the handler continues. A wait with several has already freed the quota
-//! slot, so the run ends and the execution is suspended. Released programs behave in the same two ways.
+//! slot, so the run ends and the execution is suspended.
 //!
 //! A destructor cannot await the closing call, so it stores the call for [`crate::run`] to send. Nothing is sent
 //! when the fleet drops the whole handler, because the next worker continues the wait.
@@ -16,12 +16,11 @@ use crate::pausing::DroppedWait;
 use crate::pool::Pool;
 use crate::retry::{Until, retry};
 use leasehold_contract::SuspendArgs;
-use leasehold_core::suspension::note::{Note, Notification};
+use leasehold_core::suspension::note::Notification;
 use std::convert::Infallible;
 
 impl HandlerContext {
     /// Awaits a notification. If the handler drops this future, the fleet calls `suspend` with `closing`.
-    #[doc(hidden)]
     pub async fn closing_on_drop<T>(&self, closing: SuspendArgs, notification: impl Future<Output = T>) -> T {
         let mut guard = Guard { wait: &self.lease.pausing.dropped_wait, closing: Some(Box::new(closing)) };
         let output = notification.await;
@@ -31,13 +30,11 @@ impl HandlerContext {
     }
 
     /// Ends the run if the handler has dropped a wait with several waitpoints. Call this before starting more work.
-    #[doc(hidden)]
     pub async fn leave_after_dropped_wait(&self) {
         leave_if_needed(&self.lease).await;
     }
 
     /// Closes a dropped wait now, or ends the run if that wait has several waitpoints.
-    #[doc(hidden)]
     pub async fn close_dropped_wait(&self) {
         close(&self.pool, &self.lease).await;
     }
@@ -66,8 +63,8 @@ pub(crate) fn frees_quota_slot(call: &SuspendArgs) -> bool {
 }
 
 /// Reads how far the notification has come, from the note that the SDK attaches to a `suspend` call.
-fn stage(call: &SuspendArgs) -> Option<Notification> {
-    Note::read(call.continuation_metadata_pointer.as_deref()).notification
+const fn stage(call: &SuspendArgs) -> Option<Notification> {
+    call.note.notification
 }
 
 /// Returns true if a closing call reports the notification as sent. The execution then really waits, so the run

@@ -1,14 +1,13 @@
 //! The loop that receives claimed tasks and passes them to the pool.
 //!
-//! The *pool* is the fleet's shared state, and the *host* is its access to the engine. An *intake* is the host's
-//! stream of claimed tasks. It delivers one task for each *credit*, which the fleet grants when it has room for
-//! one. The loop reopens the intake when the host replaces it or the pool needs to revoke credits. Tasks that the
-//! fleet no longer accepts are requeued.
+//! An [`Intake`](crate::Intake) delivers one task for each credit, which the fleet grants when it has room for one. The
+//! loop reopens the intake when the host replaces it or the pool needs to revoke credits. Tasks that the fleet has
+//! stopped accepting are requeued.
 
 use crate::options::SLOTS_MAX;
 use crate::pool::{Pool, Wanted};
 use crate::run;
-use leasehold_contract::Assignment;
+use leasehold_contract::Task;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -58,7 +57,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
 }
 
 /// Starts tasks as slots become free. `wanted` is the number to accept, and the others are requeued immediately.
-fn start(pool: &Arc<Pool>, batch: Vec<Assignment>, wanted: usize) {
+fn start(pool: &Arc<Pool>, batch: Vec<Task>, wanted: usize) {
     run::give_back(pool, pool.admit(batch, wanted));
     run::advance(pool);
 }

@@ -7,33 +7,28 @@
 //!
 //! *Lost*: the engine has rejected or released it. The flag `lost` is also set for a presumed loss.
 //!
-//! *Lingering*: the engine has cancelled or timed out the attempt, but holds back undos, the retry or the mailbox's
-//! next message until the handler has stopped. The fleet *prolongs* such a lease instead of renewing it.
+//! Lingering: the engine has cancelled or timed out the attempt, but holds back undos, the retry or the mailbox's
+//! next message until the handler has stopped. The fleet prolongs such a lease instead of renewing it.
 //!
-//! *Steady time* is the host's clock that never jumps. A *slot* is the capacity for one handler, the *prefetch* is
-//! the queue of tasks that wait for one, and the *token* is the handler's cancellation token.
-//!
-//! The same moment has two names: a lease *expires* on the engine's clock, and *lapses* in steady time. A *stop* is a
-//! shutdown of the fleet. `settling` means that the outcome is being reported, and is unrelated to a settled execution.
-//! A prefetch is *configured* if the application sets its size, and *adaptive* if the fleet does.
+//! The same moment has two names: a lease expires on the engine's clock, and *lapses* on the host's [steady
+//! clock](crate::Host::steady_now). `settling` means that the outcome is being reported, and is unrelated to a settled
+//! execution.
 
 use crate::Host;
 use crate::pausing::Pausing;
 use crate::reclaims::Suspect;
 use crate::timing::{Limits, Stage, Timing};
-use leasehold_contract::{ActorTask, Assignment, TaskSteps, TaskTerms};
+use leasehold_contract::{ActorTask, Task, TaskSteps, TaskTerms};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-
-/// The number of consecutive failed renewals at which a lease counts as unhealthy.
-const UNHEALTHY_AFTER_FAILURES: u32 = 3;
 
 /// The circumstances in which a handler returned, which determine whether its outcome is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,34 +121,34 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    /// A lease that was just claimed. It takes the steps and the trace out of the assignment.
-    pub(crate) fn new(assignment: &mut Assignment, host: &dyn Host) -> Self {
-        let claimed = assignment.claimed.clone();
+    /// A lease that was just claimed. It takes the steps and the trace out of the task.
+    pub(crate) fn new(task: &mut Task, host: &dyn Host) -> Self {
+        let claimed = task.claimed.clone();
         let expires_at = claimed.lease_expires_at;
         let ttl_ms = claimed.lease_ttl_ms;
         // The steady time of the claim. If the engine's clock cannot be converted, the arrival stands in for it.
         let begun = host.steady(expires_at.minus(ttl_ms)).unwrap_or_else(|| host.steady_now());
 
         Self {
-            may_be_prefetched: assignment.may_be_prefetched(),
-            bytes: assignment.payload.len(),
+            may_be_prefetched: task.may_be_prefetched(),
+            bytes: task.payload.len(),
             started_at: OnceLock::new(),
-            kind: assignment.execution_kind.clone(),
+            kind: task.execution_kind.clone(),
             token: CancellationToken::new(),
             is_token_shared: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
             loss: Notify::new(),
-            limits: Limits::new(assignment, expires_at.minus(ttl_ms), begun),
+            limits: Limits::new(task, expires_at.minus(ttl_ms), begun),
             pausing: Pausing::default(),
             has_slot: AtomicBool::new(false),
             settling: AtomicBool::new(false),
-            trace: assignment.trace.take(),
-            steps: assignment.steps.take(),
+            trace: task.trace.take(),
+            steps: task.steps.take(),
             arrived_at: host.steady_now(),
-            suspect: Suspect::of(assignment),
-            terms: assignment.terms.take(),
-            actor: assignment.actor.take(),
-            is_fair: assignment.fair,
+            suspect: Suspect::of(task),
+            terms: task.terms.take(),
+            actor: task.actor.take(),
+            is_fair: task.fair,
             is_cut_off: AtomicBool::new(false),
             ended: AtomicBool::new(false),
             timed_out: AtomicBool::new(false),
@@ -184,7 +179,7 @@ impl Lease {
     }
 
     pub(crate) fn timing(&self) -> MutexGuard<'_, Timing> {
-        self.timing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.timing.lock()
     }
 
     /// Returns a time limit, on the engine's clock, that the handler has exceeded at this steady time.
@@ -243,7 +238,7 @@ impl Lease {
     /// returned in time and is still reporting. It would also be wrong if the handler lost time in the prefetch or an
     /// outage: the fleet gives that time back by sending no renewal for as long.
     pub(crate) fn skip_harmful_renewal(&self, now: TimestampMs) -> bool {
-        let has_returned = self.returned().is_some_and(|returned| !matches!(returned, Returned::Overdue(_)));
+        let has_returned = self.returned.lock().is_some_and(|returned| !matches!(returned, Returned::Overdue(_)));
         let is_harmful = self.timing().must_skip_renewal(&self.limits, has_returned, now);
         if is_harmful {
             // It counts as failed, so that the handler is cancelled if the lease runs out meanwhile.
@@ -284,17 +279,7 @@ impl Lease {
     /// Returns true if the lease has expired and a renewal is in flight or has failed. After a pause of this
     /// process, the fleet renews before giving up: the owner may still accept it.
     pub(crate) fn has_lapsed(&self, now: TimestampMs) -> bool {
-        now >= self.lapses_at() && (self.renewing.load(Ordering::Acquire) || self.renewal_failures() > 0)
-    }
-
-    /// Renewals that failed in a row.
-    pub(crate) fn renewal_failures(&self) -> u32 {
-        self.failures.load(Ordering::Acquire)
-    }
-
-    /// Returns true unless the lease is lost or too many renewals in a row have failed.
-    pub(crate) fn is_healthy(&self) -> bool {
-        self.renewal_failures() < UNHEALTHY_AFTER_FAILURES && !self.is_lost()
+        now >= self.lapses_at() && (self.renewing.load(Ordering::Acquire) || self.failures.load(Ordering::Acquire) > 0)
     }
 
     /// Cancels the token because the fleet stops.
@@ -334,7 +319,7 @@ impl Lease {
 
     /// Notes that the handler has returned. The first call of a run counts.
     pub(crate) fn note_return(&self, host: &dyn Host) -> Returned {
-        *self.returned().get_or_insert_with(|| {
+        *self.returned.lock().get_or_insert_with(|| {
             // First come the cases in which the handler may have cut its work short, because its outcome cannot be
             // trusted then, whether or not it was in time.
             if self.is_presumed_lost() && (self.may_have_stopped_early() || self.is_cut_off.load(Ordering::Acquire)) {
@@ -355,17 +340,13 @@ impl Lease {
 
     /// Returns true once the application's code has returned from this run.
     pub(crate) fn has_returned(&self) -> bool {
-        self.returned().is_some()
+        self.returned.lock().is_some()
     }
 
     /// Begins another run under this lease. Returns false if the lease has run out.
     pub(crate) fn run_again(&self) -> bool {
-        *self.returned() = None;
+        *self.returned.lock() = None;
         !self.is_presumed_lost()
-    }
-
-    fn returned(&self) -> MutexGuard<'_, Option<Returned>> {
-        self.returned.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Updates the lease's state from an engine error, which may show that it is lost or that its execution has ended.

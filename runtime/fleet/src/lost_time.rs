@@ -1,21 +1,25 @@
 //! Lets the SDK wait for an external blob store without using up the task's attempt timeout.
 //!
-//! A *codec* can offload large payloads and results to such a store, which is not the engine's store. If it is
-//! slow, the handler is not to blame, so the wait counts as *lost time*.
+//! A codec can offload large payloads and results to such a store, which is not the engine's store. If it is slow, the
+//! handler is not to blame, so the wait counts as lost time.
 //!
 //! The engine times an attempt out at the first lease renewal after its limit. The fleet therefore gives lost time
 //! back by sending no renewal around the limit, until the lost time has passed too. The lease may expire during
 //! that pause, so only a limited time can be given back. [`crate::timing`] has the details.
 
-use crate::HandlerContext;
+use crate::context::{Calling, HandlerContext};
+use crate::retry::Retrying;
 use std::time::Duration;
 
 impl HandlerContext {
     /// Counts a wait as time that the handler has lost, like the retries of a call to the engine.
-    #[doc(hidden)]
     pub async fn losing_time<T>(&self, wait: impl Future<Output = T>) -> T {
         // A task without a timeout has nothing to make up for.
-        let _loss = self.lease.limits.timeout.map(|_| Loss::begin(self));
+        let _guards = self.lease.limits.timeout.map(|_| {
+            // `Calling` keeps the fleet from treating the handler's result as overdue, and `Retrying` postpones the
+            // renewal at which the engine would time the attempt out.
+            (Calling::begin(&self.pool, &self.lease), Retrying::begin(&self.pool, &self.lease, self.host.steady_now()))
+        });
         wait.await
     }
 
@@ -24,35 +28,10 @@ impl HandlerContext {
     ///
     /// The lease is not renewed while the task makes up for lost time, so a hung request must be retried before the
     /// lease expires.
-    #[doc(hidden)]
     pub fn patience(&self) -> Option<Duration> {
         let halfway = self.lease.limits.halfway()?;
         // Wait until half of the attempt timeout has passed. Later requests still get a sixth of a lease each,
         // which leaves room for several tries before the lease expires.
         Some(Duration::from_millis(halfway.since(self.host.steady_now())).max(self.pool.options.lease_ttl / 6))
-    }
-}
-
-/// Counts the time until it is dropped as lost, even if the wait is cancelled.
-struct Loss<'a>(&'a HandlerContext);
-
-impl<'a> Loss<'a> {
-    fn begin(context: &'a HandlerContext) -> Self {
-        let now = context.host.steady_now();
-        let mut timing = context.lease.timing();
-        // These are two separate counts. `begin_call` keeps the fleet from treating the handler's result as
-        // overdue, and `retries` postpones the renewal at which the engine would time the attempt out.
-        timing.begin_call(now);
-        timing.retries.begin(now);
-        Self(context)
-    }
-}
-
-impl Drop for Loss<'_> {
-    fn drop(&mut self) {
-        let now = self.0.host.steady_now();
-        let mut timing = self.0.lease.timing();
-        timing.end_call(now);
-        timing.retries.end(now);
     }
 }

@@ -1,7 +1,4 @@
 //! Defines the options of a fleet.
-//!
-//! A *slot* is the capacity for one handler. A *capability* is a label that a worker offers and an execution can
-//! require. A *poll* is a request for tasks, and its *credits* are the number of tasks that it asks for.
 
 use leasehold_contract::{
     CREDITS_MAX, EngineResult, PollTasks, STEPS_CAPABILITY, TIMEOUTS_CAPABILITY, TaskDeclaration,
@@ -96,6 +93,7 @@ impl FleetOptions {
             worker_instance_id: self.worker_instance_id.clone(),
             capabilities: self.capabilities.clone(),
             credits: credits.min(CREDITS_MAX),
+            prefetch: 0,
             lease_ttl_ms: self.lease_ttl_ms(),
             max_wait,
             request_id: None,
@@ -108,9 +106,7 @@ impl FleetOptions {
     }
 }
 
-/// Further settings of a fleet, which the builders of local and remote workers fill in.
-///
-/// New options go here, because adding a field to [`FleetOptions`] would break existing programs.
+/// Further settings of a fleet, which the builder of a worker fills in.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct FleetProfile {

@@ -1,9 +1,7 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 //!
-//! A *slot* is the capacity for one handler, and the *prefetch* is the queue of claimed tasks that wait for one.
-//! Together they are the fleet's *places*. The *intake* is the source of claimed tasks, and delivers one for each
-//! *credit* that the pool grants. A *halt* is a reason not to claim, such as a pause. A *suspect* is a task that
-//! may be crashing its workers. The *registry* is the engine's list of workers.
+//! The pool grants the intake a credit for each task that it has room for, unless something halts its claims, such as a
+//! pause.
 //!
 //! A task passes through `admit` when it arrives, `turns` when it gets a slot, `ended` when its handler returns,
 //! and `release` when its outcome has been reported.
@@ -22,13 +20,14 @@ use crate::suspects::Suspects;
 use crate::timing::Stage;
 use crate::{Host, Intake};
 use futures::future::BoxFuture;
-use leasehold_contract::{Assignment, RegisterWorker, Task};
+use leasehold_contract::{RegisterWorker, Task};
 use leasehold_core::command::WORKER_KINDS_MAX;
 use leasehold_core::time::TimestampMs;
 use leasehold_platform::background::Background;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -157,7 +156,7 @@ impl Pool {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Starts a task of the fleet itself, from any thread.
@@ -197,7 +196,7 @@ impl Pool {
     }
 
     /// Opens an intake with a credit for every free place.
-    pub(crate) fn open(&self, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
+    pub(crate) fn open(&self, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake> {
         let mut state = self.lock();
         // Reset the adaptive prefetch, so that it gets none of the first credits.
         state.forfeit();
@@ -229,8 +228,8 @@ impl Pool {
     }
 
     /// Registers claimed tasks, and queues the first `wanted` for a slot. Returns the leases that must be given back.
-    pub(crate) fn admit(&self, tasks: Vec<Assignment>, wanted: usize) -> Vec<Arc<Lease>> {
-        let hold = |mut one: Assignment| Held { lease: Arc::new(Lease::new(&mut one, &*self.host)), task: one.task };
+    pub(crate) fn admit(&self, tasks: Vec<Task>, wanted: usize) -> Vec<Arc<Lease>> {
+        let hold = |mut one: Task| Held { lease: Arc::new(Lease::new(&mut one, &*self.host)), task: one };
         let mut tasks: Vec<_> = tasks.into_iter().map(hold).collect();
 
         let mut state = self.lock();

@@ -34,22 +34,22 @@ const BYTES_PER_SECOND_MIN: u64 = 8 << 10;
 /// The bytes that are unpacked between two checks of the size.
 const UNPACK_STEP: u64 = 64 << 10;
 
+const SEND_LESS: &str = "send less at once, or store large data elsewhere and send a reference to it";
+
 /// A request that is a JSON object.
 pub(crate) trait Requested: DeserializeOwned + Send {
     /// The remedy for a body over its limit.
-    const WHEN_TOO_LARGE: &str = "send less at once, or store large data elsewhere and send a reference to it";
+    const WHEN_TOO_LARGE: &str = SEND_LESS;
 
     /// True if the request submits work. Under memory pressure it is then rejected before those of running work.
     const ADDS_WORK: bool = false;
 
+    /// True if an empty body stands for `{}`.
+    const MAY_BE_EMPTY: bool = false;
+
     /// Returns the largest size of its body.
     fn limit(limits: &BodyLimits) -> usize {
         limits.other
-    }
-
-    /// Returns the meaning of an empty body, if it has one.
-    fn when_empty() -> Option<Self> {
-        None
     }
 }
 
@@ -64,7 +64,7 @@ impl FromRequest<Api> for NoBody {
     type Rejection = Refusal;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Refusal> {
-        let bytes = read(request, api, api.limits.other, false, "send no body").await?;
+        let bytes = read(request, api, api.options.limits.other, false, "send no body").await?;
         if !bytes.trim_ascii().is_empty() {
             parse::<Option<NoFields>>(&bytes)?;
         }
@@ -80,7 +80,7 @@ impl<T: Requested> FromRequest<Api> for Body<T> {
     type Rejection = Refusal;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Refusal> {
-        Self::within(T::limit(&api.limits), request, api).await
+        Self::within(T::limit(&api.options.limits), request, api).await
     }
 }
 
@@ -89,18 +89,30 @@ impl<T: Requested> Body<T> {
     pub async fn within(limit: usize, request: Request, api: &Api) -> Result<Self, Refusal> {
         let is_json = is_json(request.headers());
         let bytes = read(request, api, limit, T::ADDS_WORK, T::WHEN_TOO_LARGE).await?;
-        if bytes.is_empty()
-            && let Some(request) = T::when_empty()
-        {
-            return Ok(Self(request));
-        }
-        if !is_json {
-            let error = "invalid JSON: the content type is not application/json";
-            let message = format!("{error}; send a JSON body with the header `Content-Type: application/json`");
-            return Err(Refusal::worded(StatusCode::UNSUPPORTED_MEDIA_TYPE, error, "invalid_input", message));
-        }
-        parse(&bytes).map(Self)
+        parse_body(&bytes, is_json, T::MAY_BE_EMPTY).map(Self)
     }
+}
+
+/// Reads the body of a row marked `json(..)`, which has the default limit.
+pub(crate) async fn converted<R, P>(request: Request, api: &Api) -> Result<R, Refusal>
+where
+    R: leasehold_wire::Request<P> + DeserializeOwned,
+{
+    let is_json = is_json(request.headers());
+    let bytes = read(request, api, api.options.limits.other, false, SEND_LESS).await?;
+    parse_body(&bytes, is_json, R::MAY_BE_EMPTY)
+}
+
+fn parse_body<T: DeserializeOwned>(bytes: &[u8], is_json: bool, may_be_empty: bool) -> Result<T, Refusal> {
+    if may_be_empty && bytes.is_empty() {
+        return parse(b"{}");
+    }
+    if !is_json {
+        let error = "invalid JSON: the content type is not application/json";
+        let message = format!("{error}; send a JSON body with the header `Content-Type: application/json`");
+        return Err(Refusal::worded(StatusCode::UNSUPPORTED_MEDIA_TYPE, error, "invalid_input", message));
+    }
+    parse(bytes)
 }
 
 /// A body in the exchange format: its JSON part, read into `T`, and the raw bytes after it.
@@ -113,7 +125,8 @@ impl<T: Requested> FromRequest<Api> for Headed<T> {
         // A page of another origin can send neither type without a preflight.
         let headers = request.headers();
         let is_typed = is_json(headers) || headers.get(CONTENT_TYPE).is_some_and(|given| given == exchange::MEDIA);
-        let bytes = Bytes::from(read(request, api, T::limit(&api.limits), T::ADDS_WORK, T::WHEN_TOO_LARGE).await?);
+        let bytes =
+            Bytes::from(read(request, api, T::limit(&api.options.limits), T::ADDS_WORK, T::WHEN_TOO_LARGE).await?);
         if !is_typed {
             let message = format!("send this body with the header `Content-Type: {}`", exchange::MEDIA);
             return Err(Refusal::coded(StatusCode::UNSUPPORTED_MEDIA_TYPE, "invalid_input", &message));
@@ -131,7 +144,7 @@ fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Refusal> {
 fn invalid_json(error: &JsonError) -> Refusal {
     let status = if error.is_syntax { StatusCode::BAD_REQUEST } else { StatusCode::UNPROCESSABLE_ENTITY };
     let message = format!("invalid JSON: {error}");
-    Refusal::worded(status, &message, "invalid_input", &message)
+    Refusal::worded(status, &message, "invalid_input", &message).refusing(error.refused.as_deref())
 }
 
 /// Recognizes JSON in any of its registered content types.
@@ -145,7 +158,7 @@ fn is_json(headers: &HeaderMap) -> bool {
 async fn read(request: Request, api: &Api, limit: usize, adds_work: bool, remedy: &str) -> Result<Vec<u8>, Refusal> {
     let (mut parts, mut body) = request.into_parts();
     let share = parts.extensions.remove::<Arc<Share>>().unwrap_or_else(|| Share::new(&api.bound));
-    let rank = |size| Rank::of(size, adds_work, &api.limits);
+    let rank = |size| Rank::of(size, adds_work, &api.options.limits);
     let admit = |size: usize| {
         if size <= limit {
             return share.cover(size, rank(size));
@@ -165,7 +178,7 @@ async fn read(request: Request, api: &Api, limit: usize, adds_work: bool, remedy
         // A slow upload earns extra time only while no other request is being rejected for lack of memory.
         let is_in_the_way = api.bound.has_refused_since(refusals, rank(announced.max(bytes.len())));
         let earned = Duration::from_secs(if is_in_the_way { 0 } else { bytes.len() as u64 / BYTES_PER_SECOND_MIN });
-        let patience = api.extras.body_timeout.saturating_sub(started.elapsed().saturating_sub(earned));
+        let patience = api.options.body_timeout.saturating_sub(started.elapsed().saturating_sub(earned));
         let Some(frame) = tokio::time::timeout(patience, body.frame()).await.map_err(|_| too_slow())? else { break };
 
         let unreadable = |error| {

@@ -26,7 +26,7 @@ pub(crate) static ROW: Operation = row!(maintenance placement: GET "/v1/placemen
 pub(crate) struct PlacementAnswer {
     /// In a cluster, those that the node owns now. Any node accepts any of them as `partition_id`.
     partitions: Vec<u16>,
-    /// The number of partitions that hold executions, on all nodes together. A server before 0.6.0 omits it.
+    /// The number of partitions that hold executions, on all nodes together.
     partition_count: u16,
     /// The server's time, from which a client makes ordered ids.
     now_ms: i64,
@@ -46,8 +46,8 @@ pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PlacementAnswe
         Err(error) => return Err(error.into()),
     };
     let now_ms = api.engine.server_time_ms().await?.0;
-    let own = api.extras.homes.as_ref().map(|homes| homes.get()).filter(|own| !own.is_empty());
-    let partition_count = api.partitions.num_flow_partitions;
+    let own = api.options.homes.as_ref().map(|homes| homes.get()).filter(|own| !own.is_empty());
+    let partition_count = api.options.partitions.num_flow_partitions;
     let partitions = own.unwrap_or_else(|| (0..partition_count).collect());
     Ok(Json(PlacementAnswer { partitions, partition_count, now_ms, keeps_ended }))
 }
@@ -77,7 +77,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_names_its_own_partitions_or_else_all() {
         let homes = Arc::new(Homes::default());
-        let api = Harness::with_extras(|_, extras| extras.homes = Some(homes.clone())).await;
+        let api = Harness::with(|options| options.homes = Some(homes.clone())).await;
         for (own, named) in [(vec![], json!([0, 1, 2, 3])), (vec![1, 3], json!([1, 3]))] {
             homes.set(own);
             let answer = api.send(Method::GET, "/v1/placement", None).await.body;

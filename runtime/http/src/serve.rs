@@ -2,7 +2,7 @@
 //!
 //! # Connections
 //!
-//! Beyond the limit, a few *spare* connections each serve one request that does not wait. So `/healthz`, submits and
+//! Beyond the limit, a few spare connections each serve one request that does not wait. So `/healthz`, submits and
 //! results still get through while polling workers hold all the regular connections.
 //!
 //! In a cluster, a node closes each connection after 8 to 12 minutes with `Connection: close`, so that a load balancer
@@ -10,7 +10,7 @@
 //!
 //! # Shutdown
 //!
-//! 1. A *lingering* server first keeps accepting for a while. It ends the requests that are waiting, and closes each
+//! 1. A lingering server first keeps accepting for a while. It ends the requests that are waiting, and closes each
 //!    connection after its next response, so that clients move to other nodes. This phase is called *leaving*.
 //! 2. The server is then *closing*: it stops accepting, and ends all waits and feeds.
 //! 3. Requests that are still running get [`DRAIN`] to finish.
@@ -21,8 +21,7 @@
 //! a stream's `tail`, 300 s for a flow's `cancel` with `wait`, and 120 s for rotating the signing key. The Rust client
 //! waits at most 25 s per request by default.
 //!
-//! If a proxy blocks `/v1/exchange` or `/v1/placement`, the SDKs fall back to slower routes. They need
-//! `/v1/executions/bulk` for concurrent submits.
+//! The SDKs need a proxy to let `/v1/exchange`, `/v1/placement` and `/v1/executions/bulk` through.
 
 mod connection;
 pub(crate) mod feed;
@@ -141,7 +140,9 @@ struct Shared {
     spares: Arc<Semaphore>,
 }
 
-/// Serves like [`serve_with`] under the default limits.
+/// Serves `router` on `listener` until `shutdown` ends. Then nothing new is
+/// accepted, requests that wait for work are answered with none, and the
+/// others have ten seconds to end.
 ///
 /// # Errors
 ///
@@ -151,44 +152,14 @@ pub async fn serve(
     router: Router,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    serve_with(listener, router, ConnectionLimits::default(), shutdown).await
+    serve_on(listener, None, router, ConnectionLimits::default(), shutdown, None::<std::future::Ready<()>>).await
 }
 
-/// Serves `router` on `listener` until `shutdown` ends. Then nothing new is
-/// accepted, requests that wait for work are answered with none, and the
-/// others have ten seconds to end.
+/// Serves like [`serve()`], under `limits`. With `tls` the port speaks only HTTPS.
 ///
-/// # Errors
-///
-/// The listener has no address.
-pub async fn serve_with(
-    listener: TcpListener,
-    router: Router,
-    limits: ConnectionLimits,
-    shutdown: impl Future<Output = ()> + Send + 'static,
-) -> io::Result<()> {
-    serve_on(listener, None, router, limits, shutdown, None::<std::future::Ready<()>>).await
-}
-
-/// Serves like [`serve_with`], but goes on accepting after `shutdown` until `linger` has ended too.
-///
-/// `linger` starts when `shutdown` ends. Requests that wait at that moment are answered, and every later answer
-/// closes its connection. Clients of a load balancer therefore move to other servers before this one stops.
-///
-/// # Errors
-///
-/// The listener has no address.
-pub async fn serve_lingering(
-    listener: TcpListener,
-    router: Router,
-    limits: ConnectionLimits,
-    shutdown: impl Future<Output = ()>,
-    linger: impl Future<Output = ()>,
-) -> io::Result<()> {
-    serve_on(listener, None, router, limits, shutdown, Some(linger)).await
-}
-
-/// Serves like [`serve_lingering`], or without `linger` like [`serve_with`]. With `tls` the port speaks only HTTPS.
+/// With `linger`, which starts when `shutdown` ends, the server keeps accepting until that has ended too. Requests
+/// that wait at its start are answered, and every later answer closes its connection. Clients of a load balancer
+/// therefore move to other servers before this one stops.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! Reads the arguments of a derived operation that hold a user's JSON, and keeps its text.
+//! Reads the arguments of a generated route that hold a user's JSON, and keeps its text.
 //!
 //! A `Value` would sort the members of an object and round large numbers.
 
@@ -17,9 +17,7 @@ use std::collections::BTreeMap;
 pub(crate) type RawFields = BTreeMap<String, Box<RawValue>>;
 
 impl Requested for RawFields {
-    fn when_empty() -> Option<Self> {
-        Some(Self::new())
-    }
+    const MAY_BE_EMPTY: bool = true;
 }
 
 /// The members of a body that submits work.
@@ -57,7 +55,8 @@ pub(crate) fn joined(
 
 /// Reads what [`joined`] has returned.
 pub(crate) fn read<A: DeserializeOwned>(json: &[u8]) -> Result<A, Refusal> {
-    leasehold_input::from_json_ignoring(json, IGNORED).map_err(|error| Refusal::invalid_input(error.to_string()))
+    leasehold_input::from_json_ignoring(json, IGNORED)
+        .map_err(|error| Refusal::invalid_input(error.to_string()).refusing(error.refused.as_deref()))
 }
 
 /// Checks the policies of children, undos, tells and reminders as strictly as that of a create.

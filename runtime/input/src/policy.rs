@@ -1,9 +1,10 @@
 //! Checks an execution policy strictly. The engine's own reader ignores unknown members.
 
 use crate::whole::exact;
-use crate::{Instant, from_json, from_json_ignoring, json_bytes, shown, unknown};
+use crate::{Instant, from_json, from_json_ignoring, shown, text, unknown};
 use leasehold_core::command::Duplicates;
 use leasehold_core::error::{EngineError, ValidationKind};
+use leasehold_core::full_policy::Policy;
 use leasehold_core::policy::{ExecutionPolicy, POLICY_BYTES_MAX};
 use leasehold_core::record::Extras;
 use serde::Deserialize;
@@ -31,7 +32,7 @@ fn invalid(detail: impl Display) -> EngineError {
 /// `invalid_policy_json` with the member, the value found and the possible
 /// ones; `invalid_capabilities`.
 pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
-    let mut value: Value = from_json(&json_bytes(json).map_err(invalid)?).map_err(invalid)?;
+    let mut value: Value = from_json(text(json).map_err(invalid)?.as_bytes()).map_err(invalid)?;
     make_whole(&mut value);
     normalize(object("policy", &mut value)?)?;
     let json = value.to_string().into_bytes();
@@ -43,10 +44,10 @@ pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
 
     // The engine's parser checks the values, and the strict parser finds unknown fields. If both fail, the strict
     // parser's message is used, except for capabilities, which have their own error code.
-    match (ExecutionPolicy::from_json(&json), from_json_ignoring::<ExecutionPolicy>(&json, Extras::POLICY_MEMBERS)) {
+    match (ExecutionPolicy::from_json(&json), from_json_ignoring::<ExecutionPolicy>(&json, Policy::FURTHER_FIELDS)) {
         (Err(error @ EngineError::Validation { kind: ValidationKind::InvalidCapabilities, .. }), _)
         | (Err(error), Ok(_)) => Err(error),
-        (_, Err(error)) => Err(invalid(error)),
+        (_, Err(error)) => Err(invalid(&error).refusing(error.refused.map(|refused| *refused))),
         (Ok(_), Ok(_)) => Ok(json),
     }
 }
@@ -129,7 +130,9 @@ fn normalize_hook(value: &mut Value) -> Result<(), EngineError> {
     let own = object("after_failure", value)?.get_mut("policy");
     if let Some(own) = own.filter(|own| !own.is_null() && own["after_failure"].is_null()) {
         let checked = policy(own.to_string().as_bytes()).map_err(|error| match error {
-            EngineError::Validation { detail, .. } => invalid(format!("after_failure.policy: {detail}")),
+            EngineError::Validation { detail, refused, .. } => {
+                invalid(detail).refusing(refused.map(|refused| *refused)).at("after_failure.policy")
+            }
             other => other,
         })?;
         *own = serde_json::from_slice(&checked).map_err(invalid)?;

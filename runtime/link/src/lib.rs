@@ -12,9 +12,9 @@
 //! Messages are opaque bytes. A call is `POST /internal/v1/<route>` on a stream of its own.
 //! A link never repeats a request that it has sent. [`Failure`] states whether the handler may have seen it.
 //!
-//! A *call* has one response. A *standing question* is a request that stays open, and may receive a stream of
-//! [`Answers`]. An [`Endpoint`] belongs to one *incarnation* of a node: the period in which the node has one id and
-//! one lease.
+//! A call has one response. A *standing question* is a request that stays open, and may receive a stream of
+//! [`Answers`]. An [`Endpoint`] belongs to one *incarnation* of a node: the period in which the node has one id and one
+//! lease.
 //!
 //! Time and randomness come from the [`Endpoint`]. On [`Pipes`] and one thread, a seed repeats a run.
 
@@ -34,7 +34,6 @@ mod settings;
 #[cfg(feature = "tcp")]
 mod tcp;
 
-#[doc(hidden)]
 pub use answers::Answers;
 pub use endpoint::Endpoint;
 pub use failure::Failure;
@@ -45,13 +44,6 @@ pub use respond::{Answer, Handler};
 pub use serve::serve;
 pub use settings::{CALL_BYTES_MAX, CALLS_MAX, MESSAGE_BYTES_MAX, QUESTIONS_MAX};
 #[cfg(feature = "tcp")]
-#[doc(hidden)]
 pub use tcp::Reloading;
 #[cfg(feature = "tcp")]
 pub use tcp::{Tcp, Tls, local_address_towards, public_server};
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

@@ -1,23 +1,21 @@
-//! A node inside your program, with its options, the details of its live actors, its dashboard and the inboxes for
-//! transactional submits.
+//! A node inside your program, with its options, the details of its live actors, and its dashboard.
 
 #[cfg(feature = "dashboard")]
 pub mod dashboard;
 
+#[cfg(feature = "http")]
+pub use crate::health::http_defaults;
+pub use crate::runtime::runtime;
 pub use leasehold_actors::{EngineHandle, EngineOptions, ShutdownReport, WaitpointKey};
-pub use leasehold_core::event;
 #[cfg(feature = "memory")]
 pub use leasehold_memory::MemoryStore;
-#[cfg(feature = "postgres")]
-pub use leasehold_postgres::inbox as postgres_inbox;
 #[cfg(feature = "redis")]
 pub use leasehold_redis::Durability;
+pub use leasehold_sdk::ActorOptions;
 pub use leasehold_sdk::live::{Gap, LiveActorBuilder, LiveAsk, LiveMethodFn, LiveValue, Subscriber};
-pub use leasehold_sdk::{ActorOptions, Received, Subscription};
 #[cfg(feature = "sqlite")]
-pub use leasehold_sqlite::{Synchronous, inbox as sqlite_inbox};
+pub use leasehold_sqlite::Synchronous;
 
-use crate::heartbeat::HeartbeatThread;
 use crate::runtime::engine_threads;
 use leasehold_actors::Env;
 use leasehold_actors::cluster::ClusterOptions;
@@ -25,7 +23,7 @@ use leasehold_backend::background::BackgroundRuntime;
 use leasehold_backend::{Backend, Clock, Entropy, StoreError, SystemClock, SystemEntropy};
 use leasehold_contract::EngineResult;
 use leasehold_core::error::{BackendErrorKind, EngineError};
-use leasehold_sdk::{Client, DrainReport, WorkerBuilder, WorkerRuntime};
+use leasehold_sdk::{Client, DrainReport, WorkerBuilder};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -337,11 +335,19 @@ async fn start(
     }
 
     let no_thread = |error| StoreError::refused(format!("The heartbeat thread cannot be started: {error}."));
-    let thread = if heartbeat_has_own_thread { Some(HeartbeatThread::start().await.map_err(no_thread)?) } else { None };
-    env.heartbeat_runtime = thread.as_ref().map(|thread| thread.runtime.clone());
+    let mut thread = None;
+    if heartbeat_has_own_thread {
+        // On a thread of their own, load cannot delay the heartbeats.
+        let started = BackgroundRuntime::start("heartbeat", 1).await.map_err(no_thread)?;
+        env.heartbeat_runtime = Some(thread.insert(started).handle().clone());
+    }
     let engine = EngineHandle::start(env).await?;
     if let Some(thread) = thread {
-        thread.follow(&engine);
+        let ended = engine.ended();
+        tokio::spawn(async move {
+            ended.await;
+            drop(thread);
+        });
     }
 
     let offset_ms = engine.env().time.offset_ms();
@@ -378,7 +384,7 @@ fn refused(backend: &'static str, error: StoreError) -> EngineError {
         StoreError::Busy { .. } | StoreError::Unknown { .. } => BackendErrorKind::Timeout,
         _ => BackendErrorKind::Other,
     };
-    let message = if let StoreError::Busy { message } = error { message } else { error.to_string() };
+    let message = if let StoreError::Busy { message, .. } = error { message } else { error.to_string() };
     EngineError::Transport { backend, kind, message }
 }
 
@@ -419,12 +425,12 @@ impl Node {
 
     /// A client.
     pub fn client(&self) -> Client {
-        Client::new(self.engine.clone())
+        Client::embedded(self.engine.clone())
     }
 
     /// A worker of this name, to be given handlers and started.
     pub fn worker(&self, name: impl AsRef<str>) -> WorkerBuilder {
-        WorkerRuntime::builder(self.engine.clone()).worker_id(name)
+        WorkerBuilder::embedded(self.engine.clone()).worker_id(name)
     }
 
     /// Begins to register a [`LiveActor`](crate::LiveActor). Add its methods, and then call `start`.

@@ -8,9 +8,8 @@
 //!
 //! # The format upgrade
 //!
-//! The upgrade, which the stores' API calls the *switch*, is atomic. So the command can be killed or run several times
-//! at once. On PostgreSQL it is one short transaction, and does not wait for `pg_dump`. On SQLite, stop the server
-//! before `--dry-run`.
+//! The upgrade is atomic. So the command can be killed or run several times at once. On PostgreSQL it is one short
+//! transaction, and does not wait for `pg_dump`. On SQLite, stop the server before `--dry-run`.
 //!
 //! The upgrade waits indefinitely for a running older node, and until the lease of a killed one has expired. An older
 //! version that starts afterwards exits with both schema versions. One that resumes after a freeze logs
@@ -69,13 +68,11 @@ enum MigrateError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error(transparent)]
-    Mistakes(#[from] crate::options::Mistakes),
-    #[error(transparent)]
     NoAddress(#[from] NoAddress),
     #[error("{}", crate::doctor::cause(.0))]
     Store(#[from] StoreError),
     #[error("{0}")]
-    Log(String),
+    Setting(String),
 }
 
 /// The result of inspecting a store: the changes that it needs, and anything that prevents them.
@@ -148,7 +145,7 @@ async fn dispatch(args: &MigrateArgs) -> Result<(), MigrateError> {
         return to::abandon(&config, args.json).await;
     }
 
-    crate::options::check(&config)?;
+    crate::options::check(&config).map_err(MigrateError::Setting)?;
     print_plan(args, &migrate(args, &config).await?);
     Ok(())
 }
@@ -205,7 +202,7 @@ async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateErr
     if !args.dry_run {
         if plan.upgrade.is_some() {
             // The upgrade reports its progress through the log.
-            crate::log::init(&config.log).map_err(MigrateError::Log)?;
+            crate::log::init(&config.log).map_err(MigrateError::Setting)?;
         }
         if let Target::Postgres(options) = &target
             && !plan.triggers.is_empty()

@@ -6,7 +6,8 @@ pub use edge::{Edge, edge};
 
 use crate::config::{Cluster, Config, Durability, Http, StoreKind, Synchronous, Waitpoints};
 use leasehold::cluster::Tls;
-use leasehold::{EngineOptions, Node, NodeBuilder, PostgresOptions, RedisOptions, SqliteOptions, WaitpointKey};
+use leasehold::embed::{EngineOptions, WaitpointKey};
+use leasehold::{Node, NodeBuilder, PostgresOptions, RedisOptions, SqliteOptions};
 use leasehold_backend::Obstacle;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::token::SecretHex;
@@ -22,11 +23,6 @@ pub struct NoAddress {
     store: &'static str,
     example: &'static str,
 }
-
-/// The settings with which the server does not start, shown one to a line.
-#[derive(Debug, Error)]
-#[error("{}", .0.join("\n"))]
-pub struct Mistakes(Vec<String>);
 
 /// Reads the files for TLS between nodes.
 pub fn cluster_tls(cluster: &Cluster) -> Result<Option<Tls>, String> {
@@ -70,7 +66,7 @@ pub fn partitions(config: &Config) -> PartitionConfig {
 /// # Errors
 ///
 /// A description of each setting with which the server does not start.
-pub fn check(config: &Config) -> Result<Edge, Mistakes> {
+pub fn check(config: &Config) -> Result<Edge, String> {
     let mut mistakes: Vec<_> = unused_store_urls(config).map(|unused| unused.to_string()).collect();
     match store_mistakes(config) {
         Ok(found) => mistakes.extend(found.iter().map(Obstacle::to_string)),
@@ -83,7 +79,7 @@ pub fn check(config: &Config) -> Result<Edge, Mistakes> {
         Ok(edge) if mistakes.is_empty() => return Ok(edge),
         checked => mistakes.extend(checked.err()),
     }
-    Err(Mistakes(mistakes))
+    Err(mistakes.join("\n"))
 }
 
 /// Returns the mistakes for which the store refuses to open, in a server and in an embedded node alike.
@@ -158,9 +154,9 @@ pub fn redis_options(config: &Config) -> Result<RedisOptions, NoAddress> {
     let mut options = RedisOptions {
         prefix: store.prefix.clone(),
         durability: match store.durability {
-            Durability::Acknowledged => leasehold::Durability::Acknowledged,
-            Durability::Fsynced => leasehold::Durability::Fsynced,
-            Durability::Replicated => leasehold::Durability::Replicated(store.replicas.get()),
+            Durability::Acknowledged => leasehold::embed::Durability::Acknowledged,
+            Durability::Fsynced => leasehold::embed::Durability::Fsynced,
+            Durability::Replicated => leasehold::embed::Durability::Replicated(store.replicas.get()),
         },
         require_aof: store.require_aof,
         readers: size(store.readers),
@@ -185,8 +181,8 @@ pub fn sqlite_options(config: &Config) -> SqliteOptions {
     SqliteOptions {
         checkpoint_pages: defaults.checkpoint_pages.min(half_the_limit),
         synchronous: match store.synchronous {
-            Synchronous::Full => leasehold::Synchronous::Full,
-            Synchronous::Normal => leasehold::Synchronous::Normal,
+            Synchronous::Full => leasehold::embed::Synchronous::Full,
+            Synchronous::Normal => leasehold::embed::Synchronous::Normal,
         },
         readers: store.readers.get(),
         writer_cache_kib: store.writer_cache_kib.get(),
@@ -248,8 +244,10 @@ mod tests {
         assert_eq!(format!("{:?}", sqlite_options(&config)), format!("{:?}", SqliteOptions::new("leasehold.db")));
         assert_eq!(limits(&config.http), BodyLimits::default());
         assert_eq!(format!("{:?}", connection_limits(&config.http)), format!("{:?}", ConnectionLimits::default()));
-        assert_eq!(ms(config.http.body_timeout_ms), leasehold_http::Extras::default().body_timeout);
-        assert_eq!(in_flight_bytes(&config.http), leasehold_http::Extras::default().in_flight_bytes);
+        let entropy = std::sync::Arc::new(leasehold_backend::SystemEntropy::default());
+        let http = leasehold_http::HttpOptions::new(PartitionConfig::default(), entropy);
+        assert_eq!(ms(config.http.body_timeout_ms), http.body_timeout);
+        assert_eq!(in_flight_bytes(&config.http), http.in_flight_bytes);
         assert!(postgres_options(&config).is_err() && redis_options(&config).is_err());
         let mut config = config;
         config.store.postgres.url.0 = "postgres://x/y".to_owned();

@@ -16,7 +16,6 @@ pub enum Class {
 
 /// The rank of an operation by how often people need it. Lists show the tiers in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Tier {
     /// An operation that most applications, workers or operators use.
     Everyday,
@@ -28,7 +27,6 @@ pub enum Tier {
 
 /// The arguments that name a lease. Over HTTP a `handle` may stand for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LeaseFields {
     /// `execution_id` and `fence`.
     Fence,
@@ -38,7 +36,6 @@ pub enum LeaseFields {
 
 /// One row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Operation {
     /// The name of its trait method, span, file and test module.
     pub name: &'static str,
@@ -66,22 +63,22 @@ pub struct Operation {
     pub tier: Tier,
     /// One sentence in the imperative, with its full stop.
     pub summary: &'static str,
-    /// The lines that follow the summary in the comment of a derived row. Each begins with a space.
+    /// The lines that follow the summary in its doc comment. Each begins with a space.
     pub details: &'static str,
-    /// The size of a body that a derived route takes even if the server's general limit is lower.
+    /// The size of a body that its route takes even if the server's general limit is lower.
     pub body_bytes: usize,
-    /// True if the arguments of a derived operation hold a user's JSON. Its route keeps that text as it is.
+    /// True if its arguments hold a user's JSON. Its route keeps that text as it is.
     pub is_verbatim: bool,
-    /// The arguments of a derived operation that name a lease.
+    /// Its arguments that name a lease.
     pub lease_fields: Option<LeaseFields>,
     /// True if its route has a body, and also takes `namespace` in the query.
     pub in_namespace: bool,
     /// True if its route has a body, and also takes a mailbox's `key` and `namespace` in the query.
     pub at_address: bool,
-    /// True if it is newer than its trait. Its method then has a default body.
-    pub is_added: bool,
-    /// The released operation to which it adds arguments. It serves that operation's route.
-    pub extends: Option<&'static str>,
+    /// True if its JSON is not that of its argument and outcome types.
+    pub has_own_json: bool,
+    /// The operation of which it is a variant, and under whose row it is checked and audited.
+    pub like: Option<&'static str>,
     /// The scope that its caller needs.
     pub scope: Scope,
     /// The thing that it is about, for a caller who is confined to a namespace.
@@ -97,8 +94,6 @@ pub struct Operation {
     pub is_further_read: bool,
     /// True if its answer holds the secret of an API key.
     pub issues_key: bool,
-    /// True if the audit and denials call it by the name that it extends.
-    pub keeps_released_name: bool,
     /// Overrides whether calls are audited, which otherwise follows from the scope.
     audit: Option<bool>,
     topic: &'static str,
@@ -107,8 +102,7 @@ pub struct Operation {
 impl Operation {
     /// Returns the name of its heading in the manual, its service and its folder of conformance cases.
     ///
-    /// This is its concern, unless the row has a `topic`. `Engine` cannot gain a supertrait, so a newer feature
-    /// shares the trait of an older one.
+    /// This is its concern, unless the row has a `topic`.
     pub const fn topic_name(&self) -> &'static str {
         self.topic
     }
@@ -118,7 +112,7 @@ impl Operation {
         self.path.split(['{', '}']).skip(1).step_by(2)
     }
 
-    /// Returns true if a derived route takes its arguments in the query, and not in a body.
+    /// Returns true if its route takes its arguments in the query, and not in a body.
     pub fn has_no_body(&self) -> bool {
         matches!(self.method, "GET" | "DELETE")
     }
@@ -152,7 +146,6 @@ impl Operation {
     }
 
     /// Returns a row with no other attribute than `needs`. `GET` implies `reads`.
-    #[doc(hidden)]
     pub const fn new(
         concern: &'static str,
         name: &'static str,
@@ -181,8 +174,8 @@ impl Operation {
             lease_fields: None,
             in_namespace: false,
             at_address: false,
-            is_added: false,
-            extends: None,
+            has_own_json: false,
+            like: None,
             scope,
             subject,
             or_scope: None,
@@ -190,7 +183,6 @@ impl Operation {
             redacts: false,
             is_further_read: false,
             issues_key: false,
-            keeps_released_name: false,
             audit: None,
             topic: concern,
         }
@@ -199,6 +191,14 @@ impl Operation {
     /// Returns the row of a command that only the engine sends. It has no route.
     pub(crate) const fn internal(name: &'static str) -> Self {
         Self::new("internal", name, "", "", (Scope::Admin, Subject::Server))
+    }
+
+    pub(crate) const fn own_json(self) -> Self {
+        Self { has_own_json: true, ..self }
+    }
+
+    pub(crate) const fn like(self, other: &'static str) -> Self {
+        Self { like: Some(other), ..self }
     }
 
     pub(crate) const fn or(self, scope: Scope) -> Self {
@@ -232,10 +232,6 @@ impl Operation {
 
     pub(crate) const fn issues_key(self) -> Self {
         Self { issues_key: true, ..self }
-    }
-
-    pub(crate) const fn released_name(self) -> Self {
-        Self { keeps_released_name: true, ..self }
     }
 
     pub(crate) const fn topic(self, topic: &'static str) -> Self {
@@ -314,17 +310,5 @@ impl Operation {
 
     pub(crate) const fn by_epoch(self) -> Self {
         Self { lease_fields: Some(LeaseFields::Epoch), ..self }
-    }
-
-    /// Marks an operation that is newer than its trait. Its default method answers `unavailable`.
-    #[must_use]
-    pub const fn added(self) -> Self {
-        Self { is_added: true, ..self }
-    }
-
-    /// Marks an operation that adds arguments to a released one. Its default method calls that one where it can.
-    #[must_use]
-    pub const fn extends(self, released: &'static str) -> Self {
-        Self { extends: Some(released), ..self.added() }
     }
 }

@@ -1,12 +1,12 @@
 //! Defines the `Clock` trait, so that tests and simulations can control time.
 //!
-//! There are three kinds of time. *Wall* time is stored in records, and may jump. *Monotonic* time never decreases,
-//! and measures waits. *Uptime* also counts the time that the machine is suspended, and measures the node's lease.
+//! There are three kinds of time. *Wall* time is stored in records, and may jump. *Monotonic* time never decreases, and
+//! measures waits. *Uptime* also counts the time that the machine is suspended, and measures the node's lease.
 
 use leasehold_core::time::TimestampMs;
+use parking_lot::Mutex;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::oneshot;
 
@@ -133,7 +133,7 @@ impl ManualClock {
     }
 
     fn with<T>(&self, f: impl FnOnce(&mut Manual) -> T) -> T {
-        f(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
+        f(&mut self.state.lock())
     }
 
     /// Advances the clock, and wakes the sleepers that are due, earliest first.

@@ -5,10 +5,11 @@
 //! The engine and the workers take a [`Clock`] and an [`Entropy`] as parameters, so that a simulation can reproduce a
 //! failure from its seed.
 
-#[doc(hidden)]
 pub mod background;
+mod backoff;
 mod clock;
 mod entropy;
 
+pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, Sleep, SystemClock};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};

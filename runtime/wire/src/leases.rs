@@ -1,15 +1,19 @@
 //! Requests and answers that take, keep and end leases.
 
 use crate::base64::Base64;
+use crate::fields;
 use crate::lease::Fence;
 use crate::payload::JsonPayload;
-use crate::values::{Named, read_cursor, tagged};
+use crate::request::{Request, Route};
+use crate::values::{read_cursor, tagged};
 use leasehold_contract::{
-    BlockExecution, BlockOutcome, CompleteExecution, Completed, Delayed, EngineError, EngineResult, ExpiredLeaseEntry,
-    ExpiredLeasesPage, FailExecution, FailOutcome, ListExpiredLeases, MarkExpiredOutcome, RenewLease, Renewed,
+    BlockExecution, CompleteExecution, Completed, Delayed, EngineError, EngineResult, ExpiredLeaseEntry,
+    ExpiredLeasesPage, FailExecution, ListExpiredLeases, MarkExpiredOutcome, MarkLeaseExpired, RenewLease, Renewed,
     RevokeLease, RevokeOutcome, UnblockExecution, Unblocked,
 };
-use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId, WorkerInstanceId};
+use leasehold_core::error::ValidationKind;
+use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId};
+use leasehold_core::state::BlockingReason;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::wire::intern;
 use leasehold_input::Instant;
@@ -170,9 +174,6 @@ fn any_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Err
     deserializer.deserialize_option(Lossy)
 }
 
-/// The answer of `fail`.
-pub type FailAnswer = FailOutcome;
-
 /// The request of `delay`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DelayRequest {
@@ -203,14 +204,27 @@ pub struct RevokeLeaseRequest {
     pub reason: Option<String>,
 }
 
-impl From<RevokeLease> for RevokeLeaseRequest {
-    fn from(args: RevokeLease) -> Self {
-        Self {
+impl Request<RevokeLease> for RevokeLeaseRequest {
+    const MAY_BE_EMPTY: bool = true;
+
+    fn write(args: RevokeLease, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self {
             expected_lease_id: args.expected_lease_id.as_ref().map(ToString::to_string),
             worker_instance_id: args.worker_instance_id.as_ref().map(ToString::to_string).unwrap_or_default(),
             reason: Some(args.reason),
             execution_id: None,
-        }
+        })
+    }
+
+    fn read(self, route: &Route) -> EngineResult<RevokeLease> {
+        let instance = Some(self.worker_instance_id.as_str()).filter(|instance| !instance.is_empty());
+        Ok(RevokeLease {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            expected_lease_id: fields::parse_optional("expected_lease_id", self.expected_lease_id.as_deref())?,
+            worker_instance_id: fields::parse_optional("worker_instance_id", instance)?,
+            reason: self.reason.unwrap_or_else(|| "operator_revoke".to_owned()),
+        })
     }
 }
 
@@ -231,6 +245,15 @@ pub enum RevokeLeaseAnswer {
     },
 }
 
+impl From<RevokeOutcome> for RevokeLeaseAnswer {
+    fn from(outcome: RevokeOutcome) -> Self {
+        match outcome {
+            RevokeOutcome::Revoked { lease_id, lease_epoch } => Self::Revoked { lease_id, lease_epoch },
+            RevokeOutcome::AlreadySatisfied { reason } => Self::AlreadySatisfied { reason: reason.to_owned() },
+        }
+    }
+}
+
 impl From<RevokeLeaseAnswer> for RevokeOutcome {
     fn from(answer: RevokeLeaseAnswer) -> Self {
         match answer {
@@ -247,6 +270,19 @@ pub struct MarkLeaseExpiredIfDueRequest {
     pub execution_id: Option<String>,
 }
 
+impl Request<MarkLeaseExpired> for MarkLeaseExpiredIfDueRequest {
+    const MAY_BE_EMPTY: bool = true;
+
+    fn write(args: MarkLeaseExpired, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self::default())
+    }
+
+    fn read(self, route: &Route) -> EngineResult<MarkLeaseExpired> {
+        Ok(MarkLeaseExpired { execution_id: route.execution_id(self.execution_id.as_deref())? })
+    }
+}
+
 /// The response of `mark_lease_expired_if_due`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum MarkLeaseExpiredIfDueAnswer {
@@ -257,6 +293,15 @@ pub enum MarkLeaseExpiredIfDueAnswer {
         /// A code such as `not_yet_expired`.
         reason: String,
     },
+}
+
+impl From<MarkExpiredOutcome> for MarkLeaseExpiredIfDueAnswer {
+    fn from(outcome: MarkExpiredOutcome) -> Self {
+        match outcome {
+            MarkExpiredOutcome::MarkedExpired => Self::MarkedExpired,
+            MarkExpiredOutcome::AlreadySatisfied { reason } => Self::AlreadySatisfied { reason: reason.to_owned() },
+        }
+    }
 }
 
 impl From<MarkLeaseExpiredIfDueAnswer> for MarkExpiredOutcome {
@@ -283,58 +328,23 @@ pub struct ListExpiredLeasesQuery {
     pub namespace: Option<String>,
 }
 
-impl From<ListExpiredLeases> for ListExpiredLeasesQuery {
-    fn from(args: ListExpiredLeases) -> Self {
-        Self {
+impl Request<ListExpiredLeases> for ListExpiredLeasesQuery {
+    fn write(args: ListExpiredLeases, _: &mut Vec<String>) -> EngineResult<Self> {
+        Ok(Self {
             as_of: args.as_of.map(Instant),
             cursor: args.after.map(lease_cursor),
             limit: args.limit,
             namespace: args.namespace.as_ref().map(ToString::to_string),
-        }
+        })
     }
-}
 
-/// A lease that ran out.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct ExpiredLeaseView {
-    /// The execution.
-    #[serde(flatten)]
-    pub execution: Named,
-    /// The lease.
-    pub lease_id: LeaseId,
-    /// Grows with every lease of the execution.
-    pub lease_epoch: LeaseEpoch,
-    /// The worker's process.
-    pub worker_instance_id: WorkerInstanceId,
-    /// The time at which the lease ran out.
-    pub expires_at: TimestampMs,
-    /// The index of the attempt, from 0.
-    pub attempt_index: AttemptIndex,
-}
-
-impl From<ExpiredLeaseEntry> for ExpiredLeaseView {
-    fn from(entry: ExpiredLeaseEntry) -> Self {
-        Self {
-            execution: entry.execution_id.into(),
-            lease_id: entry.lease_id,
-            lease_epoch: entry.lease_epoch,
-            worker_instance_id: entry.worker_instance_id,
-            expires_at: entry.expires_at,
-            attempt_index: entry.attempt_index,
-        }
-    }
-}
-
-impl From<ExpiredLeaseView> for ExpiredLeaseEntry {
-    fn from(entry: ExpiredLeaseView) -> Self {
-        Self {
-            execution_id: entry.execution.execution_id,
-            lease_id: entry.lease_id,
-            lease_epoch: entry.lease_epoch,
-            worker_instance_id: entry.worker_instance_id,
-            expires_at: entry.expires_at,
-            attempt_index: entry.attempt_index,
-        }
+    fn read(self, _: &Route) -> EngineResult<ListExpiredLeases> {
+        Ok(ListExpiredLeases {
+            as_of: self.as_of.map(Into::into),
+            after: self.cursor.as_deref().map(read_lease_cursor).transpose()?,
+            limit: self.limit,
+            namespace: fields::parse_optional("namespace", self.namespace.as_deref())?,
+        })
     }
 }
 
@@ -342,7 +352,7 @@ impl From<ExpiredLeaseView> for ExpiredLeaseEntry {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListExpiredLeasesAnswer {
     /// The entries of this page.
-    pub entries: Vec<ExpiredLeaseView>,
+    pub entries: Vec<ExpiredLeaseEntry>,
     /// The cursor of the next page; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
@@ -350,7 +360,7 @@ pub struct ListExpiredLeasesAnswer {
 
 impl From<ExpiredLeasesPage> for ListExpiredLeasesAnswer {
     fn from(page: ExpiredLeasesPage) -> Self {
-        Self { entries: page.entries.into_iter().map(Into::into).collect(), next_cursor: page.next.map(lease_cursor) }
+        Self { entries: page.entries, next_cursor: page.next.map(lease_cursor) }
     }
 }
 
@@ -358,10 +368,7 @@ impl TryFrom<ListExpiredLeasesAnswer> for ExpiredLeasesPage {
     type Error = EngineError;
 
     fn try_from(page: ListExpiredLeasesAnswer) -> EngineResult<Self> {
-        Ok(Self {
-            entries: page.entries.into_iter().map(Into::into).collect(),
-            next: page.next_cursor.as_deref().map(read_lease_cursor).transpose()?,
-        })
+        Ok(Self { entries: page.entries, next: page.next_cursor.as_deref().map(read_lease_cursor).transpose()? })
     }
 }
 
@@ -370,7 +377,7 @@ fn lease_cursor((at, id): (TimestampMs, ExecutionId)) -> String {
 }
 
 /// Reads a place in the list of expired leases.
-pub fn read_lease_cursor(text: &str) -> EngineResult<(TimestampMs, ExecutionId)> {
+fn read_lease_cursor(text: &str) -> EngineResult<(TimestampMs, ExecutionId)> {
     read_cursor(text, ':')
 }
 
@@ -391,9 +398,6 @@ impl From<BlockExecution> for BlockRequest {
     }
 }
 
-/// The answer of both ways to block.
-pub type BlockAnswer = BlockOutcome;
-
 /// The request of `unblock_execution`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct UnblockExecutionRequest {
@@ -403,10 +407,27 @@ pub struct UnblockExecutionRequest {
     pub expected_reason: Option<String>,
 }
 
-impl From<UnblockExecution> for UnblockExecutionRequest {
-    fn from(args: UnblockExecution) -> Self {
-        Self { expected_reason: args.expected_reason.as_ref().map(ToString::to_string), execution_id: None }
+impl Request<UnblockExecution> for UnblockExecutionRequest {
+    const MAY_BE_EMPTY: bool = true;
+
+    fn write(args: UnblockExecution, path: &mut Vec<String>) -> EngineResult<Self> {
+        path.push(args.execution_id.to_string());
+        Ok(Self { expected_reason: args.expected_reason.as_ref().map(ToString::to_string), execution_id: None })
     }
+
+    fn read(self, route: &Route) -> EngineResult<UnblockExecution> {
+        Ok(UnblockExecution {
+            execution_id: route.execution_id(self.execution_id.as_deref())?,
+            expected_reason: self.expected_reason.as_deref().map(reason).transpose()?,
+        })
+    }
+}
+
+fn reason(text: &str) -> EngineResult<BlockingReason> {
+    BlockingReason::parse(text).ok_or_else(|| {
+        let shown: String = text.chars().take(64).collect();
+        EngineError::validation(ValidationKind::InvalidBlockingReason, shown)
+    })
 }
 
 tagged!(UnblockExecutionAnswer: Unblocked(Unblocked));

@@ -8,7 +8,8 @@ mod requests;
 mod values;
 
 use crate::actors::AddressQuery;
-use crate::error::{Envelope, Fault};
+use crate::error::Envelope;
+use crate::request::Request;
 use leasehold_operations::Operation;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
@@ -53,7 +54,6 @@ pub enum Content {
 
 /// The query of a route that takes its namespace there or in the body.
 #[derive(Clone, Debug, serde::Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct NamespaceQuery {
     /// The namespace; `default` if absent.
     pub namespace: Option<String>,
@@ -86,11 +86,11 @@ impl Endpoint {
         Self { concern, name, method, path, ..Self::default() }
     }
 
-    /// Returns the endpoint of a row of the table, without types. It keeps the name of an operation that it extends.
+    /// Returns the endpoint of a row of the table, without types.
     pub fn of(row: &Operation) -> Self {
         let query =
             row.in_namespace.then(Shape::of::<NamespaceQuery>).or(row.at_address.then(Shape::of::<AddressQuery>));
-        Self { query, ..Self::new(row.concern, row.extends.unwrap_or(row.name), row.method, row.path) }
+        Self { query, ..Self::new(row.concern, row.name, row.method, row.path) }
     }
 
     /// Sets the arguments `A` and the answer `O`.
@@ -99,6 +99,16 @@ impl Endpoint {
     pub fn typed<A: ToSchema, O: ToSchema>(mut self) -> Self {
         *(if matches!(self.method, "GET" | "DELETE") { &mut self.query } else { &mut self.body }) =
             Some(Shape::of::<A>());
+        self.answering::<O>()
+    }
+
+    /// Like [`Self::typed`], for a request `R` that converts to the parameters `P`.
+    pub fn converted<R: Request<P> + ToSchema, P, O: ToSchema>(self) -> Self {
+        Self { is_body_required: !R::MAY_BE_EMPTY, ..self.typed::<R, O>() }
+    }
+
+    /// Sets the answer `O`.
+    pub fn answering<O: ToSchema>(mut self) -> Self {
         self.answers.push((200, Content::Json(Shape::of::<O>())));
         self
     }
@@ -129,8 +139,6 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
     }
 
     let refusal = json!({"description": "The request failed.", "content": content(Shape::of::<Envelope>(), &mut used)});
-    let fault = Shape::of::<Fault>().0(&mut used);
-    used.push(fault);
 
     for (name, schema) in used {
         if schemas.insert(name.clone(), json!(schema)).is_some_and(|other| other != schemas[&name]) {
@@ -139,7 +147,6 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
     }
 
     // Add what the Rust types do not show. `name_all` must see all schemas, and an alias copies its refined member.
-    schemas["Envelope"]["properties"]["fault"] = reference("Fault");
     for (endpoint, body) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.body?))) {
         requests::complete_body(&mut schemas, &body.0(&mut Vec::new()).0, endpoint);
     }

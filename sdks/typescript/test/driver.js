@@ -79,7 +79,7 @@ class Interpreter {
 
   async body(steps, line, step) {
     const effect = line.effect ?? line.run;
-    const count = await this.ask({ effect, key: step.key(), step: step.name, attempt: this.ctx.attempt });
+    const count = await this.ask({ effect, key: step.idempotencyKey(), step: step.name, attempt: this.ctx.attempt });
     if ("emit" in line) await this.ctx.emit(line.emit);
     if ("gate" in line) await this.ask({ gate: line.gate }, this.ctx.signal);
     await this.handle(steps, line.inner ?? []);

@@ -4,8 +4,8 @@
 //! sends the signal as soon as the suspension is durable; the handler runs
 //! anew and completes. Two times end when the caller is told of the end:
 //! `suspend` begins where the token is in the handler's hand and it is about to
-//! suspend; three commits at least, of the suspension, of the signal with the
-//! claim it leads to, and of the completion. `wait` begins with the handler's
+//! suspend; four commits at least, of the suspension, of the signal with the
+//! claim it leads to, of the step's result, and of the completion. `wait` begins with the handler's
 //! call, which makes the waitpoint first, a commit more. First one at a time on
 //! an idle node, then with so many slots at once.
 
@@ -13,10 +13,8 @@ use super::options::Suspend;
 use super::rig::{KIND, Rig, ms, rate};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, stores};
-use leasehold::{Client, HandlerError, Issued, Wait, Waits};
-use leasehold_actors::events::{Received, Subscription};
-use leasehold_contract::Work;
-use leasehold_core::event::{Fact, LeaseFact};
+use leasehold::{Client, HandlerError, Issued, Steps, Wait};
+use leasehold_contract::{EngineError, EventFamily, EventStream, Notice, Subscribe, Work};
 use leasehold_core::ids::ExecutionId;
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
@@ -60,9 +58,10 @@ pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
     let client = rig.node.client();
     let (told, heard) = mpsc::unbounded_channel();
     let (signalled, mut begun) = mpsc::unbounded_channel();
-    let signals = tokio::spawn(signal_all(client.clone(), client.subscribe()?, heard, signalled));
+    let events = client.events(Subscribe { family: Some(EventFamily::Lease), ..Subscribe::default() }).await?;
+    let signals = tokio::spawn(signal_all(client.clone(), events, heard, signalled));
     let clock = rig.clock.clone();
-    let handler = move |mut waits: Waits| {
+    let handler = move |steps: Steps| {
         let (wait, clock, told) = (clock.monotonic(), clock.clone(), told.clone());
         async move {
             let tell = move |issued: Vec<Issued>| async move {
@@ -70,7 +69,7 @@ pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
                 let begun = Begun { wait, suspend: clock.monotonic() };
                 issued.into_iter().try_for_each(|issued| told.send((begun, issued)).map_err(gone))
             };
-            waits.wait("go", Wait::signal().telling(tell)).await?;
+            steps.wait("go", Wait::signal().telling(tell)).await?;
             Ok::<_, HandlerError>(())
         }
     };
@@ -130,7 +129,7 @@ pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
 /// handler had begun to wait.
 async fn signal_all(
     client: Client,
-    mut events: Subscription,
+    mut events: EventStream,
     mut told: mpsc::UnboundedReceiver<Told>,
     signalled: mpsc::UnboundedSender<Begun>,
 ) -> BenchResult<()> {
@@ -143,16 +142,15 @@ async fn signal_all(
                 known.insert(next.1.execution_id, next);
             }
             event = events.next() => match event {
-                Received::Event(event) => {
-                    let released = |fact: &Fact| {
-                        matches!(fact, Fact::Lease { what: LeaseFact::Released { reason }, .. } if reason == "suspend")
-                    };
-                    if event.facts.iter().any(released) {
-                        suspended.insert(event.execution_id);
+                Some(Ok(event)) => {
+                    if let Notice::LeaseReleased(lease) = event.notice
+                        && lease.reason.as_deref() == Some("suspend")
+                    {
+                        suspended.extend(event.execution_id);
                     }
                 }
-                Received::Lagged(lost) => return Err(format!("{lost} events were lost").into()),
-                Received::Closed => return Ok(()),
+                Some(Err(EngineError::StreamDisconnected { .. })) | None => return Ok(()),
+                Some(Err(error)) => return Err(error.into()),
             },
         }
         let ready: Vec<_> = suspended.iter().copied().filter(|id| known.contains_key(id)).collect();

@@ -39,7 +39,7 @@ pub async fn a_front_that_expires_after_a_try_is_poison_and_a_cancelled_or_untri
     cancel(case, ids[0]).await;
     case.pass(10).await;
     assert_eq!(mailbox(case).await.paused, None);
-    let claimed = claim(case).await.task.claimed;
+    let claimed = claim(case).await.claimed;
     case.pass(10).await;
     case.engine.give_back(GiveBack::new(ids[2], claimed.fence())).await.unwrap();
     assert_eq!(mailbox(case).await.paused.unwrap().poison, Some(ids[2]));
@@ -52,11 +52,11 @@ pub async fn a_replay_puts_poison_first_and_any_other_message_last(case: &mut Ca
     for _ in 0..2 {
         fail_for_good(case, &claim(case).await, "bug").await;
     }
-    let answer = case.engine.replay_execution_with_warnings(act::replay(skipped)).await.unwrap();
+    let answer = case.engine.replay_execution(act::replay(skipped)).await.unwrap();
     assert_eq!(answer.public_state, PublicState::WaitingChildren);
     assert!(answer.warnings.concat().contains("cart/ann"), "{answer:?}");
     assert!(mailbox(case).await.paused.is_some());
-    let answer = case.engine.replay_execution_with_warnings(act::replay(poison)).await.unwrap();
+    let answer = case.engine.replay_execution(act::replay(poison)).await.unwrap();
     let shown = mailbox(case).await;
     assert_eq!(
         (answer.public_state, shown.paused, shown.messages),

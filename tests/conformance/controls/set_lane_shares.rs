@@ -6,7 +6,7 @@ use crate::case::{Case, meets};
 use crate::journal::spawn;
 use crate::timed::put;
 use leasehold_contract::{
-    Assignment, CreateExecution, DescribeLane, GiveBack, LaneDescription, PollTasks, SetLaneShares, SetLaneState,
+    CreateExecution, DescribeLane, GiveBack, LaneDescription, PollTasks, SetLaneShares, SetLaneState, Task,
     TriggerSchedule, WriteSteps,
 };
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
@@ -38,11 +38,11 @@ async fn submit(case: &Case, key: &str, count: u16, partitions: u16) -> Vec<Exec
     ids
 }
 
-async fn claim(case: &Case, count: usize) -> Vec<Assignment> {
+async fn claim(case: &Case, count: usize) -> Vec<Task> {
     let mut tasks = Vec::new();
     while tasks.len() < count {
         let poll = PollTasks { credits: (count - tasks.len()) as u32, ..case.poll() };
-        tasks.extend(case.engine.poll_assignments(poll).await.unwrap());
+        tasks.extend(case.engine.poll_tasks(poll).await.unwrap());
         case.settle().await;
     }
     tasks
@@ -56,7 +56,7 @@ async fn turns(case: &Case, count: usize) -> String {
 }
 
 async fn describe(case: &Case) -> LaneDescription {
-    case.engine.describe_lane(DescribeLane { lane_id: LaneId::new(LANE), limit: None }).await.unwrap()
+    case.engine.describe_lane(DescribeLane { lane_id: LaneId::new(LANE), limit: None, wait_ms: None }).await.unwrap()
 }
 
 pub async fn the_first_key_makes_a_lane_fair_and_a_newcomer_enters_the_next_round(case: &mut Case) {

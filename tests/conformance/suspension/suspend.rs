@@ -103,11 +103,9 @@ pub async fn what_is_asked_for_is_kept(case: &mut Case) {
         .suspended(|args| {
             args.resume_policy = policy.clone();
             args.reason_code = SuspensionReason::Other("for the moon".into());
-            *args = args
-                .clone()
-                .with_timeout(at, TimeoutBehavior::Escalate)
-                .with_requester(Requester::Policy)
-                .with_continuation_metadata_pointer("step-2");
+            args.requested_by = Requester::Policy;
+            *args =
+                args.clone().with_timeout(at, TimeoutBehavior::Escalate).with_continuation_metadata_pointer("step-2");
         })
         .await;
     case.kill().await;
@@ -119,7 +117,7 @@ pub async fn what_is_asked_for_is_kept(case: &mut Case) {
     assert_eq!(suspension.reason.as_str(), "for the moon");
     assert_eq!(suspension.requested_by, Requester::Policy);
     assert_eq!(suspension.timeout, Some(SuspensionTimeout { at, behavior: TimeoutBehavior::Escalate }));
-    assert_eq!(suspension.continuation_metadata_pointer.as_deref(), Some("step-2"));
+    assert_eq!(suspension.note.pointer.as_deref(), Some("step-2"));
     assert_eq!((suspension.closed, suspension.satisfied_at, suspension.last_signal_at), (None, None, None));
     let waitpoint = case.waitpoint(waiting.id, waiting.primary().waitpoint_id).await;
     assert_eq!(waitpoint.expires_at, Some(at));
@@ -280,8 +278,6 @@ crate::suite::cases! {
     a_failed_notification_closes_the_waitpoints
     a_late_failure_leaves_the_next_wait_open
     an_interrupted_wait_keeps_its_signals_while_another_wait_runs
-    an_older_worker_continues_an_interrupted_wait_of_the_same_step
-    an_older_worker_gets_the_single_waitpoint_of_an_interrupted_wait
     a_wait_starts_again_if_the_store_has_lost_its_first_call
     another_suspension_or_a_completion_closes_an_unfinished_notification
     a_timeout_during_the_notification_refuses_signals_and_acts_afterwards

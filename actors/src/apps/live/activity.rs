@@ -1,19 +1,18 @@
 //! Tracks the live actors and the accepted messages of a node, so that a handover or a shutdown can wait for them.
 //!
-//! A *handover* passes a key to another node when its partition moves: the old actor *forwards* its queued messages
-//! there, and then runs its stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A
-//! *late* reply is computed in a separate task after its method has returned. A *singleton* is an actor that must
-//! always run. An *ownership term* is the period in which this node is a partition's only owner.
+//! When a partition moves, each of its actors forwards its queued messages to the next owner, and then runs its stop
+//! hook. The next owner waits until no actor of the old [ownership term](crate::apps::ownership_term) is registered
+//! here. Replies that are still being computed after their method has returned are counted separately, as `LATE`.
 
-use super::mailbox::Mailbox;
+use super::mailbox::{Mailbox, Progress};
 use crate::apps::flag::Flag;
-use crate::shared::meters::lock;
 use leasehold_backend::Clock;
 use leasehold_core::partition::Partition;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -47,15 +46,6 @@ impl Phases {
         }
         self.aborted.wait().await;
     }
-}
-
-/// The progress of an actor's handover.
-#[derive(Default)]
-pub(super) struct Progress {
-    /// Its queued messages have left.
-    pub forwarded: Flag,
-    /// Its stop hook has ended.
-    pub stopped: Flag,
 }
 
 /// The counters of one kind of actors on this node.
@@ -171,7 +161,7 @@ pub(super) struct Activity {
 
 impl Activity {
     pub fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// Waits for a condition, which is checked whenever a message or an epoch's last actor ends.

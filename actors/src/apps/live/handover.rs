@@ -1,8 +1,8 @@
 //! Makes the new owner of a key wait for the key's earlier actors, on whichever node they still run.
 //!
 //! Otherwise two actors of one key could run at once, and the new one could load its state before the old one has saved
-//! it. An *ownership term* is the period in which this node is a partition's only owner. The *predecessors* of a term
-//! are the nodes that may still run actors of earlier epochs.
+//! it. So each [ownership term](crate::apps::ownership_term) lists its `Predecessors`, the nodes that may still run
+//! actors of earlier epochs.
 //!
 //! ```text
 //! old owner                              new owner
@@ -13,8 +13,8 @@
 //! The two waits are separate, so an old actor can still send messages, even to itself. The partition moves at once,
 //! and a slow hook delays only its own key.
 //!
-//! If the key moves again while messages are being forwarded, the owner in between holds the oldest of them.
-//! A forwarded message therefore waits for the actors of all epochs after its own.
+//! If a key moves from A to B to C while A is still forwarding, B holds A's oldest messages, and A sends the rest to C.
+//! To keep their order, a forwarded message waits until the actors of all epochs after its own have forwarded theirs.
 
 use super::activity::Name;
 use super::mailbox::Mailbox;
@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The time for which an old actor may go on while the next owner does not wait for it.
+/// The time for which an old actor may keep running while the next owner does not wait for it.
 pub(super) const OVERLAP_MAX: Duration = Duration::from_secs(5);
 /// The time limit of a stop hook, outside a shutdown.
 pub(super) const STOP_HOOK_MAX: Duration = Duration::from_secs(30);
@@ -83,6 +83,7 @@ fn has_earlier_actors(engine: &EngineHandle, partition: Partition, epoch: u64) -
 /// Returns the reachable peers that may still have earlier actors of the ownership term's partition.
 fn peers_to_ask(engine: &EngineHandle, term: &OwnershipTerm) -> Vec<Arc<Peer>> {
     let Some(cluster) = &engine.env.cluster else { return Vec::new() };
+    // `None`: any other node may have earlier actors. A list: only those nodes may. An empty list: no other node has.
     let mut candidates = term.predecessors();
     if candidates.as_ref().is_some_and(Vec::is_empty) {
         return Vec::new();

@@ -1,8 +1,7 @@
-//! Holds the timers, streams and topics of one instance, so that they end with it.
+//! Holds the timers, streams and topics of one [`Instance`](crate::apps::live::Instance), so that they end with it.
 //!
-//! An *instance* is the application's value for one key, from its start hook to its stop hook. A live actor can set
-//! named timers and attach streams, both of which produce calls of its methods. It publishes items to *topics*. All of
-//! this is only in memory.
+//! A live actor can set named timers and attach streams, both of which produce calls of its methods. It publishes items
+//! to named topics. All of this is only in memory.
 
 use super::ActorContext;
 use super::payload::{Item, Message};
@@ -10,8 +9,9 @@ use super::topics::Topics;
 use crate::engine::EngineHandle;
 use futures::StreamExt;
 use futures::stream::{BoxStream, SelectAll};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -85,7 +85,7 @@ impl Inputs {
     }
 
     fn sources(&mut self) -> &mut Option<Box<Sources>> {
-        self.sources.get_mut().unwrap_or_else(PoisonError::into_inner)
+        self.sources.get_mut()
     }
 
     /// Sets a timer that fires once. It replaces any timer with this name.

@@ -4,21 +4,21 @@
 //! closed mailbox accepts nothing, so its senders look for the key's owner again. Unlike the mailbox of a durable
 //! actor, this one exists only in memory.
 //!
-//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. An *instance* is the application's
-//! value for one key, from its start hook to its stop hook. An actor stops when it has been idle for a while, unless a
-//! [`Keeper`] prevents that. A *handover* forwards the queued messages to the key's next owner.
+//! The mailbox outlives each [`Instance`](crate::apps::live::Instance) of its actor. An actor stops when it has been
+//! idle for a while, unless a [`Keeper`] prevents that. When the partition moves, the queued messages are forwarded to
+//! the key's next owner.
 
-use super::activity::Progress;
-use super::delivery::Target;
 use super::envelope::Envelope;
 use super::kind::Kind;
 use super::payload::Message;
+use super::target::Target;
+use crate::apps::flag::Flag;
 use crate::apps::ownership_term::OwnershipTerm;
-use crate::shared::meters::lock;
+use parking_lot::{Mutex, MutexGuard};
 use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -38,6 +38,15 @@ pub(super) struct Mailbox {
     /// One permit for each message that still fits into the queue. Senders wait for permits in order.
     pub room: Semaphore,
     queue: Mutex<Queue>,
+}
+
+/// The progress of an actor's handover.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// Its queued messages have left.
+    pub forwarded: Flag,
+    /// Its stop hook has ended.
+    pub stopped: Flag,
 }
 
 #[derive(Default)]
@@ -123,7 +132,7 @@ impl Mailbox {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        lock(&self.queue)
+        self.queue.lock()
     }
 
     pub fn is_closed(&self) -> bool {

@@ -10,17 +10,17 @@
 //! ```
 //!
 //! A *kind* is a registered type of actor, and an *instance* is the value for one key between its start hook and its
-//! stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A *late* reply is computed
-//! in its own task after the method has returned.
+//! stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A method may also return
+//! first, and compute its reply late, in a separate task.
 //!
 //! The mailbox outlives each instance, so a panic loses only the message that caused it.
 //!
 //! # Authority
 //!
-//! An actor belongs to one *ownership term*, the period in which this node is the only owner of its partition. A call
-//! starts only while that term holds, although the expiry of the node's lease in the store is checked only once for
-//! each short batch of calls. A running call may continue after the term has ended, so the actor passes the term's
-//! epoch to outside systems as a fence.
+//! An actor belongs to one ownership term (`apps/ownership_term.rs`). A call starts only while this node is certain to
+//! be the partition's only owner, although the expiry of the node's lease in the store is checked only once for each
+//! short batch of calls. A running call may continue after the term has ended, so the actor passes the term's epoch to
+//! outside systems as a fence.
 //!
 //! # Failures
 //!
@@ -29,35 +29,41 @@
 //! old owner runs them under its old epoch, and the next actor waits for that too.
 
 mod activity;
-mod backoff;
 mod delivery;
 mod departure;
+mod encoding_check;
 mod envelope;
+mod errors;
 mod handover;
 mod inputs;
 mod instance;
 mod kind;
+mod kinds;
 mod mailbox;
 mod observe;
 mod payload;
+mod restart_pause;
 mod route;
 mod running;
 mod shutdown;
 mod singleton;
 mod subscription;
+mod target;
 mod ticks;
 mod topics;
 
-pub use delivery::{METHOD_FAILED, lacks_method};
+pub use delivery::METHOD_FAILED;
 pub(crate) use delivery::{answer, check_message, stream_topic};
 pub(crate) use departure::{begin_leaving, postpones_move};
+pub use encoding_check::{check_encoding, enable_encoding_checks};
+pub use errors::lacks_method;
 pub(crate) use handover::await_actors;
 pub use inputs::Inputs;
 pub use instance::{Definition, Instance, Reply};
-pub(crate) use kind::Kinds;
+pub(crate) use kinds::Kinds;
 pub(crate) use observe::{HUNG_AFTER, hung_actors, write_metrics};
 pub use observe::{Outlook, outlook};
-pub use payload::{Item, Message, Payload, check_encoding, convert, enable_encoding_checks, read_item, take, unpack};
+pub use payload::{Item, Message, Payload, convert, read_item, take, unpack};
 pub use route::Route;
 pub(crate) use shutdown::{Shutdown, finish_messages};
 pub use subscription::Receiver;

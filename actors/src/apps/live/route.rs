@@ -1,21 +1,21 @@
 //! Sends messages to one key. While the key's mailbox is on this node and has room, a message goes straight into it.
 //!
 //! That fast path needs no lookup of the owner and no waiting. In every other case, the message takes the slow path,
-//! `Target::send`, which also produces all errors. The sender of an *ask* waits for a reply, and the sender of a *tell*
-//! does not.
+//! `Target::send`, which also produces all errors. `ask` waits for a reply, and `tell` does not.
 
-use super::delivery::{ASK, Mode, TIMEOUT_MAX, Target, timed_out};
+use super::delivery::{ASK, Mode, TIMEOUT_MAX, timed_out};
 use super::envelope::{Delivery, Envelope, MessagePermit, Receipt, ReplyChannel};
-use super::kind::shared;
+use super::kinds::shared;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
 use super::subscription::{self, Receiver};
+use super::target::Target;
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use leasehold_contract::{EngineError, EngineResult};
+use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -52,7 +52,7 @@ impl Route {
     /// Sends a message and waits for its reply.
     pub async fn ask(&self, message: Message, timeout: Duration) -> EngineResult<Payload> {
         // The actor would wait for itself for ever.
-        if matches!(message, Message::Call { .. }) && self.target.is_caller() {
+        if self.target.is_caller() {
             return Err(EngineError::invalid_input(
                 "an actor cannot ask itself, because it runs one method at a time; use tell, or call the function",
             ));
@@ -118,7 +118,7 @@ impl Route {
     /// Returns the key's mailbox if it is on this node, and a sender need not wait for earlier owners.
     #[inline]
     fn direct_mailbox(&self) -> Option<Arc<Mailbox>> {
-        let mut last = lock(&self.last_mailbox);
+        let mut last = self.last_mailbox.lock();
         if let Some(mailbox) = last.upgrade().filter(|mailbox| !mailbox.room.is_closed()) {
             return Some(mailbox);
         }

@@ -1,14 +1,13 @@
-//! Passes published items on without ever waiting: from an instance to each node, and from a node to its subscribers.
+//! Passes published items on without ever waiting: from an actor to each node, and from a node to its subscribers.
 //!
-//! A live actor publishes items to named *topics*, and a slow subscriber must not block it. So each reader has a
-//! bounded buffer. A reader that falls too far behind loses its items, and gets a *gap* instead, which tells it so. An
-//! *instance* is the application's value for one key, from its start hook to its stop hook.
+//! A live actor publishes items to named topics, and a slow subscriber must not block it. So each reader has a bounded
+//! buffer. A reader that falls too far behind loses its items, and gets a `None` instead, which marks the gap.
 
 use super::payload::Item;
-use crate::shared::meters::lock;
+use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 /// The number of items by which a reader may fall behind.
@@ -51,7 +50,7 @@ impl Buffer {
 
     /// Changes the buffer, and wakes its reader after releasing the lock.
     fn change(&self, change: impl FnOnce(&mut Unread)) {
-        let mut unread = lock(&self.0);
+        let mut unread = self.0.lock();
         change(&mut unread);
         let waker = unread.waker.take();
         drop(unread);
@@ -66,7 +65,7 @@ impl Buffer {
         context: &Context<'_>,
         read: impl FnOnce(&mut VecDeque<Event>) -> Option<T>,
     ) -> Poll<Option<T>> {
-        let mut unread = lock(&self.0);
+        let mut unread = self.0.lock();
         if !unread.events.is_empty() {
             return Poll::Ready(read(&mut unread.events));
         }

@@ -71,7 +71,7 @@ pub(crate) async fn describe_bulk(engine: &EngineHandle, args: DescribeBulk) -> 
     let deadline = clock.monotonic() + Duration::from_millis(wait_ms);
     loop {
         // Subscribe before the read, so that an end in between is not missed.
-        let ended = engine.env.search.bulk_ended.notified();
+        let ended = engine.env.bulk_jobs.ended.notified();
         let job =
             engine.load_named::<BulkJob>("describe_bulk", Partition::SYSTEM, BulkJob::key_of(args.bulk_id)).await?;
         let report = BulkReport::from(&*job.ok_or_else(|| bulk::unknown(args.bulk_id))?);
@@ -107,7 +107,7 @@ pub(crate) async fn list_bulks(engine: &EngineHandle, args: ListBulks) -> Engine
 async fn update_job(engine: &EngineHandle, bulk_id: BulkId, step: KeepBulk) -> EngineResult<BulkReport> {
     let job = engine.router.submit(step).await?.pop().ok_or_else(|| bulk::unknown(bulk_id))?;
     if !job.state.is_open() {
-        engine.env.search.bulk_ended.notify_waiters();
+        engine.env.bulk_jobs.ended.notify_waiters();
     }
     Ok(BulkReport::from(&*job))
 }
@@ -118,13 +118,13 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
         let mut was_failing = false;
         let mut states = BTreeMap::new();
         loop {
-            engine.env.search.bulk_open.notified().await;
+            engine.env.bulk_jobs.opened.notified().await;
             let failure = round(&engine, &mut states).await.err();
             if let Some(error) = &failure {
                 if !was_failing {
                     tracing::warn!(%error, "a bulk job cannot continue; retrying");
                 }
-                engine.env.search.bulk_open.notify_one();
+                engine.env.bulk_jobs.opened.notify_one();
                 engine.env.clock.sleep(PAUSE).await;
             }
             was_failing = failure.is_some();
@@ -156,7 +156,7 @@ async fn round(engine: &EngineHandle, states: &mut BTreeMap<BulkId, JobState>) -
     let mut result = Ok(());
     for job in jobs {
         // Request the next round first, so that it comes even if this turn panics.
-        engine.env.search.bulk_open.notify_one();
+        engine.env.bulk_jobs.opened.notify_one();
         result = turn(engine, &job, states.entry(job.bulk_id).or_default()).await.and(result);
     }
     result

@@ -1,6 +1,6 @@
 //! Trims the old end of the event logs, by age and by their total length.
 //!
-//! One call of `trim_log` is a *turn*, which removes a bounded number of entries. A log's length follows from its ids,
+//! One call of `trim_log` is a turn, which removes a bounded number of entries. A log's length follows from its ids,
 //! because the entries of an epoch are numbered without gaps. The length and the time of the oldest entry stay in
 //! memory as an `Extent`, so a turn with nothing to remove does not call the store.
 //!
@@ -37,7 +37,6 @@ const READ_AHEAD: usize = 32;
 
 /// The outcome of one turn of trimming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogTrimmed {
     /// The number of entries removed.
     pub removed: u64,

@@ -8,16 +8,13 @@ use super::warnings::{budget_differences, calendar_differences, finishing_differ
 use crate::engine::EngineHandle;
 use leasehold_contract::retry::is_overload;
 use leasehold_contract::{
-    BudgetPage, BudgetStatus, BudgetUsage, CountersReconciled, CreateBudget, CreateBudgetWithWarnings, DeleteBudget,
-    EngineError, EngineResult, GetBudgetStatus, LimitAnswer, LimitOutcome, ListBudgets, ReadBudgetUsageAndLimits,
-    ReconcileBudgetCounters, RecordSpend, RecordSpendWithWarnings, ReleaseBudget, ReportUsage, ReportUsageAdmin,
-    ReportUsageAdminWithWarnings, ReportUsageWithWarnings, ReserveBudget, ReserveBudgetWithWarnings, ResetBudget,
-    ResumeBudget, SettleBudget, SettleBudgetWithWarnings, StopBudget, UpdateBudget, UpdateBudgetWithCalendar,
-    UsageAnswer, UsageOutcome,
+    BudgetPage, BudgetStatus, BudgetUsage, CountersReconciled, CreateBudget, DeleteBudget, EngineError, EngineResult,
+    GetBudgetStatus, LimitAnswer, LimitOutcome, ListBudgets, ReadBudgetUsageAndLimits, ReconcileBudgetCounters,
+    RecordSpend, ReleaseBudget, ReportUsage, ReportUsageAdmin, ReserveBudget, ResetBudget, ResumeBudget, SettleBudget,
+    StopBudget, UpdateBudget, UsageAnswer,
 };
 use leasehold_core::command::limits::{
-    AdjustBudget, ApplyEffects, BudgetChange, CountAmounts, DefineBudget, ResetUsage, SetResetCalendar, SpendBudget,
-    Spending, StopLease, StopLimit,
+    AdjustBudget, ApplyEffects, CalendarChange, DefineBudget, ResetUsage, SpendBudget, Spending, StopLease, StopLimit,
 };
 use leasehold_core::error::Entity;
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
@@ -61,34 +58,16 @@ fn terms(args: CreateBudget) -> BudgetTerms {
     }
 }
 
-pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> EngineResult<LimitOutcome> {
-    let id = args.budget_id;
-    engine.router.submit(DefineBudget { home: partition_of(engine, id), id, terms: terms(args) }).await
-}
-
-pub(crate) async fn create_budget_with_warnings(
-    engine: &EngineHandle,
-    args: CreateBudgetWithWarnings,
-) -> EngineResult<LimitAnswer> {
-    let name = names::check(engine, LimitId::Budget(args.budget_id), args.name.as_deref())?;
-    let finish_started = args.finish_started;
-    let (args, cron, time_zone) = args.into_parts();
-    let id = args.budget_id;
-    let home = partition_of(engine, args.budget_id);
+pub(crate) async fn create_budget(engine: &EngineHandle, args: CreateBudget) -> EngineResult<LimitAnswer> {
+    let name = names::check(LimitId::Budget(args.budget_id), args.name.as_deref())?;
+    let CreateBudget { budget_id: id, finish_started, .. } = args;
+    let calendar = CalendarChange::of(args.reset_cron.clone(), args.reset_time_zone.clone());
     let terms = terms(args);
+    let home = partition_of(engine, id);
+    let define = DefineBudget { home, id, terms: terms.clone(), name, calendar, finish_started };
+    let calendar = define.reset_calendar()?;
 
-    // `SetResetCalendar` wraps the plain command to add the newer options, including `finish_started`.
-    let define = DefineBudget { home, id, terms: terms.clone() };
-    let (outcome, calendar) = if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
-        (engine.router.submit(define).await?, None)
-    } else {
-        let step = SetResetCalendar { home, change: BudgetChange::Define(define), cron, time_zone, finish_started };
-        let calendar = step.has_calendar().then(|| step.calendar(None)).transpose()?;
-        let is_new = engine.router.submit(step).await?;
-        (if is_new { LimitOutcome::Created } else { LimitOutcome::AlreadySatisfied }, calendar)
-    };
-
-    let mut answer = LimitAnswer::from(outcome);
+    let mut answer = LimitAnswer::from(engine.router.submit(define).await?);
     // An existing budget keeps its terms, so warn about each difference.
     if answer.outcome == LimitOutcome::AlreadySatisfied {
         let stored = load(engine, id).await?;
@@ -96,35 +75,22 @@ pub(crate) async fn create_budget_with_warnings(
         answer.warnings.extend(calendar_differences(stored.reset_calendar()?.as_ref(), calendar.as_ref()));
         answer.warnings.extend(finishing_differences(stored.finishes_started(), finish_started == Some(true)));
     }
-
-    // The name is stored last, so that repeating an interrupted create adds it.
-    if let Some(name) = name {
-        engine.router.submit(name).await?;
-    }
     Ok(answer)
 }
 
 pub(crate) async fn update_budget(engine: &EngineHandle, args: UpdateBudget) -> EngineResult<BudgetStatus> {
-    update_budget_with_calendar(engine, args.into()).await
-}
-
-pub(crate) async fn update_budget_with_calendar(
-    engine: &EngineHandle,
-    args: UpdateBudgetWithCalendar,
-) -> EngineResult<BudgetStatus> {
-    let finish_started = args.finish_started;
-    let (args, cron, time_zone) = args.into_parts();
-    let UpdateBudget { budget_id: id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, stop_work } =
-        args;
-    let home = partition_of(engine, id);
-
-    let adjust = AdjustBudget { home, id, hard_limits, remove_hard_limits, soft_limits, reset_interval_ms, stop_work };
-    if cron.is_none() && time_zone.is_none() && finish_started.is_none() {
-        return status(&*engine.router.submit(adjust).await?);
-    }
-    let change = BudgetChange::Adjust(adjust);
-    engine.router.submit(SetResetCalendar { home, change, cron, time_zone, finish_started }).await?;
-    status(&*load(engine, id).await?)
+    let adjust = AdjustBudget {
+        home: partition_of(engine, args.budget_id),
+        id: args.budget_id,
+        hard_limits: args.hard_limits,
+        remove_hard_limits: args.remove_hard_limits,
+        soft_limits: args.soft_limits,
+        reset_interval_ms: args.reset_interval_ms,
+        stop_work: args.stop_work,
+        calendar: CalendarChange::of(args.reset_cron, args.reset_time_zone),
+        finish_started: args.finish_started,
+    };
+    status(&*engine.router.submit(adjust).await?)
 }
 
 async fn set_stopped(engine: &EngineHandle, id: BudgetId, stops: bool) -> EngineResult<BudgetStatus> {
@@ -195,7 +161,7 @@ async fn spend(
     let home = partition_of(engine, id);
     let key = key.unwrap_or_default();
     let spend = SpendBudget { home, id, spending, amounts, key, execution_id, lease_epoch };
-    let counted = *engine.router.submit(CountAmounts { home, spend }).await?;
+    let counted = *engine.router.submit(spend).await?;
 
     if let Some(stop) = counted.stop {
         // An intent will stop the lease too, but the worker could get this response and complete the task first.
@@ -211,54 +177,22 @@ async fn spend(
     Ok(answer)
 }
 
-pub(crate) async fn report_usage(engine: &EngineHandle, args: ReportUsage) -> EngineResult<UsageOutcome> {
-    Ok(report_usage_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn report_usage_with_warnings(
-    engine: &EngineHandle,
-    args: ReportUsageWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = ReportUsage::from(args);
+pub(crate) async fn report_usage(engine: &EngineHandle, args: ReportUsage) -> EngineResult<UsageAnswer> {
     let spender = Spender { execution_id: Some(args.execution_id), lease_epoch: Some(args.lease_epoch) };
     spend(engine, args.budget_id, Spending::Report, args.dimensions, args.dedup_key, spender).await
 }
 
-pub(crate) async fn report_usage_admin(engine: &EngineHandle, args: ReportUsageAdmin) -> EngineResult<UsageOutcome> {
-    Ok(report_usage_admin_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn report_usage_admin_with_warnings(
-    engine: &EngineHandle,
-    args: ReportUsageAdminWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = ReportUsageAdmin::from(args);
+pub(crate) async fn report_usage_admin(engine: &EngineHandle, args: ReportUsageAdmin) -> EngineResult<UsageAnswer> {
     let spender = Spender { execution_id: None, lease_epoch: None };
     spend(engine, args.budget_id, Spending::Report, args.dimensions, args.dedup_key, spender).await
 }
 
-pub(crate) async fn record_spend(engine: &EngineHandle, args: RecordSpend) -> EngineResult<UsageOutcome> {
-    Ok(record_spend_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn record_spend_with_warnings(
-    engine: &EngineHandle,
-    args: RecordSpendWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = RecordSpend::from(args);
+pub(crate) async fn record_spend(engine: &EngineHandle, args: RecordSpend) -> EngineResult<UsageAnswer> {
     let spender = Spender { execution_id: Some(args.execution_id), lease_epoch: args.lease_epoch };
     spend(engine, args.budget_id, Spending::Record, args.dimensions, args.idempotency_key, spender).await
 }
 
-pub(crate) async fn reserve_budget(engine: &EngineHandle, args: ReserveBudget) -> EngineResult<UsageOutcome> {
-    Ok(reserve_budget_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn reserve_budget_with_warnings(
-    engine: &EngineHandle,
-    args: ReserveBudgetWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = ReserveBudget::from(args);
+pub(crate) async fn reserve_budget(engine: &EngineHandle, args: ReserveBudget) -> EngineResult<UsageAnswer> {
     // If the caller names an execution but no lease, use its current lease.
     let lease_epoch = match (args.execution_id, args.lease_epoch) {
         (Some(id), None) => {
@@ -271,15 +205,7 @@ pub(crate) async fn reserve_budget_with_warnings(
     spend(engine, args.budget_id, Spending::Reserve(args.ttl_ms), args.dimensions, Some(args.key), spender).await
 }
 
-pub(crate) async fn settle_budget(engine: &EngineHandle, args: SettleBudget) -> EngineResult<UsageOutcome> {
-    Ok(settle_budget_with_warnings(engine, args.into()).await?.outcome)
-}
-
-pub(crate) async fn settle_budget_with_warnings(
-    engine: &EngineHandle,
-    args: SettleBudgetWithWarnings,
-) -> EngineResult<UsageAnswer> {
-    let args = SettleBudget::from(args);
+pub(crate) async fn settle_budget(engine: &EngineHandle, args: SettleBudget) -> EngineResult<UsageAnswer> {
     let spender = Spender { execution_id: args.execution_id, lease_epoch: args.lease_epoch };
     spend(engine, args.budget_id, Spending::Settle, args.dimensions, Some(args.key), spender).await
 }

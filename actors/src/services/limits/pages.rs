@@ -5,7 +5,7 @@ use crate::write::limits::maintenance::LimitMaintenance;
 use leasehold_contract::{CountersReconciled, EngineError, EngineResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{Head, LimitId};
-use leasehold_core::record::{Named, RecordKey};
+use leasehold_core::record::{Kinded, RecordKey};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -35,7 +35,7 @@ pub(crate) struct LimitKind<T> {
     pub head: fn(&T) -> (Uuid, Head),
 }
 
-impl<T: Named> LimitKind<T> {
+impl<T: Kinded> LimitKind<T> {
     /// Returns a page in the order of partition and id, with the next cursor.
     ///
     /// A record for which `beyond` returns a name is left out, with all records up to that name.

@@ -4,8 +4,8 @@
 //!
 //! Each partition has a [`Tally`], which its actor updates once per durable commit. A tally has three parts:
 //!
-//! * The *inventory* counts stored executions. A reader sums the inventories of all partitions.
-//! * The *traffic* counts changes. It moves to the node's [`Totals`] for a reader, each minute and when it is large.
+//! * The `Inventory` counts stored executions. A reader sums the inventories of all partitions.
+//! * The `Traffic` counts changes. It moves to the node's [`Totals`] for a reader, each minute and when it is large.
 //! * The partition's newest flows, for listing them.
 //!
 //! Failures go straight to the node's error groups ([`failures`]). To avoid deadlocks, lock a tally before the totals
@@ -16,8 +16,6 @@
 //! A failed commit was never counted, so it needs no repair. A new actor starts with an unknown inventory. Once a
 //! reader wants the counts, the *census*, a duty that scans the partition's executions, rebuilds it. Only the counts of
 //! executions that finished some time ago are stored, so that the census can skip those.
-//!
-//! A *finding* is a problem that is reported to operators. *Flow partitions* are those that hold executions.
 
 pub(crate) mod failures;
 mod histogram;
@@ -46,9 +44,10 @@ use leasehold_core::ids::{LaneId, Namespace};
 use leasehold_core::partition::Partition;
 use leasehold_core::retention::EndedCounts;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -71,10 +70,6 @@ pub(crate) struct Tally {
 /// A tally that its actor writes and readers sum.
 pub(crate) type SharedTally = Arc<Mutex<Tally>>;
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The counts of a node.
 pub(crate) struct Meters {
     tallies: Mutex<BTreeMap<Partition, SharedTally>>,
@@ -96,9 +91,9 @@ pub(crate) struct Meters {
     pub census: Notify,
     /// Wakes the readers that wait for the census.
     pub progress: Notify,
-    /// Wakes the duty that counts the findings, when the metrics are scraped.
+    /// Wakes the duty that counts the problems for operators, when the metrics are scraped.
     pub scraped: Notify,
-    /// The latest counts of the findings, by code, severity, lane and kind.
+    /// The latest counts of the problems reported to operators, by code, severity, lane and kind.
     pub findings: Mutex<BTreeMap<[String; 4], u64>>,
     /// The time at which each listed loss of commits was noticed. Each has a series, and so an alert, of its own.
     pub commit_losses: Mutex<Vec<String>>,
@@ -141,7 +136,7 @@ impl Meters {
     /// Returns the number of partitions that exact counts must cover.
     fn expected(&self) -> u16 {
         self.flow_partitions
-            .unwrap_or_else(|| lock(&self.tallies).keys().filter(|at| at.holds_executions()).count() as u16)
+            .unwrap_or_else(|| self.tallies.lock().keys().filter(|at| at.holds_executions()).count() as u16)
     }
 
     /// Gives a new actor its tally. A `fresh` partition has never had an owner.
@@ -156,14 +151,14 @@ impl Meters {
             flows: newest::NewestFlows::new(fresh),
             oldest_post: None,
         }));
-        lock(&self.tallies).insert(partition, tally.clone());
+        self.tallies.lock().insert(partition, tally.clone());
         self.totals().takeovers += u64::from(!fresh);
         tally
     }
 
     /// Opens a loaded partition to the census. No earlier owner has written after `written_until`.
     pub fn loaded(&self, tally: &SharedTally, history: Option<Arc<EndedCounts>>, written_until: TimestampMs) {
-        let mut tally = lock(tally);
+        let mut tally = tally.lock();
         if !tally.is_loaded && !tally.inventory.is_exact() {
             tally.inventory = Inventory::resume(&history.clone().unwrap_or_default(), Some(written_until));
         }
@@ -176,8 +171,8 @@ impl Meters {
 
     /// Keeps the traffic of an actor that has ended, and drops its inventory.
     pub fn close(&self, partition: Partition, tally: &SharedTally) {
-        self.drain(&mut lock(tally).traffic);
-        let mut tallies = lock(&self.tallies);
+        self.drain(&mut tally.lock().traffic);
+        let mut tallies = self.tallies.lock();
         // The partition's next actor may already have its own tally here.
         if tallies.get(&partition).is_some_and(|current| Arc::ptr_eq(current, tally)) {
             tallies.remove(&partition);
@@ -186,7 +181,7 @@ impl Meters {
     }
 
     pub fn totals(&self) -> MutexGuard<'_, Totals> {
-        lock(&self.totals)
+        self.totals.lock()
     }
 
     /// Moves the traffic of a partition to the totals.
@@ -197,7 +192,7 @@ impl Meters {
     /// Returns the totals with all traffic so far.
     pub fn drained(&self) -> MutexGuard<'_, Totals> {
         for (_, tally) in self.tallies() {
-            self.drain(&mut lock(&tally).traffic);
+            self.drain(&mut tally.lock().traffic);
         }
         self.totals()
     }
@@ -208,7 +203,7 @@ impl Meters {
     }
 
     pub fn tallies(&self) -> BTreeMap<Partition, SharedTally> {
-        lock(&self.tallies).clone()
+        self.tallies.lock().clone()
     }
 
     pub fn is_wanted(&self) -> bool {
@@ -221,10 +216,10 @@ impl Meters {
         self.census.notify_one();
     }
 
-    /// Returns the number of flow partitions with an exact inventory. Starts the census if one is missing.
+    /// Returns the number of execution partitions with an exact inventory. Starts the census if one is missing.
     pub fn counted_partitions(&self) -> u16 {
         let tallies = self.tallies();
-        let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && lock(tally).inventory.is_exact());
+        let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && tally.lock().inventory.is_exact());
         let counted = counted.count() as u16;
         if counted < self.expected() {
             self.want();
@@ -248,7 +243,7 @@ impl Meters {
         let mut depths = BTreeMap::new();
         let mut counted = 0;
         for (_, tally) in self.tallies().into_iter().filter(|(partition, _)| partition.holds_executions()) {
-            let tally = lock(&tally);
+            let tally = tally.lock();
             tally.inventory.add_to(&mut depths, lane);
             counted += u16::from(tally.inventory.is_exact());
         }

@@ -1,10 +1,8 @@
 //! Holds what a node remembers for retention. Partitions report their commits here, so the sweep need not poll.
 //!
-//! The *sweep* is the background scan for finished work to delete (`services/retention`). An *end* is the time at which
-//! an execution finished. A *reminder* here is a `CleanupMarker`, a stored time at which a partition has something to
-//! delete. It is unrelated to the reminders of durable actors.
-//!
-//! The *plan* is the sweep's own state (`plan.rs`), and a *turn* is one bounded step of it.
+//! The sweep (`services/retention`) scans for finished work to delete, in bounded turns between which it keeps a
+//! `Plan`. Partitions report when executions end, and each new `CleanupMarker`, a stored time at which a partition has
+//! something to delete. The code calls those markers `reminders`, but they are unrelated to durable actors.
 
 mod plan;
 
@@ -12,9 +10,10 @@ pub(crate) use plan::{COUNT_LAG_MS, Plan};
 
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::Notify;
 
 /// The reports that the sweep has not taken yet.
@@ -64,7 +63,7 @@ impl Retention {
     }
 
     pub fn reports(&self) -> MutexGuard<'_, Reports> {
-        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reports.lock()
     }
 
     /// Reports a commit, which may have grown the log.

@@ -3,17 +3,16 @@
 //! A node may take up to 500 ms to notice tasks that become ready on another node, unless they have a higher priority
 //! than those already waiting.
 //!
-//! Each entry that a node advertises is a `Need`. A *credit* is a worker's request for one task. An execution's *rank*
-//! is its sort key in the queue, which combines priority and age, and a lower rank runs first. A *band* is the range of
-//! ranks of one priority. In a *fair lane*, where keys such as tenants alternate, a rank contains a *round* number
-//! instead of the age.
+//! Each node advertises a list of [needs](super::needs). They are compared by
+//! [rank](leasehold_core::record::Execution::rank) and priority [band](leasehold_core::record::band), and a [`Fetch`]
+//! spends some of a worker's credits (requests for one task) on one of them.
 
 use super::needs::{Floors, Need, Needs};
 use super::{WorkerKey, WorkerSpec};
 use crate::shared::watched::Changes;
 use crate::write::admission_queue::QueuePosition;
 use leasehold_backend::ReadyGroup;
-use leasehold_contract::Assignment;
+use leasehold_contract::Task;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, NodeId};
 use leasehold_core::record::band;
@@ -36,7 +35,7 @@ pub(crate) struct Fetch {
     /// Set if the work may have a quota: the claim's position in the admission queue, and its rank.
     /// Claims with a better (lower) rank go first.
     pub position: Option<(QueuePosition, i64)>,
-    pub sink: mpsc::Sender<Vec<Assignment>>,
+    pub sink: mpsc::Sender<Vec<Task>>,
 }
 
 /// The state that the board has only in a cluster.

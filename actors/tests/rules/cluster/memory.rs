@@ -2,7 +2,6 @@
 
 use super::{CONFIG, Cluster, LEASE_MS};
 use crate::fixture::{cancellation, settle, spawn};
-use leasehold_actors::events::Received;
 use leasehold_contract::{
     AppendFrame, EventFamily, EventItem, Events, Executions, FollowExecution, FollowItem, Frame, JsonText, PutActor,
     ReadLaneDemand, ReadStats, Retention, SetRetention, Stats, Streams, Subscribe, TailStream, WatchActor,
@@ -89,15 +88,6 @@ async fn a_subscription_misses_nothing_over_a_move_a_cut_and_a_crash() {
 }
 
 #[tokio::test]
-async fn a_subscriber_in_the_process_hears_other_nodes() {
-    let cluster = Cluster::of(2).await;
-    let mut events = cluster.engine(0).subscribe().unwrap();
-    settle().await;
-    let id = end(&cluster, 1).await;
-    assert!(matches!(cluster.time(events.next()).await.0, Received::Event(event) if event.execution_id == id));
-}
-
-#[tokio::test]
 async fn followers_and_tails_get_each_frame_once_wherever_the_owner_goes() {
     let cluster = Cluster::of(2).await;
     let id = cluster.create(1, 1).await;
@@ -181,7 +171,7 @@ async fn the_watchers_of_an_actor_get_each_last_state_over_a_move_and_a_crash() 
         for (put, feed) in &mut actors {
             let stored = cluster.engine(0).put_actor(put.clone()).await.unwrap();
             put.if_version = stored.version;
-            assert_eq!(cluster.time(feed.next()).await.0, Some(Ok(stored)), "{event}");
+            assert_eq!(cluster.time(feed.next()).await.0.unwrap().map(Into::into), Ok(stored), "{event}");
         }
     }
 }

@@ -13,11 +13,6 @@
 //! Each batch is atomic and idempotent, and the remaining work is derived from the store's contents. An interrupted
 //! upgrade therefore continues at the next start, and several may run at once without a lock. An unreadable record is
 //! logged and left in place.
-//!
-//! # Terms
-//!
-//! *Kept* records are those that a store holds as opaque bytes under a name, whose first byte gives the record's kind.
-//! A store is *prepared* once `Lifecycle::prepare` has succeeded. A *turn* is another word for one batch.
 
 mod format_1;
 mod older_nodes;
@@ -45,9 +40,6 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// The name and the bytes of a stored record.
 pub type Row = (Vec<u8>, Vec<u8>);
 
-/// The name that [`UpgradeBatch`] had in earlier releases, which stays for compatibility.
-pub type Turn = UpgradeBatch;
-
 /// One batch of records to convert.
 #[derive(Default)]
 pub struct UpgradeBatch {
@@ -55,13 +47,6 @@ pub struct UpgradeBatch {
     pub rows: Vec<Row>,
     /// The cursor of the next batch; `None` after the last.
     pub next: Option<Vec<u8>>,
-}
-
-impl UpgradeBatch {
-    /// Wraps a page that is in the order of names. Only a full page gets a cursor, which is its last name.
-    pub fn ordered(rows: Vec<Row>) -> Self {
-        Self { next: rows.get(TURN_RECORDS - 1).map(|(name, _)| name.clone()), rows }
-    }
 }
 
 /// A record of format 2 and the record that it replaces. One record may become several.

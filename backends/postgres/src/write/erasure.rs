@@ -1,5 +1,4 @@
-//! Removes the reasons from one stored event, which is called *blanking* it, for an *erasure* of an execution's
-//! personal data.
+//! Removes the reasons from one stored event, when an execution's personal data is erased.
 //!
 //! It uses a reader's connection and needs no ownership, because commits only append and trim events. A row holds
 //! several events, and is stored under the number of its last one.
@@ -25,13 +24,7 @@ const REPLACE: &str = "UPDATE @events SET record = $4 \
 pub(super) async fn blank_event(store: &PostgresBackend, partition: Partition, id: EventId) -> StoreResult<()> {
     let epoch = number("ownership epoch", id.epoch)?;
     let event = number("event number", id.number)?;
-    let place = |number| {
-        let mut binds = Binds::default();
-        binds.partition(partition);
-        binds.int(epoch);
-        binds.int(number);
-        binds
-    };
+    let place = |number: i64| Binds::of(&[&partition, &epoch, &number]);
     for _ in 0..log::BLANK_TRIES {
         let Some(row) = store.read(ROW, || place(event)).await?.pop() else { return Ok(()) };
         let last = parse::event_id(&row, partition)?;

@@ -1,13 +1,12 @@
 //! Bounds the number of different commit statements.
 //!
-//! A commit statement has one *section* for each table and kind of change. A *shape* is the combination of sections
-//! that a batch needs, and mixed work has many hundreds of them. The server plans each one for each connection, and
-//! keeps some 400 KB for it. So only the first shapes of a period get their own statement, and the frequent ones are
-//! likely to be among them. Any other uses a wider statement, and passes empty arrays to the sections that it does not
-//! need.
+//! A *shape* is the combination of [sections](super::sections) that a batch needs, and mixed work has many hundreds of
+//! them. The server plans each one for each connection, and keeps some 400 KB for it. So only the first shapes of a
+//! period get their own statement, and the frequent ones are likely to be among them. Any other uses a wider statement,
+//! and passes empty arrays to the sections that it does not need.
 
 use super::statement::Shape;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 /// The most shapes with a statement of their own.
 const OWN_MAX: usize = 32;
@@ -30,7 +29,7 @@ struct Period {
 impl Shapes {
     /// Returns the shape in which rows of this shape are sent.
     pub(super) fn choose(&self, wanted: Shape) -> Shape {
-        let Period { commits, used } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Period { commits, used } = &mut *self.0.lock();
         *commits = (*commits + 1) % PERIOD;
         if *commits == 0 {
             used.clear();

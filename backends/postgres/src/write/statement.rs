@@ -1,23 +1,24 @@
-//! Builds the commit statement from the head, the required sections and the final checks.
+//! Builds the commit statement from the [ownership check](super::head), the [sections](super::sections) that write the
+//! tables, and the final checks.
 //!
-//! The *head* is the committer's row in `heads`, which advances only while the node owns its partitions. A *section* is
-//! the query for one table and kind of change. The text depends on the sections, and on whether their rows are passed
-//! as arrays or, in a *small* batch, as plain values. `shapes` bounds the combinations.
+//! The text depends on the sections, and on whether their rows are passed as arrays or, in a small batch, as plain
+//! values. `shapes` bounds the combinations.
 //!
 //! The SQL functions `damaged` and `exists_already` raise an error, which is how a check fails the statement.
 //!
-//! The server runs a data-modifying `WITH` query when it is first read, and unread ones at the end. The final
-//! `SELECT` reads the head first. If the head did not advance, the statement fails before touching another
-//! row.
+//! The server runs a data-modifying `WITH` query when it is first read, and unread ones at the end. The final `SELECT`
+//! reads the ownership check first. If that did not advance the committer's row in `heads`, the statement fails before
+//! touching another row.
 
 use super::form::Form;
 use super::head::{ADVANCE, Advance};
-use super::rows::{EncodedExecution, InPartition, Rows};
+use super::rows::{EncodedExecution, Rows};
 use super::sections::{FEW, SECTIONS, Section};
 use super::values::{KEYS, bind_new};
 use crate::binds::Binds;
 use crate::lookup::row_of;
 use leasehold_backend::StoreResult;
+use leasehold_backend::sql::rows::InPartition;
 
 /// The key that determines the statement's text. It has a bit per section, per [`DuplicateCheck`] and for a small
 /// batch. For a small batch, it also holds the row counts of the sections that take several rows.
@@ -188,17 +189,19 @@ impl Shape {
 mod tests {
     use super::*;
     use leasehold_backend::Batch;
+    use leasehold_backend::sql::rows::CommonRows;
     use leasehold_core::ids::NodeId;
     use leasehold_core::partition::Partition;
     use std::collections::BTreeSet;
     use uuid::Uuid;
 
     fn kept(deleted: usize, inbox: usize) -> Rows {
-        Rows {
+        let common = CommonRows {
             deleted_kept: vec![(Partition::flow(0), vec![1]); deleted],
             inbox: (0..inbox).map(|number| (Partition::flow(0), number as i64)).collect(),
-            ..Rows::default()
-        }
+            ..CommonRows::default()
+        };
+        Rows { common, ..Rows::default() }
     }
 
     #[test]

@@ -7,14 +7,14 @@
 //! | a list | the first primary that holds this store |
 //! | one address | a new connection to it |
 //!
-//! The result of a survey is a *topology*: the primaries, and the hash slots that each of them serves. The *seeds* are
-//! the servers that the store's URLs name.
+//! A survey starts from the [servers that the store's URLs name](crate::address). It returns the primaries, and the
+//! hash slots that each of them serves.
 
 use super::{Channel, Connections, PipelineError, Primary, Topology};
 use crate::values;
 use futures::future::join_all;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, PoisonError};
 use uuid::Uuid;
 
 impl Connections {
@@ -111,7 +111,7 @@ impl Connections {
 
     /// Replaces the known topology.
     fn put(&self, topology: Topology) {
-        *self.topology.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(topology);
+        *self.topology.write() = Arc::new(topology);
     }
 
     /// Runs a survey. A caller that had to wait for another one shares its result instead.

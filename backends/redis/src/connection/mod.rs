@@ -1,12 +1,11 @@
 //! Sends each *call*, a list of commands for one hash slot, to the primary that serves that slot.
 //!
 //! The store does this itself because the `redis` crate's Cluster client hides its connections, and a wait for replicas
-//! applies only to the connection that wrote. The *library* is the store's Lua functions, which each server must have
-//! loaded.
+//! applies only to the connection that wrote.
 //!
 //! Each primary gets one pipeline, and all are sent at once. If the server did not start a command, because the slot
-//! has moved or the library is missing, the cause is fixed and the command is resent. A pipeline without a response may
-//! have run, so it is resent only if the caller has marked it as repeatable.
+//! has moved or the store's Lua library is missing, the cause is fixed and the command is resent. A pipeline without a
+//! response may have run, so it is resent only if the caller has marked it as repeatable.
 //!
 //! `topology` maps slots to primaries, and `discovery` updates that map. `group` builds the pipelines, and `link` sends
 //! them. `runs` detects restarted servers, and `replication` waits for a Cluster's replicas.
@@ -35,10 +34,11 @@ use crate::stats::Counters;
 use futures::future::join_all;
 use leasehold_backend::heartbeats::Heartbeats;
 use leasehold_backend::{StoreError, StoreResult};
+use parking_lot::RwLock;
 use redis::{Cmd, Value};
 use sentinels::Sentinels;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
@@ -188,7 +188,7 @@ impl Connections {
 
     /// The last known topology.
     pub(crate) fn topology(&self) -> Arc<Topology> {
-        Arc::clone(&self.topology.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.topology.read())
     }
 
     /// Returns the tracker that detects restarted or replaced servers.
@@ -199,12 +199,12 @@ impl Connections {
     /// Returns the runtime for work that a heartbeat starts on other connections. Heartbeats may have a runtime of
     /// their own, and the runtime that opens a connection also drives it.
     pub(crate) fn home(&self) -> Handle {
-        self.home.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.home.read().clone()
     }
 
     /// Makes the caller's runtime the one that [`Self::home`] returns.
     pub(crate) fn set_home(&self) {
-        *self.home.write().unwrap_or_else(PoisonError::into_inner) = Handle::current();
+        *self.home.write() = Handle::current();
     }
 
     /// Loads the library, and returns the server's error if that fails. It is no error if another node was faster,
@@ -309,7 +309,7 @@ impl Connections {
         }
     }
 
-    /// Closes every connection for good.
+    /// Closes every connection permanently.
     pub(crate) async fn close(&self) {
         self.closed.store(true, Relaxed);
         self.topology().close().await;

@@ -1,13 +1,14 @@
 //! Writes the rows of the executions table.
 //!
 //! The column `record` holds the encoded execution. All other columns are derived from it, for indexes and for people's
-//! own queries. Each function returns *trips*, the messages that carry a statement to the writer's thread. A
-//! statement's unused rows are `NULL`, and are skipped.
+//! own queries. Each function returns statements for the [writer's thread](crate::writer). A statement's unused rows
+//! are `NULL`, and are skipped.
 
-use super::rows::{EncodedExecution, InPartition};
+use super::rows::EncodedExecution;
 use crate::binds::Binds;
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};
+use leasehold_backend::sql::rows::InPartition;
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::index::{self, Queue};
 use leasehold_core::record::Execution;

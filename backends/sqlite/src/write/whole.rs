@@ -1,14 +1,12 @@
 //! Commits a small batch as one statement.
 //!
-//! A round trip to the connection's thread costs about a tenth of a durable commit. The thread also reports
-//! each statement separately, which costs as much as a row. A recurring kind of batch therefore gets a
-//! *program*: a trigger, run by inserting all values into a view.
+//! A round trip to the connection's thread costs about a tenth of a durable commit. The thread also reports each
+//! statement separately, which costs as much as a row. A recurring kind of batch therefore gets a
+//! [program](crate::programs): a trigger, run by inserting all values into a view. Two batches are of one kind if they
+//! have the same number of partitions, and the same number of rows for each statement.
 //!
-//! The trigger checks the head, the ownership and the row counts itself. A mismatch rolls back the whole
+//! The trigger checks the node's commit count, the ownership and the row counts itself. A mismatch rolls back the whole
 //! batch. The batch is then sent statement by statement, which identifies the cause.
-//!
-//! The *head* is the node's row, which counts its commits. A batch has one *part* for each partition that it changes,
-//! and its *kind* is its number of parts and its number of rows for each statement.
 
 use super::head;
 use super::rows::Rows;
@@ -67,10 +65,10 @@ pub(super) async fn commit(writer: &mut Writer, batch: &Batch, rows: &mut Option
 /// Returns the batch's kind, or `None` if it is not small.
 fn kind(batch: &Batch, rows: &Rows) -> Option<Kind> {
     let counts = rows.counts();
-    let small = (1..=PARTS_MAX).contains(&batch.parts.len()) && counts.iter().sum::<usize>() <= ROWS_MAX;
+    let small = (1..=PARTS_MAX).contains(&batch.parts.len()) && counts.clone().sum::<usize>() <= ROWS_MAX;
     // Row counts are rounded up to the statements' standard sizes, so that similar batches share a program.
-    let size = |count: &usize| if *count == 0 { 0 } else { size_for(*count) };
-    small.then(|| std::iter::once(batch.parts.len()).chain(counts.iter().map(size)).collect())
+    let size = |count: usize| if count == 0 { 0 } else { size_for(count) };
+    small.then(|| std::iter::once(batch.parts.len()).chain(counts.map(size)).collect())
 }
 
 /// Returns the statements of the program, each followed by the check of its row count if it has one.

@@ -2,6 +2,7 @@
 
 use crate::scopes::wait_for;
 use crate::world::*;
+use leasehold_contract::BulkFilter;
 use leasehold_contract::*;
 use leasehold_core::handle::{BackendTag, HandleKind};
 use leasehold_core::ids::{BulkId, WorkerId, WorkerInstanceId};
@@ -18,7 +19,7 @@ async fn a_foreign_id_gets_the_answer_that_the_engine_gives_for_an_unknown_one()
     b.submit_flow(flow(flow_id(0), "b", vec![create(id(1), "b", "b:mail")])).await.unwrap();
     let vote =
         DeliverApproval::new(id(1), lane("b:mail"), WaitpointName::Key("k".into()), Uuid::nil().into(), "yes", "");
-    assert_eq!(a.deliver_approval(vote.clone()).await, empty.engine.deliver_approval(vote).await);
+    assert_eq!(a.deliver_approval_signal(vote.clone()).await, empty.engine.deliver_approval_signal(vote).await);
     for call in [
         Call::ReadExecutionContext(id(1)),
         Call::ReadExecutionStatus(id(1)),
@@ -86,6 +87,10 @@ async fn a_flow_takes_nothing_foreign() {
     assert_eq!(code(a.add_execution_to_flow(flow_id(1), id(1)).await), "ok");
     let listed = a.list_recent_flows(None, 10).await.unwrap().flows;
     assert_eq!(listed.iter().map(|one| one.flow_id).collect::<Vec<_>>(), [flow_id(1)]);
+    assert_eq!(a.list_recent_flows_of(&namespace("a"), None, 10).await.unwrap().flows, listed);
+    assert_eq!(a.list_recent_flows_of(&namespace("b"), None, 10).await, Ok(RecentFlowPage::default()));
+    assert_eq!(a.get_flow_namespace(flow_id(1)).await, Ok(Some(namespace("a"))));
+    assert_eq!(a.get_flow_namespace(flow_id(9)).await, Ok(None));
 }
 
 #[tokio::test(start_paused = true)]
@@ -147,7 +152,7 @@ async fn a_bulk_job_reaches_only_its_namespace() {
     a.create_execution(create(id(1), "a", "a:mail")).await.unwrap();
     b.create_execution(create(id(2), "b", "b:mail")).await.unwrap();
     world.advance(10).await;
-    let empty = StartBulk::new(BulkAction::Cancel, SearchExecutions::default());
+    let empty = StartBulk::new(BulkAction::Cancel, BulkFilter::default());
     assert!(a.start_bulk(empty.clone()).await.unwrap_err().to_string().contains("at least one condition"));
     let (mut all, bulk_id) = (empty, BulkId::from(Uuid::from_u128(1)));
     (all.filter.state, all.bulk_id) = (Some("open".to_owned()), Some(bulk_id));
@@ -190,7 +195,7 @@ async fn a_poll_gets_only_private_lanes_also_as_the_repeat_of_a_foreign_one() {
     b.create_execution(create(id(1), "b", "b:mail")).await.unwrap();
     for from in ["b:mail", "mail"] {
         let both = PollTasks { lanes: vec![lane("a:mail"), lane(from)], ..poll(from) };
-        assert_eq!(code(a.poll_assignments(both.clone()).await), "lane_refused");
+        assert_eq!(code(a.poll_tasks(both.clone()).await), "lane_refused");
         assert_eq!(code(a.poll_tasks(both).await), "lane_refused");
     }
     let repeated = |from| PollTasks { request_id: Some(Uuid::from_u128(1).into()), ..poll(from) };

@@ -73,8 +73,8 @@ async fn mark(world: &World) -> (Vec<Call>, Held) {
         WatchActor::new("a:cart", "ann").in_namespace(namespace("a")).into(),
         news.into(),
         Call::ObserveSignals(held.clone()),
-        Call::PollAssignments(poll("a:beta")),
-        FindExecutions::default().into(),
+        Call::PollTasks(poll("a:beta")),
+        SearchExecutions::default().into(),
         Subscribe::after(EventCursor::START).into(),
     ];
     for id in [id(1), id(2), id(3), child_id] {

@@ -1,6 +1,6 @@
 //! `leasehold actor delete`: one key, one key with its ended messages, or many keys.
 
-use super::keys::{Consent, Keys};
+use super::keys::Keys;
 use super::{Target, at, state};
 use crate::erase::{self, Chosen};
 use crate::error::{CliError, invalid};
@@ -9,7 +9,7 @@ use crate::{output, progress};
 use clap::Args;
 use futures::future::join_all;
 use leasehold_contract::{
-    CancelExecution, CommandSource, DeleteActors, Executions, FenceTriple, FindExecutions, KeysChanged, Streams,
+    CancelExecution, CommandSource, DeleteActors, Executions, FenceTriple, KeysChanged, SearchExecutions, Streams,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::ADDRESS_TAG;
@@ -41,7 +41,7 @@ impl Delete {
         let as_json = self.keys.connection.json;
         match self.keys.one()? {
             Some(target) if self.purge => self.purge(server, &target).await,
-            Some(target) if self.keys.consent.dry_run => {
+            Some(target) if self.keys.dry_run => {
                 let (_, effect) = self.look(server, &target).await?;
                 output::outcome(&json!({"outcome": "would_delete", "detail": effect}), &[&effect], as_json);
                 Ok(())
@@ -60,7 +60,7 @@ impl Delete {
     }
 
     /// Refuses what a deletion would refuse. Returns the search for the key's ended messages, and what would go.
-    async fn look(&self, server: &Server, target: &Target) -> Result<(FindExecutions, String), CliError> {
+    async fn look(&self, server: &Server, target: &Target) -> Result<(SearchExecutions, String), CliError> {
         let mailbox = server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, target))).await?;
         let address = format!("{}/{}", mailbox.name, mailbox.key);
         if mailbox.count > 0 && !self.cancel {
@@ -79,10 +79,12 @@ impl Delete {
             mailbox.reminders.len(),
             mailbox.count
         );
-        let mut search = FindExecutions::default();
-        search.state = Some("ended".to_owned());
-        search.tag = Some(format!("{ADDRESS_TAG}={address}"));
-        search.namespace = Some(mailbox.namespace);
+        let search = SearchExecutions {
+            state: Some("ended".to_owned()),
+            tag: Some(format!("{ADDRESS_TAG}={address}")),
+            namespace: Some(mailbox.namespace),
+            ..SearchExecutions::default()
+        };
         Ok((search, effect))
     }
 
@@ -126,24 +128,21 @@ impl Delete {
 
     /// The deletion comes first, because it ends a pause, and a failed message that pauses cannot be erased.
     async fn purge(&self, server: &Server, target: &Target) -> Result<(), CliError> {
-        let (consent, as_json) = (&self.keys.consent, target.connection.json);
+        let as_json = target.connection.json;
         let (search, effect) = self.look(server, target).await?;
         let chosen = Chosen::Found(Box::new(search));
-        if consent.previews() {
+        if self.keys.previews() {
             let preview = erase::run(server, &chosen, true, as_json).await?;
             if !as_json {
                 output::data(&output::printable(&effect));
             }
-            if consent.dry_run || !as_json {
+            if self.keys.dry_run || !as_json {
                 preview.show(as_json);
             }
-            if consent.dry_run {
+            if self.keys.dry_run {
                 return Ok(());
             }
-            Consent::ask("permanently delete the actor and erase its messages", as_json)?;
-        } else {
-            // A server that cannot erase must say so while the state is still there.
-            erase::run(server, &Chosen::Ids(Vec::new(), None), true, as_json).await?;
+            target.connection.confirm_to("permanently delete the actor and erase its messages")?;
         }
         self.delete(server, target).await?;
         if !as_json {

@@ -3,20 +3,21 @@
 use super::{flow_id, wait};
 use crate::connection::Connection;
 use crate::error::CliError;
+use crate::modes::FlowIds;
 use crate::reconnect::Reconnect;
 use crate::server::Server;
 use crate::{output, replay};
 use clap::Args;
 use leasehold_client::wire::ReplayFlowRequest;
-use leasehold_contract::Operator;
+use leasehold_contract::Flows;
 use leasehold_core::ids::{ExecutionId, FlowId};
 use serde_json::json;
 
 /// Rerun a flow's failed members, and the members that were skipped because of them.
 #[derive(Args, Debug)]
 pub struct ReplayFlowArgs {
-    /// The flow id.
-    id: String,
+    #[command(flatten)]
+    ids: FlowIds,
     /// Replay from this member instead of the failed ones, even if it has completed.
     #[arg(long, value_name = "NAME")]
     from: Option<String>,
@@ -44,8 +45,8 @@ async fn find_member(server: &Server, flow_id: FlowId, name: &str) -> Result<Opt
     let id = name.parse().ok();
     let mut cursor = None;
     loop {
-        let page = server.ask(server.engine.list_member_statuses(flow_id, cursor, 1000)).await?;
-        let mut members = page.members.iter().map(|status| &status.member);
+        let page = server.ask(server.engine.list_flow_members(flow_id, cursor, 1000)).await?;
+        let mut members = page.members.iter();
         let found = members.find(|member| member.name.as_deref() == Some(name) || Some(member.execution_id) == id);
         if found.is_some() || page.next_cursor.is_none() {
             return Ok(found.map(|member| member.execution_id));
@@ -56,7 +57,11 @@ async fn find_member(server: &Server, flow_id: FlowId, name: &str) -> Result<Opt
 
 impl ReplayFlowArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let (id, server) = (flow_id(&self.id)?, self.connection.server()?);
+        self.ids.each(&self.connection, &|id| Box::pin(self.replay(id))).await
+    }
+
+    async fn replay(&self, id: String) -> Result<(), CliError> {
+        let (id, server) = (flow_id(&id)?, self.connection.server()?);
         let (from, reason) = (self.from.clone(), self.reason.clone());
         let mut if_replays = self.if_replays;
         if let Some(name) = &from

@@ -1,32 +1,19 @@
-//! Judges the first rows of a table: a title, a header, units or data.
+//! Notices a table whose first row is no header, or whose second row is no data.
 //!
-//! The first row is the header unless there is evidence against that. A single odd cell below it is none.
+//! These tests only lead to refusals. They never change which rows are read.
 
-use super::cells::Record;
+use super::records::Record;
 
 /// The rows that are read before the first is judged.
 pub(super) const SAMPLE_ROWS: usize = 10;
 
-/// Returns the number of rows that are a title. Each has one cell, and an empty row parts them from a header.
-pub(super) fn title(rows: &[Record]) -> usize {
-    let Some(last) = rows.windows(2).position(|pair| pair[1].follows_gap) else { return 0 };
-    let (title, table) = rows.split_at(last + 1);
-    let [header, data @ ..] = table else { return 0 };
-    if !stands_apart(&rows[last..]) || title.iter().any(|row| row.filled().count() > 1) {
-        return 0;
-    }
-    // A single column may have an empty cell anywhere. Only phrases above a word above values are a title there.
-    let is_data = |cell: &str| is_value(cell) || has_digit(cell);
-    let heads_values = title.iter().flat_map(Record::filled).all(|cell| cell.contains(' '))
-        && !header.filled().any(is_data)
-        && mostly(data, 0, &is_data);
-    if header.filled().count() > 1 || heads_values { title.len() } else { 0 }
-}
-
-/// Returns true if an empty row follows the first. Some programs write one after each row, which means nothing.
-pub(super) fn stands_apart(rows: &[Record]) -> bool {
-    let follows_gap = |place: usize| rows.get(place).is_some_and(|row| row.follows_gap);
-    follows_gap(1) && !follows_gap(2)
+/// Returns true if an empty row follows the first row, or a few rows with one phrase each.
+pub(super) fn may_have_title(rows: &[Record]) -> bool {
+    let Some(gap) = (1..rows.len()).find(|place| rows[*place].follows_gap) else { return false };
+    // Some programs write an empty row after each row.
+    let is_repeated = rows.get(gap + 1).is_some_and(|row| row.follows_gap);
+    let is_phrase = |row: &Record| row.filled().count() == 1 && row.filled().all(|cell| cell.contains(' '));
+    !is_repeated && (gap == 1 || rows[..gap].iter().all(is_phrase))
 }
 
 /// Returns a cell that makes the first row look like the others.

@@ -69,7 +69,7 @@ pub(super) fn run_id(execution: Option<ExecutionId>, flow: Option<FlowId>) -> St
 /// Prints the server's warnings.
 pub(super) fn warnings(texts: &[String]) {
     for text in texts {
-        output::note(&output::printable(&format!("warning: {text}")));
+        output::warn(text);
     }
 }
 
@@ -77,7 +77,7 @@ pub(super) fn warnings(texts: &[String]) {
 fn warn(schedule: &ScheduleView) {
     warnings(&schedule.warnings);
     let name = quoted(&schedule.name);
-    let note = |text: String| output::note(&output::printable(&format!("warning: {name} {text}")));
+    let note = |text: String| output::warn(&format!("{name} {text}"));
     if schedule.ahead_at.is_some() {
         let (until, namespace) = (utc(schedule.ahead_at), quoted(schedule.namespace.as_str()));
         note(format!(
@@ -165,11 +165,7 @@ pub(super) fn page(page: &SchedulePage, as_json: bool) {
         let (next, last) = (utc(schedule.next_at), utc(schedule.runs.first().map(|run| run.created_at)));
         table.row([schedule.namespace.as_str(), &schedule.name, &state(schedule), &timing(schedule), &next, &last]);
     }
-    if page.items.is_empty() {
-        output::note("no schedules");
-    } else {
-        output::data(&table.to_string());
-    }
+    table.show_or("no schedules");
     page.items.iter().for_each(warn);
     render::more("cursor", page.next.as_deref());
 }

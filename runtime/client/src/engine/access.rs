@@ -3,7 +3,7 @@
 use super::HttpEngine;
 use crate::call::Call;
 use hyper::Method;
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::EngineResult;
 use leasehold_core::ids::ExecutionId;
 use leasehold_wire::{READ_TOKEN_PATH, ReadTokenAnswer, ReadTokenRequest, WHOAMI_PATH, WhoamiAnswer, millis};
 use serde::Deserialize;
@@ -16,18 +16,16 @@ impl HttpEngine {
         self.call(Call::route("whoami", Method::GET, WHOAMI_PATH, &[]).reading()).await
     }
 
-    /// Returns the store's number of flow partitions, or `unavailable` from a server before 0.6.0.
-    #[doc(hidden)]
+    /// Returns the store's number of flow partitions.
     pub async fn partition_count(&self) -> EngineResult<u16> {
         #[derive(Deserialize)]
         struct Placement {
-            partition_count: Option<NonZeroU16>,
+            partition_count: NonZeroU16,
         }
 
         let placement: Placement =
             self.call(Call::route("placement", Method::GET, "/v1/placement", &[]).reading()).await?;
-        let too_old = || EngineError::Unavailable { op: "into_insert" }.with_context("upgrade the server to 0.6.0");
-        placement.partition_count.map(NonZeroU16::get).ok_or_else(too_old)
+        Ok(placement.partition_count.get())
     }
 
     /// Returns a token with which a browser follows one execution. It lasts 15 minutes by default, and a day at most.
@@ -35,6 +33,6 @@ impl HttpEngine {
     /// It needs the scope `payloads`.
     pub async fn read_token(&self, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<ReadTokenAnswer> {
         let call = Call::route("issue_read_token", Method::POST, READ_TOKEN_PATH, &[&id]).reading();
-        self.call(call.json(&ReadTokenRequest::new(ttl.map(millis)))).await
+        self.call(call.json(&ReadTokenRequest { ttl_ms: ttl.map(millis) })).await
     }
 }

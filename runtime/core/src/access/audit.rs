@@ -4,12 +4,11 @@
 //! it. Entries are deleted after 90 days, or when there are too many.
 
 use super::{ApiKeyId, ApiKeySecret};
-use crate::record::{Extension, Extensions, Kinded, Named, Record, RecordKey, RecordKind, Tag};
+use crate::record::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::text::{KIND_BYTES_MAX, fitted};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// The time for which an entry is kept: 90 days.
@@ -71,7 +70,6 @@ fn one_line(text: &str, bytes_max: usize) -> String {
 
 /// The change that an audited call asks for, such as a lane's new state.
 #[derive(Clone, Debug, Encode, Decode)]
-#[non_exhaustive]
 pub struct AuditDetail {
     /// The description of the change.
     pub text: String,
@@ -103,7 +101,6 @@ pub struct AuditNotice {
 /// A stored entry of the audit log. Audited calls also appear in the event log, but that cannot be read backwards and
 /// is trimmed sooner, so each entry is a record too.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct AuditEntry {
     /// Its number.
     pub id: AuditId,
@@ -113,7 +110,7 @@ pub struct AuditEntry {
     pub call: AuditCall,
     /// The time after the call, with `ok` or the code of an error.
     pub end: Option<(TimestampMs, String)>,
-    /// Optional fields that newer releases have added, such as `AuditDetail`.
+    /// Optional fields, such as `AuditDetail`.
     pub extensions: Extensions,
 }
 
@@ -125,10 +122,10 @@ impl AuditEntry {
     }
 
     /// Returns an empty record with the key of an entry, so that the entry can be deleted without loading it.
-    pub(crate) fn hollow(id: AuditId) -> Record {
+    pub(crate) fn hollow(id: AuditId) -> Self {
         let at = TimestampMs(0);
         let call = AuditCall::new("", "");
-        Arc::new(Self { id, at, call, end: None, extensions: Extensions::default() }).into_record()
+        Self { id, at, call, end: None, extensions: Extensions::default() }
     }
 
     /// Returns the entry as the event log reports it.
@@ -143,7 +140,7 @@ impl Named for AuditEntry {
         Self::key_of(self.id)
     }
 
-    fn stand_in(&self) -> Option<Record> {
+    fn stand_in(&self) -> Option<Self> {
         Some(Self::hollow(self.id))
     }
 }

@@ -1,7 +1,7 @@
-//! Defines the *terms* of an API key, which are the settings that can change after its creation, and validates them.
+//! Defines and validates `KeyTerms`, the settings of an API key that can change after its creation.
 //!
-//! A *confined* key is restricted to one namespace. Only such a key can have shared lanes, limits and ceilings. The
-//! *ceilings* cap the priority and the retention time that the key may give its executions.
+//! Only a key that is confined to one namespace can have shared lanes, limits, and ceilings on the priority and the
+//! retention time that it may give its executions.
 
 use super::key::{can_confine, refuse};
 use super::{ApiKey, CreateApiKey, KEY_LISTS_MAX, lane_owner};
@@ -15,7 +15,6 @@ use utoipa::ToSchema;
 
 /// The highest values that a namespace-scoped API key may give its executions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
-#[non_exhaustive]
 pub struct Ceilings {
     /// The highest priority.
     pub priority: Option<i32>,
@@ -25,7 +24,6 @@ pub struct Ceilings {
 
 /// The settings of an API key that are stored in its `Extensions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct KeyTerms {
     /// True if it stands for one person.
     pub is_personal: bool,

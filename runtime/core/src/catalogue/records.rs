@@ -1,5 +1,5 @@
-//! Defines the records of the *catalogue*, the kinds of executions for which workers have declared a handler. They are
-//! in the system partition, which holds a store's global records.
+//! Defines the records that say for which kinds of executions workers have declared a handler. They are in the system
+//! partition, which holds a store's global records.
 //!
 //! `DeclaredTask` is a declaration. `DeclaredKind` finds out in one read whether any namespace declares a kind, and
 //! `DeclaredCount` bounds the declarations of a namespace.
@@ -12,7 +12,6 @@ use bincode::{Decode, Encode};
 
 /// The stored declaration of a task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct DeclaredTask {
     /// The namespace in which it is listed.
     pub namespace: Namespace,
@@ -20,7 +19,7 @@ pub struct DeclaredTask {
     pub task: TaskDeclaration,
     /// The time of its last write.
     pub declared_at: TimestampMs,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

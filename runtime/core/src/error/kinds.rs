@@ -1,5 +1,5 @@
 //! Lists every error code with its kind, its class and its message. One table generates all of them, so that they
-//! cannot disagree. The *class* says what a caller can do about an error, such as retrying.
+//! cannot disagree. Callers use the class to decide what to do, such as whether to retry.
 //!
 //! Each group of the table becomes an enum. A row is `"code" Variant(Data) [Class] "message";`, where the data is
 //! optional, and the class defaults to that of the group. The rows under `beyond` are not in `ALL_CODES`, the list of
@@ -170,6 +170,7 @@ code_table! {
         "fence_required" FenceRequired "the call needs the fence of the current lease";
         "partial_fence_triple" PartialFenceTriple "a fence is given whole or not at all";
         beyond {
+            "server_too_old" ServerTooOld "the server is older than this SDK";
             "corruption" Corruption "a stored or encoded value cannot be read";
             "handle_from_other_backend" HandleFromOtherBackend "the handle was issued by another backend";
             "missing_token" MissingToken "the call needs the token of its waitpoint";

@@ -1,5 +1,5 @@
-//! Validates the graph of a flow that is submitted as a whole, before any of it is stored. A *node* is one of the
-//! flow's executions, and an *edge* makes a downstream node wait for an upstream node.
+//! Validates the graph of a flow that is submitted as a whole, before any of it is stored. The graph's nodes are the
+//! flow's executions, and its edges are their dependencies.
 
 use super::policy::EdgeGroupPolicy;
 use super::{check_edges, check_nodes, results};
@@ -71,7 +71,9 @@ impl Shape {
         check_edges(self.edges.len())?;
         for (index, edge) in self.edges.iter().enumerate() {
             if let Some(end) = [edge.upstream, edge.downstream].into_iter().find(|end| !self.has(*end)) {
-                return Err(RefusalCause::UnknownMember.error(&[&index, &end]));
+                return Err(RefusalCause::UnknownMember
+                    .of("edges")
+                    .error(format!("edges[{index}]: there is no node {end}")));
             }
         }
         if self.edges.iter().any(|edge| edge.upstream == edge.downstream) {

@@ -3,46 +3,27 @@
 //! The parent normally *adopts* its earlier child: it runs that execution again, so that the child's finished steps are
 //! not repeated. But the parent's code may have changed, and now ask for other options.
 //!
-//! A *fixed* option cannot change in a record, so a child without stored steps is replaced by a new one. Any other
-//! option is updated in place, and the child keeps its step keys.
+//! Some options are fixed in a record, so if one changes, a child without stored steps is replaced by a new one. Any
+//! other option is updated in place, and the child keeps its step keys.
 //!
 //! The lane, retry policy, timeout, budgets and quota are fixed. Adoption updates the deadlines, `group`, `fair_key`,
 //! retention, `after_failure` and the mailbox's `on_failure`. A changed `after_failure` also replaces a child without
-//! stored steps, unless the child is an actor message or has `ordered_by` or `spread`. Removing `after_failure` from an
-//! adopted child needs store format 7.
+//! stored steps, unless the child is an actor message or has `ordered_by` or `spread`.
 
 use super::options::Policy;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::hook::StoredHook;
 use crate::ids::LaneId;
 use crate::mailbox::{Message, digest};
+use crate::record::Execution;
 use crate::record::limits::QuotaKey;
-use crate::record::{Execution, FairKey};
+use crate::tail::Tail;
 use serde_json::json;
 
 impl Policy {
     /// Returns a digest of the lane and the fixed options. Spawns store it, so its input must never change.
     pub(crate) fn fixed_digest(&self, lane_id: &LaneId) -> u128 {
-        let Self {
-            base,
-            quota_policy_id,
-            quota_key,
-            // See `update_adopted`.
-            after_failure: _,
-            fair_key: _,
-            group: _,
-            group_since: _,
-            retention_ms: _,
-            start_within_ms: _,
-            start_by: _,
-            trace_context: _,
-            mailbox: _,
-            spread: _,
-            duplicates: _,
-            confined: _,
-        } = self;
-
+        let Self { base, quota_policy_id, quota_key, .. } = self;
         let key = quota_policy_id.zip(quota_key.clone()).map(|(policy_id, name)| QuotaKey { policy_id, name });
         let quota_id = key.map(|key| key.id()).or(*quota_policy_id);
         digest(&[json!([lane_id, base, quota_id]).to_string().as_bytes()]).as_u128()
@@ -63,39 +44,18 @@ impl Policy {
         Ok(compared(child)? != compared(wanted)?)
     }
 
-    /// Gives an adopted child the options of `wanted`, the execution that its new spawn would have created.
-    pub(crate) fn update_adopted(child: &mut Execution, wanted: &Execution, format: Format) -> Result<(), EngineError> {
-        let Self {
-            after_failure,
-            fair_key,
-            retention_ms,
-            mailbox,
-            // `take_deadlines` copies these below.
-            start_within_ms: _,
-            start_by: _,
-            // The caller sets the group, because it must read the group's last cancel.
-            group: _,
-            group_since: _,
-            // These are fixed.
-            base: _,
-            quota_policy_id: _,
-            quota_key: _,
-            spread: _,
-            // These describe the request that created the child.
-            trace_context: _,
-            duplicates: _,
-            confined: _,
-        } = Self::of(wanted)?;
+    /// Gives an adopted child the options of `wanted`, the execution that its new spawn would have created. The
+    /// caller sets the group, because it must read the group's last cancel.
+    pub(crate) fn update_adopted(child: &mut Execution, wanted: &Execution) -> Result<(), EngineError> {
+        let policy = Self::of(wanted)?;
+        let mut extras = child.extras.get().cloned().unwrap_or_default();
+        policy.store_tagged(&mut extras.extensions)?;
+        child.extras = Tail::new(extras);
 
+        let Self { after_failure, retention_ms, mailbox, .. } = policy;
         match after_failure {
             Some(hook) => child.set_extension(&hook.stored())?,
-            None if format >= Format::SEVEN => child.remove_extension::<StoredHook>(),
-            // When version 0.4.0 erases an execution, it finds the earlier hooks only while this option is set.
-            None => {}
-        }
-        match fair_key {
-            Some(key) => child.set_extension(&FairKey(key))?,
-            None => child.remove_extension::<FairKey>(),
+            None => child.remove_extension::<StoredHook>(),
         }
         // The address is the same, or the spawn would not have adopted the child.
         if let Some((message, on_failure)) = child.message()?.zip(mailbox.and_then(|mailbox| mailbox.on_failure)) {

@@ -1,6 +1,6 @@
 //! Decides which options an execution inherits from the one that starts it: a child, an undo, a message to an actor, or
-//! a *hook*, the task that runs after a failure. The work of one request thus stays under the same limits, group and
-//! trace, where that is safe.
+//! the [hook](crate::hook) that runs after a failure. The work of one request thus stays under the same limits, group
+//! and trace, where that is safe.
 //!
 //! The request stays JSON here, because only JSON tells an absent option, which is inherited, from `null`, which opts
 //! out. It also keeps the options that this release does not know.
@@ -31,25 +31,9 @@ pub(crate) enum Role {
 
 impl Policy {
     /// Completes the policy of a request with what it inherits from this one, and with the defaults of its role.
+    /// An option that is not named here concerns only the execution that sets it.
     pub(crate) fn pass_on(&self, role: Role, request: &mut Map<String, Value>) {
-        let Self {
-            base,
-            quota_policy_id,
-            quota_key,
-            fair_key,
-            group,
-            group_since,
-            trace_context,
-            mailbox,
-            // These concern only the execution that names them.
-            after_failure: _,
-            retention_ms: _,
-            start_within_ms: _,
-            start_by: _,
-            spread: _,
-            duplicates: _,
-            confined: _,
-        } = self;
+        let Self { base, quota_policy_id, quota_key, fair_key, group, group_since, trace_context, mailbox, .. } = self;
 
         if role == Role::Hook {
             // In a hook's policy, `null` means the same as an absent option, and does not opt out.

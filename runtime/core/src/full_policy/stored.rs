@@ -1,17 +1,14 @@
-//! Writes a policy to an execution's record, reads it back, and says which store format it needs.
+//! Writes a policy to an execution's record, and reads it back.
 //!
-//! The options are spread over the record: `ExecutionPolicy` holds the oldest, and `Extras` and its extensions
-//! (optional fields) hold the rest. A node of an older release would ignore a newer option, so each option needs a
-//! minimum format.
+//! The record has the `ExecutionPolicy` whole. `Extras` and its extensions (optional fields) hold the other options.
 
 use super::duplicates::{Duplicates, KeepsKey};
 use super::options::Policy;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::mailbox::MailboxPolicy;
 use crate::policy::Members;
 use crate::record::group::Membership;
-use crate::record::{Execution, Extras, FairKey};
+use crate::record::{Execution, Extras};
 
 impl Policy {
     /// Returns the options that an execution's record has kept.
@@ -34,7 +31,6 @@ impl Policy {
             after_failure: execution.hook()?,
             quota_policy_id: execution.quota_policy_id(),
             quota_key: execution.quota_key()?.map(|key| key.name),
-            fair_key: execution.fair_key()?,
             group,
             group_since,
             retention_ms: execution.own_retention_ms(),
@@ -42,95 +38,33 @@ impl Policy {
             start_by: execution.start_by(),
             trace_context: execution.extras.get().and_then(|extras| extras.trace_context.clone()),
             mailbox,
-            spread: false,
             duplicates: Duplicates { keep_key: Some(execution.has_extension::<KeepsKey>()), ..Duplicates::default() },
-            confined: None,
+            ..Self::load_tagged(execution)?
         })
     }
 
-    /// Returns the optional fields of a new record. Rejects a `quota_key` without a quota policy.
+    /// Returns the optional fields of a new record. Rejects a `quota_key` without a quota policy. The create stores
+    /// `base`, `mailbox` and `duplicates` itself, because they depend on its other arguments.
     pub(crate) fn extras(&self) -> Result<Extras, EngineError> {
-        let Self {
-            after_failure,
-            quota_policy_id,
-            quota_key,
-            fair_key,
-            group,
-            group_since,
-            retention_ms,
-            start_within_ms,
-            start_by,
-            trace_context,
-            // The create stores these itself, because they depend on its other arguments.
-            base: _,
-            mailbox: _,
-            duplicates: _,
-            // These are not stored.
-            spread: _,
-            confined: _,
-        } = self;
-
+        let Self { after_failure, quota_key, group, group_since, start_within_ms, start_by, .. } = self;
         let mut extras = Extras {
-            quota_policy_id: *quota_policy_id,
-            retention_ms: *retention_ms,
-            trace_context: trace_context.clone(),
+            quota_policy_id: self.quota_policy_id,
+            retention_ms: self.retention_ms,
+            trace_context: self.trace_context.clone(),
             ..Extras::default()
         };
+        self.store_tagged(&mut extras.extensions)?;
         if let Some(hook) = after_failure {
             extras.extensions.set(&hook.stored())?;
         }
         if let Some(key) = quota_key {
             extras.set_quota_key(key.clone())?;
         }
-        if let Some(key) = fair_key {
-            extras.extensions.set(&FairKey(key.clone()))?;
-        }
         if let Some(name) = group {
             extras.extensions.set(&Membership { name: name.clone(), since: *group_since })?;
         }
         extras.set_start_deadline(*start_within_ms, *start_by)?;
         Ok(extras)
-    }
-
-    /// Returns the first format in which every node obeys all options of a policy.
-    ///
-    /// A malformed policy needs no newer format, so that its create can find a duplicate or report the mistake.
-    pub fn first_format_of(json: &[u8]) -> Format {
-        Self::parse_without_base(&Members::of(json)).map_or(Format::THREE, |policy| policy.first_format())
-    }
-
-    /// Returns the oldest format in which every node obeys all of these options.
-    fn first_format(&self) -> Format {
-        let Self {
-            after_failure,
-            quota_key,
-            fair_key,
-            group,
-            start_within_ms,
-            start_by,
-            mailbox,
-            spread,
-            duplicates,
-            // Every supported format has these.
-            base: _,
-            quota_policy_id: _,
-            retention_ms: _,
-            trace_context: _,
-            // These only accompany `group` and `on_duplicate`.
-            group_since: _,
-            confined: _,
-        } = self;
-
-        let needed = if group.is_some() || start_within_ms.is_some() || start_by.is_some() {
-            Format::SIX
-        } else if after_failure.is_some() || fair_key.is_some() || mailbox.is_some() || *spread {
-            Format::FIVE
-        } else if quota_key.is_some() {
-            Format::FOUR
-        } else {
-            Format::THREE
-        };
-        needed.max(duplicates.first_format())
     }
 }
 

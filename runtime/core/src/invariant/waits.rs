@@ -1,7 +1,7 @@
 //! Checks the invariants of suspensions, waitpoints and signals, in one record and across one change.
 //!
-//! The text passed to `rule` states each invariant. There, a *satisfier* is a signal that counted toward the condition,
-//! the *closer* is the one that completed it, and to *tell* means to log an event.
+//! The text passed to `rule` states each invariant. Those texts say "satisfier" for a signal that counted toward the
+//! condition, "closer" for the one that completed it, and "told" for logged.
 
 use super::Violation;
 use crate::command::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
@@ -229,9 +229,7 @@ fn waits_step(old: &Waits, new: &Waits) -> Result<(), Violation> {
     // The worker's second call confirms the notification, even if the wait has already ended.
     let mut expected = before.clone();
     if before.is_notifying() && !after.is_notifying() {
-        let mut note = before.note();
-        note.notification = None;
-        expected.continuation_metadata_pointer = note.field().map(Into::into);
+        std::sync::Arc::make_mut(&mut expected.note).notification = None;
         expected.attempt_index = after.attempt_index;
     }
     rule(before.is_open() || expected == *after, "a closed suspension never changes")?;

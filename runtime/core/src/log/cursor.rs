@@ -1,8 +1,8 @@
 //! Defines the id of an event, and a subscriber's position in the event logs of all partitions.
 //!
-//! Each partition has its own log, and an *entry* of a log holds all events of one decision about one subject. A
-//! position therefore has a *place* for each partition: an entry, and the index of an event within it. To keep its text
-//! short, adjacent partitions with the same place are encoded as one `Run`.
+//! Each partition has its own log, and an entry of a log holds all events of one decision about one subject. A position
+//! therefore has a *place* for each partition: an entry, and the index of an event within it. To keep its text short,
+//! adjacent partitions with the same place are encoded as one `Run`.
 
 use crate::error::{EngineError, RefusalCause};
 use crate::event::EventId;
@@ -238,7 +238,9 @@ impl CursorTooOld {
 
 impl From<CursorTooOld> for EngineError {
     fn from(old: CursorTooOld) -> Self {
-        RefusalCause::CursorTooOld.error(&[&Rfc3339(old.removed_until)])
+        let at = Rfc3339(old.removed_until);
+        let detail = format!("cursor_too_old: events were removed up to {at}; subscribe from `start` or `now`");
+        RefusalCause::CursorTooOld.of("cursor").value(&at).error(detail)
     }
 }
 
@@ -257,7 +259,10 @@ impl CursorRolledBack {
 
 impl From<CursorRolledBack> for EngineError {
     fn from(_: CursorRolledBack) -> Self {
-        RefusalCause::CursorRolledBack.error(&[])
+        RefusalCause::CursorRolledBack.of("cursor").error(
+            "cursor_rolled_back: it is ahead of the log of this store, which was restored or has lost writes; \
+             subscribe from an older cursor, `start` or `now`",
+        )
     }
 }
 

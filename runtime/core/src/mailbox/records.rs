@@ -1,9 +1,8 @@
-//! Defines the records of a mailbox: its queue, its pause, its reminders and the actor's state.
+//! Defines the records of a [mailbox](crate::mailbox): its queue, its pause, its reminders and the actor's state.
 //!
-//! The *front* is the first message, and the only one that can run. The start of the queue is in the `Mailbox` record,
-//! and the rest in a linked list of *pages*, so that a change to a long queue rewrites little. A *reminder* is a
-//! message that an actor schedules for itself. A mailbox is *stuck* if it is paused, or if its front has kept other
-//! messages waiting for a long time.
+//! Only the message at the front of the queue can run. The start of the queue is in the `Mailbox` record, and the rest
+//! in a linked list of pages, so that a change to a long queue rewrites little. `StuckMailbox` marks a mailbox that is
+//! paused, or whose first message has kept the others waiting for a long time.
 
 use super::{ActorSnapshot, MailboxAddress};
 use crate::ids::ExecutionId;
@@ -15,7 +14,6 @@ use uuid::Uuid;
 
 /// The pause of a mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct MailboxPause {
     /// Its start.
     pub since: TimestampMs,
@@ -29,7 +27,6 @@ pub struct MailboxPause {
 
 /// A reminder that has not fired yet, or whose message has not finished.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct ActorReminder {
     /// Its name.
     pub name: String,
@@ -45,7 +42,6 @@ pub struct ActorReminder {
 
 /// The queue of one address. It has a record only while it has messages, a state, reminders or a pause.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct Mailbox {
     /// The address.
     pub address: MailboxAddress,
@@ -72,7 +68,7 @@ pub struct Mailbox {
     /// Set if the methods in the last `finish_messages` were *pure*, which means that they touched nothing outside the
     /// actor. It holds that call's claimed message, and the number of later messages that the next task may carry.
     pub(crate) batch: Option<(ExecutionId, u8)>,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -139,7 +135,6 @@ impl Named for Mailbox {
 
 /// A part of the queue that does not fit into `Mailbox::first`, with up to 128 messages. An empty page is deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct MailboxPage {
     /// The mailbox.
     pub address: MailboxAddress,
@@ -151,7 +146,7 @@ pub struct MailboxPage {
     pub next: u64,
     /// The messages, in order.
     pub ids: Vec<ExecutionId>,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -174,13 +169,12 @@ impl Named for MailboxPage {
 
 /// An entry in the list of stuck mailboxes, which lets operators find them without reading all mailboxes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct StuckMailbox {
     /// The mailbox.
     pub address: MailboxAddress,
     /// The time since which it is stuck.
     pub since: TimestampMs,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -192,7 +186,6 @@ impl Named for StuckMailbox {
 
 /// The state of an actor.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct ActorState {
     /// The actor.
     pub address: MailboxAddress,
@@ -202,7 +195,7 @@ pub struct ActorState {
     pub schema: u32,
     /// A JSON object.
     pub json: JsonText,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 

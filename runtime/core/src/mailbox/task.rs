@@ -1,6 +1,6 @@
-//! Builds the part of a claimed task that an actor's worker needs: the actor's state, and the *followers*, which are
-//! later messages that may run under the same lease. Followers let a busy actor finish many messages in one commit. The
-//! *front* is the claimed first message of the mailbox.
+//! Builds the part of a claimed task that an actor's worker needs: the actor's state, and the later messages that may
+//! run under the same lease as the claimed one. These [followers](crate::mailbox) let a busy actor finish many messages
+//! in one commit.
 
 use super::{ActorSnapshot, ActorState, Mailbox, MessageTime, OnFailure, RepeatOf};
 use crate::error::EngineError;
@@ -29,7 +29,7 @@ pub struct Follower {
     /// The argument; `null` without one.
     #[schema(value_type = Value)]
     pub payload: JsonText,
-    /// The time at which it was stored. A server of 0.3.0 leaves it out.
+    /// The time at which it was stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent_at: Option<TimestampMs>,
 }
@@ -49,7 +49,7 @@ pub struct ActorTask {
     pub on_failure: OnFailure,
     /// The server's time when the message first ran. It changes only if a worker reports a failure before any step.
     pub now: TimestampMs,
-    /// The time at which the message was stored. A server of 0.3.0 leaves it out.
+    /// The time at which the message was stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent_at: Option<TimestampMs>,
     /// The actor's state.

@@ -1,11 +1,11 @@
-//! Splits the JSON of a policy into its *members* (top-level fields) without parsing their values, so that each reader
-//! parses only the ones that it needs.
+//! Splits the JSON of a policy into its top-level members without parsing their values, so that each reader parses only
+//! the ones that it needs.
 //!
 //! An invalid member then fails only the code that reads it. A create relies on that: it finds a duplicate before it
 //! validates the other options.
 
 use super::invalid;
-use crate::error::EngineError;
+use crate::error::{EngineError, RefusedField};
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -62,6 +62,7 @@ fn refusal(name: &str, error: &serde_path_to_error::Error<serde_json::Error>) ->
     let message = error.inner().to_string();
     let position = format!(" at line {} column {}", error.inner().line(), error.inner().column());
     invalid(&format!("{}: {}", path.trim_end_matches('.'), message.trim_end_matches(&position)))
+        .refusing(RefusedField::unknown_to_serde(error.inner()))
 }
 
 impl<'a> Visitor<'a> for Members<'a> {

@@ -1,8 +1,8 @@
 //! Defines *groups*: work under one name that one call cancels, with all its descendants.
 //! See `docs/design/workflows.md#cancelling-a-group`.
 //!
-//! A *root* names the group in its policy. Its descendants inherit the name and the root's time. A cancel stores a
-//! *cut-off* in every partition, and ends the members whose time is not after it.
+//! The root execution names the group in its policy. Its descendants inherit the name and the root's time. A cancel
+//! stores a cut-off time in every partition, and ends the members whose time is not after it.
 
 use super::{Execution, Extension, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;
@@ -30,7 +30,6 @@ impl Extension for Membership {
 
 impl Execution {
     /// Returns the name of its group, and the time of its root.
-    #[doc(hidden)]
     pub fn group(&self) -> Result<Option<(String, TimestampMs)>, EngineError> {
         Ok(self.extension()?.map(|Membership { name, since }| (name, since.unwrap_or(self.spec.created_at))))
     }
@@ -49,7 +48,6 @@ impl Execution {
 }
 
 /// The last cancel of a group. Each partition of executions has a copy, and so has the system partition.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct GroupCancel {
     /// The namespace of the group.

@@ -32,7 +32,7 @@ pub struct LaneShares {
     pub version: u64,
     /// The settings.
     pub fairness: Fairness,
-    /// Optional fields that newer releases have added. The encoding requires this to be the last field.
+    /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
 }
 
@@ -93,13 +93,11 @@ impl Execution {
     }
 
     /// Returns its round. An unreadable one counts as none, and is replaced.
-    #[doc(hidden)]
     pub fn round(&self) -> Option<FairRound> {
         self.extension().ok().flatten()
     }
 
     /// Sets or removes its round.
-    #[doc(hidden)]
     pub fn set_round(&mut self, round: Option<FairRound>) -> Result<(), EngineError> {
         self.remove_extension::<FairRound>();
         round.map_or(Ok(()), |round| self.set_extension(&round))

@@ -1,8 +1,8 @@
-//! Defines a *suspension*, in which an execution waits for signals without a lease.
+//! Defines the record of a suspension, in which an execution waits for signals without a lease.
 //!
-//! Signals arrive at *waitpoints*, each of which is protected by a token. A suspension binds one or more waitpoints,
-//! and has a condition over their signals. `Waits` is the record that holds an execution's latest suspension and lists
-//! its open waitpoints.
+//! Signals arrive at waitpoints, each of which is protected by a token. A suspension binds one or more waitpoints, and
+//! has a condition over their signals. `Waits` is the record that holds an execution's latest suspension and lists its
+//! open waitpoints.
 
 use super::signal::SignalKey;
 use crate::ids::{AttemptIndex, ExecutionId, SignalId, SuspensionId, WaitpointId};
@@ -120,7 +120,7 @@ wire_enum!(
         Cancel = "cancel",
         /// It expires.
         Expire = "expire",
-        /// It goes on, with a signal that says so.
+        /// It continues, with a signal that says so.
         AutoResumeWithTimeoutSignal = "auto_resume_with_timeout_signal",
         /// It stays suspended without a timeout, and is listed as the finding `needs_review`, which raises no alert.
         /// Votes and signals still count. `leasehold resume` ends the wait without them, so it is not approved.
@@ -158,7 +158,7 @@ wire_enum!(
 wire_enum!(
     /// Why a suspension or a waitpoint was closed.
     CloseReason {
-        /// The execution goes on.
+        /// The execution continues.
         Resumed = "resumed",
         /// The deadline failed it.
         TimedOutFail = "timed_out_fail",
@@ -274,8 +274,8 @@ pub struct Suspension {
     pub progress: Progress,
     /// The options for resuming the execution.
     pub policy: Arc<ResumePolicy>,
-    /// The worker's note on where to continue, joined with the subject and options. [`Self::note`] splits them.
-    pub continuation_metadata_pointer: Option<Arc<str>>,
+    /// The worker's pointer, subject and options.
+    pub note: Arc<Note>,
     /// Counts of the signals that a pending waitpoint buffered before the suspension.
     pub buffered: BufferedSummary,
     /// The last signal that did not resume it.
@@ -292,16 +292,10 @@ impl Suspension {
         self.closed.is_none()
     }
 
-    /// Returns the worker's pointer and the subject.
-    #[doc(hidden)]
-    pub fn note(&self) -> Note<'_> {
-        Note::read(self.continuation_metadata_pointer.as_deref())
-    }
-
     /// Returns true while the worker is still telling the senders of signals about this wait. It keeps its lease for
     /// that, so the execution is not suspended yet.
     pub(crate) fn is_notifying(&self) -> bool {
-        self.note().notification.is_some()
+        self.note.notification.is_some()
     }
 
     /// Returns the timeout if it may act. During a notification only `escalate` may, since it leaves the wait open.
@@ -379,7 +373,7 @@ impl Waits {
         }
     }
 
-    /// The suspension, while it goes on.
+    /// The suspension, while it lasts.
     pub fn open(&self) -> Option<&Suspension> {
         self.current.as_ref().filter(|suspension| suspension.is_open())
     }

@@ -3,7 +3,7 @@
 //!
 //! A timer cannot tell a hung handler from a dead worker, whose task should run again instead of timing out. A renewal
 //! after the time limit proves that the worker is alive and the handler has not finished. A lease that works this way
-//! is *marked* with the extension `TimeoutOnCall`.
+//! is marked with the extension `TimeoutOnCall`.
 //!
 //! Each attempt also has an *allowance* of 30 s. When a run ends in a wait or a delay, the time that it took is added
 //! back to the attempt's timeout, until the allowance is used up. The engine cannot tell the handler's own time from
@@ -60,13 +60,11 @@ impl Execution {
     }
 
     /// Returns the time limit of the current lease, if only a renewal enforces it.
-    #[doc(hidden)]
     pub fn timeout_on_call_ms(&self) -> Option<u64> {
         self.timeout_on_call().map(|mark| mark.limit_ms)
     }
 
     /// Returns true if the time limit and any grace have passed, so the worker's next renewal times the attempt out.
-    #[doc(hidden)]
     pub fn times_out_on_call(&self, now: TimestampMs) -> bool {
         self.attempt_timeout_at().is_some_and(|at| at <= now)
             && self.timeout_on_call().is_some_and(|mark| mark.paused_after_ms.is_none())

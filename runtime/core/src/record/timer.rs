@@ -1,5 +1,5 @@
-//! Defines a *timer*: a stored command that its partition decides at a set time. A rule sets one to act later, or to
-//! continue a large job in another commit. Being a record, it survives a restart.
+//! Defines the record of a timer, a command that its partition decides at a set time. A rule sets one to act later, or
+//! to continue a large job in another commit. Being a record, it survives a restart.
 
 use super::{Named, RecordKey, RecordKind, StoredCommand, ordered};
 use crate::time::TimestampMs;
@@ -12,7 +12,6 @@ pub const AT_ONCE: TimestampMs = TimestampMs(0);
 /// Its key is its time and its name, so the list of the kind is the index by time. The record that owns a timer keeps
 /// the time, to cancel or replace it.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
-#[non_exhaustive]
 pub struct Timer {
     /// The date from which it is due.
     pub at: TimestampMs,

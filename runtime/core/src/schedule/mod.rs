@@ -1,8 +1,8 @@
 //! Defines and checks schedules, and computes their times. Their rules are in `command/schedules`.
 //!
 //! A schedule creates an execution or a flow, a *run*, at each time of a cron expression or an interval. Its *target*
-//! is the template of those runs, and its *cursor* is the last time that it has dealt with. A *set* is all schedules
-//! that one owner declares in code.
+//! is the template of those runs, and its cursor is the last time that it has dealt with. A `ScheduleSet` holds all
+//! schedules that one owner declares in code.
 //!
 //! ```text
 //! ScheduleSet ── intents ──▶ Schedule ── Timer ──▶ FireSchedule ──▶ runs, cursor and next Timer in one commit
@@ -14,18 +14,14 @@ mod target;
 mod times;
 mod warnings;
 
-#[doc(hidden)]
 pub use crate::record::schedule::{
     Address, EarlierSet, PastRun, RunId, RunPolicy, Schedule, ScheduleSet, ScheduleTarget, Timing,
 };
 pub use crate::record::schedule::{CatchUp, Overlap, RunCause, ScheduleCounts};
-#[doc(hidden)]
 pub use definition::{Definition, check_full_name, check_name, check_set};
+pub use target::Target;
 pub use target::{MemberRun, ScheduledEdge, ScheduledExecution, ScheduledFlow, ScheduledMember};
-#[doc(hidden)]
-pub use target::{Target, within};
 pub(crate) use target::{marks, member_id};
-#[doc(hidden)]
 pub use times::Times;
 
 use crate::state::wire_enum;

@@ -3,7 +3,7 @@
 //! A workflow runs from its first line after every wait or crash, and skips the steps that its journal already has. The
 //! engine numbers each entry with a `seq` and checks the writer's fence. The worker matches entries to steps by name.
 //!
-//! - To wait, a workflow *parks*: it releases its lease until a given time, or until the journal grows.
+//! - To wait, a workflow parks: it releases its lease until a given time, or until the journal grows.
 //! - *News* are the entries that can arrive without the worker: a child's result, a message or a wake-up.
 //! - A *forget* entry invalidates earlier steps, by name or from a position on, so that they run again.
 //! - A *restart* raises the journal's *floor*, below which entries no longer count and are deleted.
@@ -35,26 +35,22 @@ pub use calls::{
 pub use child::ChildRequest;
 pub(crate) use entry::is_of_version_2;
 pub use entry::{EntryKind, NewEntry, StepEntry};
-#[doc(hidden)]
 pub use head::{ChildRole, Journal, NEVER, Parent, timer_key};
 pub(crate) use head::{LastWrite, Span, Unwinding, timer_name};
 pub(crate) use items::items;
-#[doc(hidden)]
 pub use items::task_steps;
-#[doc(hidden)]
 pub use marks::KeptStep;
 pub(crate) use marks::{Awaiting, Linger, Marks, Predecessor};
-#[doc(hidden)]
 pub use posted::PostedSpawn;
 pub(crate) use posted::{BlocksMailbox, Posted, Remains, Tie};
-#[doc(hidden)]
 pub use stored::{MessageKey, PART_BYTES, StepBytes, StoredStep};
 pub use value::{Binary, JsonText};
 
 /// The capability that a worker needs to run an execution once any worker has written to its journal.
 pub const STEPS_CAPABILITY: &str = "leasehold.steps";
 
-/// The capability that a worker needs once the journal has an entry that a worker of version 0.2.0 would misread.
+/// The capability that a worker needs once the journal has an entry that the first version of the steps protocol lacks.
+/// Executions store it among their requirements.
 pub const STEPS_2_CAPABILITY: &str = "leasehold.steps.2";
 
 /// The category of the error that a worker stores for a child or a step which the server has refused.

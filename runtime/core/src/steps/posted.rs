@@ -1,8 +1,8 @@
-//! Defines what a parent and a *posted* child store about each other.
+//! Defines what a parent and a child store about each other if the child may be in another partition.
 //!
-//! Such a child may be in another partition, so the two never share a commit and communicate only by posts. The parent
-//! keeps a `PostedSpawn` with the *spawn*, the journal entry that started the child. From that it decides, without
-//! asking the child, whether to cancel it, and whether a replay can *adopt* it: run it again with its finished steps.
+//! The two never share a commit, and communicate only by posts. The parent keeps a `PostedSpawn` with the `spawn` entry
+//! that started the child. From that it decides, without asking the child, whether to cancel it, and whether a replay
+//! can adopt it and so run it again with its finished steps.
 
 use super::{ChildRole, Parent};
 use crate::error::EngineError;
@@ -38,7 +38,7 @@ pub(crate) enum Remains {
     Execution,
     /// It has stored steps, or has completed and was then erased. A new child would repeat those effects.
     Steps,
-    /// It was erased without having completed, so it can never run again. Stored from format 7 on.
+    /// It was erased without having completed, so it can never run again.
     Erased,
 }
 
@@ -108,7 +108,6 @@ impl Execution {
     ///
     /// No rule can read both executions, because they may be in different partitions. So the service that handles a
     /// replay calls this before it sends the command.
-    #[doc(hidden)]
     pub fn check_replay_of(&self, child: &Self) -> Result<(), EngineError> {
         let journal = self.journal()?.unwrap_or_default();
         if !child.vector().is_terminal() || !child.parent()?.is_some_and(|link| link.is_heard_by(self, &journal)) {

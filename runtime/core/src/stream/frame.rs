@@ -1,19 +1,18 @@
-//! Defines a *frame*, one piece of an attempt's output stream: as a worker sends it, as a store keeps it and as a
+//! Defines a frame of an attempt's [output stream](crate::stream): as a worker sends it, as a store keeps it and as a
 //! reader sees it.
 //!
-//! A frame's *mode* says how long it is kept. One mode makes it a patch of the *summary*, a JSON object that holds the
-//! attempt's accumulated output. A frame's *place* is its number among the frames of its mode.
+//! A frame's mode says how long it is kept, and each mode numbers its own frames. One mode makes the frame a patch of
+//! the attempt's summary, a JSON object that holds its accumulated output.
 
 use super::cursor::FrameId;
 use crate::error::EngineError;
 use crate::ids::{AttemptIndex, ExecutionId};
-use crate::record::{Kinded, Named, Record, RecordKey, RecordKind};
+use crate::record::{Named, RecordKey, RecordKind};
 use crate::state::wire_enum;
 use crate::time::TimestampMs;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// The largest payload of a frame.
@@ -209,8 +208,8 @@ impl Named for StoredFrame {
         200 + self.payload.len() + self.frame_type.len() + self.correlation_id.as_ref().map_or(0, String::len)
     }
 
-    fn stand_in(&self) -> Option<Record> {
-        Some(self.hollow())
+    fn stand_in(&self) -> Option<Self> {
+        Some(Self::empty(self.stream, self.mode, self.place))
     }
 }
 
@@ -219,11 +218,6 @@ impl StoredFrame {
     pub(crate) fn empty(stream: StreamId, mode: StreamMode, place: u64) -> Self {
         let (id, frame_type, payload) = Default::default();
         Self { stream, mode, place, id, frame_type, correlation_id: None, summary_version: None, ttl_ms: None, payload }
-    }
-
-    /// Returns a record of the same key without content. It stands for the frame in a deletion.
-    pub fn hollow(&self) -> Record {
-        Arc::new(Self::empty(self.stream, self.mode, self.place)).into_record()
     }
 
     /// Returns the frame as readers see it. `fenced` is true if its attempt was cut off, so that the output is partial.
@@ -260,7 +254,7 @@ pub struct StreamFrame {
     pub frame_type: String,
     /// The rule by which it is kept.
     pub mode: StreamMode,
-    /// Its number among the attempt's frames of that mode, from 0. Servers of 0.1.0 leave it out.
+    /// Its number among the attempt's frames of that mode, from 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<u64>,
     /// True if its attempt has been cut off, so that the output is partial.

@@ -1,9 +1,8 @@
-//! Counts the *frames* (pieces of output) of an attempt's stream, and decides which are kept, so that a stream cannot
-//! grow without bound.
+//! Counts the frames of an attempt's [output stream](crate::stream), and decides which are kept, so that a stream
+//! cannot grow without bound.
 //!
-//! The *head* is the record with those counters, and lets an append proceed without reading any frame. Each *mode* of
-//! frames (durable, summary patch or best effort) has its own `Track`. A frame's *place* is its number among the frames
-//! of its mode.
+//! `StreamHead` is the record with those counters, and lets an append proceed without reading any frame. Each mode of
+//! frames (durable, summary patch or best effort) has its own `Track`, which gives each frame a numbered place.
 
 use super::cursor::FrameId;
 use super::frame::{Frame, StoredFrame, StreamId, StreamMode};
@@ -59,7 +58,7 @@ pub struct StreamHead {
     /// The last append that had a sequence number, so that its retry gets the same response: the lease epoch, that
     /// number, the last frame's id and the summary's version.
     pub numbered: Option<(LeaseEpoch, u64, FrameId, Option<u64>)>,
-    /// The fields that came with format 4 or later.
+    /// Its optional fields.
     pub extensions: Extensions,
 }
 

@@ -1,5 +1,5 @@
 //! Lets a rule stage entries for its partition's event log, which are committed together with the changes that they
-//! report. *Facts* and *notices* are the older and the newer kinds of events.
+//! report. An event is either a [fact](crate::event) or a [notice](crate::log).
 
 use super::View;
 use crate::event::{Event, EventId, Fact};
@@ -13,12 +13,6 @@ impl View<'_> {
     /// Logs a fact. All that a command logs about one execution shares an entry.
     pub fn emit(&mut self, execution_id: ExecutionId, at: TimestampMs, fact: Fact) {
         self.entry(execution_id, at).facts.push(fact);
-    }
-
-    /// The released name of [`Self::emit`].
-    #[doc(hidden)]
-    pub fn tell(&mut self, execution_id: ExecutionId, at: TimestampMs, fact: Fact) {
-        self.emit(execution_id, at, fact);
     }
 
     /// Logs a notice about an execution that is in memory.

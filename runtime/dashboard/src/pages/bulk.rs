@@ -6,7 +6,6 @@ use crate::parts::paging::by_number;
 use crate::parts::refusal::absent;
 use crate::prelude::*;
 use leasehold_contract::{BulkAction, BulkRefusal, BulkReport, BulkState, CancelBulk, DescribeBulk, ListBulks};
-use leasehold_core::error::RefusalCause;
 use leasehold_core::ids::ExecutionId;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -135,7 +134,6 @@ async fn read(cx: &Cx) -> EngineResult<BulkReport> {
 async fn one(cx: &Cx) -> Answer {
     let job = read(cx).await?;
     let (verb, past) = words(job.action);
-    let (name, tone, word) = job_look(&job);
     let heading = match job.filter.limit.filter(|_| job.state != BulkState::Completed) {
         Some(most) => format!("{verb} {}", plural(most.into(), "execution")),
         None if job.state == BulkState::Completed => format!("{verb} {}", plural(job.matched, "execution")),
@@ -168,7 +166,7 @@ async fn one(cx: &Cx) -> Answer {
 
     let body = html! {
         div.title {
-            h1 { (heading) } span.pill.(tone) { (mark(name, tone, "")) (word) }
+            h1 { (heading) } (marked_pill(job_look(&job)))
             div.row.end { (button(&all, &cx.links.search(&alike.into()))) (stop_button(cx, &job)) }
             p.progress { (progress(&job)) }
         }
@@ -203,10 +201,10 @@ async fn one(cx: &Cx) -> Answer {
     if job.state.is_open() { page.every(1000) } else { page }.reply()
 }
 
-/// Returns the parent that the refusal of a child names.
+/// Returns the parent that the refusal of a child names. A bulk job stores only the message of each refusal.
 fn parent(refusal: &BulkRefusal) -> Option<ExecutionId> {
-    let reading = RefusalCause::read(&refusal.error).filter(|reading| reading.cause == RefusalCause::AttachedChild)?;
-    reading.values.last()?.parse().ok()
+    let (_, parent) = refusal.error.split_once(" is a child; replay its parent ")?;
+    parent.strip_suffix(" instead")?.parse().ok()
 }
 
 fn refusals(cx: &Cx, job: &BulkReport) -> Markup {

@@ -16,7 +16,7 @@ use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use leasehold_dashboard::Options;
 use leasehold_memory::{MemoryBackend, MemoryStore};
-use leasehold_sdk::{Client, Submission, WorkerBuilder, WorkerRuntime};
+use leasehold_sdk::{Client, Submission, WorkerBuilder};
 use scraper::{ElementRef, Html, Selector};
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -80,8 +80,8 @@ impl Site {
         change(&mut access);
         let mut options = Options::default();
         PREFIX.clone_into(&mut options.prefix);
-        let router = leasehold_dashboard::router_with(Access::new(Arc::new(engine.clone()), access), options);
-        Self { client: Client::new(engine.clone()), engine, clock, router }
+        let router = leasehold_dashboard::router(Access::new(Arc::new(engine.clone()), access), options);
+        Self { client: Client::embedded(engine.clone()), engine, clock, router }
     }
 
     pub fn now(&self) -> TimestampMs {
@@ -95,7 +95,7 @@ impl Site {
 
     /// Returns a worker, to be given handlers and started.
     pub fn worker(&self, name: &str) -> WorkerBuilder {
-        WorkerRuntime::builder(self.engine.clone()).worker_id(name)
+        WorkerBuilder::embedded(self.engine.clone()).worker_id(name)
     }
 
     pub async fn submit(&self, submission: Submission) -> ExecutionId {

@@ -7,7 +7,6 @@ use crate::answer::Unstored;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::lease::Proof;
 use crate::path::Target;
 use axum::Json;
@@ -18,7 +17,7 @@ use leasehold_core::record::{Requester, SuspensionReason, TimeoutBehavior};
 use leasehold_core::suspension::WaitpointBinding;
 use leasehold_core::suspension::note::{Note, Notification};
 use leasehold_core::time::TimestampMs;
-use leasehold_wire::{Binding, SuspendAnswer, SuspendRequest};
+use leasehold_wire::{Binding, SuspendAnswer, SuspendRequest, fields};
 use std::fmt::Display;
 
 impl Requested for SuspendRequest {}
@@ -26,15 +25,15 @@ impl Requested for SuspendRequest {}
 fn binding(api: &Api, binding: Binding) -> Result<WaitpointBinding, Refusal> {
     match binding {
         Binding::Fresh { waitpoint_id, waitpoint_key } => {
-            let given = ids::parse_optional("waitpoint_id", waitpoint_id.as_deref())?;
-            let waitpoint_key = waitpoint_key.unwrap_or_else(|| format!("wpk:{}", api.entropy.uuid()));
+            let given = fields::parse_optional("waitpoint_id", waitpoint_id.as_deref())?;
+            let waitpoint_key = waitpoint_key.unwrap_or_else(|| format!("wpk:{}", api.options.entropy.uuid()));
             Ok(WaitpointBinding::Fresh {
-                waitpoint_id: given.unwrap_or_else(|| api.entropy.uuid().into()),
+                waitpoint_id: given.unwrap_or_else(|| api.options.entropy.uuid().into()),
                 waitpoint_key,
             })
         }
         Binding::UsePending { waitpoint_id } => {
-            Ok(WaitpointBinding::UsePending { waitpoint_id: ids::parse("waitpoint_id", &waitpoint_id)? })
+            Ok(WaitpointBinding::UsePending { waitpoint_id: fields::parse("waitpoint_id", &waitpoint_id)? })
         }
     }
 }
@@ -59,14 +58,15 @@ fn word<T: Copy + Display>(
 }
 
 async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal> {
-    let suspension_id = ids::parse_optional("suspension_id", request.suspension_id.as_deref())?;
+    let suspension_id = fields::parse_optional("suspension_id", request.suspension_id.as_deref())?;
     let waitpoints = request.waitpoints.into_iter().map(|given| binding(api, given));
-    let mut note = Note::default();
-    note.pointer = request.continuation_metadata_pointer.as_deref();
-    note.subject = request.subject.as_deref();
-    note.until_rejected = request.until_rejected;
-    note.is_step = request.is_step;
-    note.notification = request.notification;
+    let note = Note {
+        pointer: request.continuation_metadata_pointer,
+        subject: request.subject,
+        until_rejected: request.until_rejected,
+        notification: request.notification,
+        is_step: request.is_step,
+    };
 
     let now = api.engine.server_time_ms().await?;
     let mut timeout_at: Option<TimestampMs> = request.timeout_at.map(Into::into);
@@ -76,7 +76,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
     }
 
     Ok(SuspendArgs {
-        suspension_id: suspension_id.unwrap_or_else(|| api.entropy.uuid().into()),
+        suspension_id: suspension_id.unwrap_or_else(|| api.options.entropy.uuid().into()),
         waitpoints: waitpoints.collect::<Result<_, _>>()?,
         resume_condition: request.resume_condition.into(),
         resume_policy: request.resume_policy,
@@ -96,7 +96,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
             TimeoutBehavior::ALL,
             TimeoutBehavior::Fail,
         )?,
-        continuation_metadata_pointer: note.field(),
+        note,
         now,
         idempotency_key: request.idempotency_key,
     })

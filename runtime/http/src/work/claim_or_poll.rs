@@ -14,9 +14,8 @@ use crate::path::Segments;
 use crate::serve::Closing;
 use axum::Extension;
 use axum::extract::State;
-use leasehold_wire::{
-    AssignmentsAnswer, ClaimForWorkerAnswer, ClaimForWorkerRequest, ClaimOrPollRequest, PollTasksRequest,
-};
+use leasehold_contract::ClaimGrant;
+use leasehold_wire::{AssignmentsAnswer, ClaimForWorkerRequest, ClaimOrPollRequest, PollTasksRequest};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -29,7 +28,7 @@ pub(crate) enum ClaimOrPollAnswer {
     /// The response to a request with `credits`.
     Tasks(AssignmentsAnswer),
     /// The response to a request with `grant_ttl_ms`.
-    Grant(ClaimForWorkerAnswer),
+    Grant(ClaimGrant),
 }
 
 pub(crate) async fn handle(
@@ -58,7 +57,7 @@ pub(crate) async fn handle(
         (None, Some(grant_ttl_ms)) => {
             let lane_id = request.lane_id.ok_or_else(|| Refusal::missing("lane_id"))?;
             let claim = ClaimForWorkerRequest { worker_instance_id, lane_id, capabilities, grant_ttl_ms };
-            let Maybe(grant) = claim_for_worker::handle(State(api), Segments(worker_id), Body(claim)).await?;
+            let Maybe(grant) = claim_for_worker(State(api), Segments(worker_id), Body(claim)).await?;
             Ok(Maybe(grant.map(ClaimOrPollAnswer::Grant)))
         }
         _ => Err(Refusal::invalid_input(

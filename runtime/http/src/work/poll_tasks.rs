@@ -8,14 +8,13 @@
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
-use crate::ids;
 use crate::path::Segments;
 use crate::serve::Closing;
 use axum::extract::State;
 use axum::{Extension, Json};
 use futures::StreamExt;
-use leasehold_contract::{Assignment, POLL_WAIT_MAX, PollTasks};
-use leasehold_wire::{AssignmentView, AssignmentsAnswer, PollTasksRequest, TaskView, millis};
+use leasehold_contract::{POLL_WAIT_MAX, PollTasks, Task};
+use leasehold_wire::{AssignmentView, AssignmentsAnswer, PollTasksRequest, fields, millis};
 use std::time::Duration;
 
 /// The default time that a poll waits.
@@ -44,7 +43,8 @@ pub(crate) async fn answer(
 ) -> Result<AssignmentsAnswer, Refusal> {
     let with_json = request.payload_json.unwrap_or(true);
     let tasks = claim(api, worker_id, request, prefetch, closing).await?.into_iter();
-    Ok(tasks.map(|(task, is_unread)| view(api, task, is_unread, with_json)).collect::<Vec<_>>().into())
+    let tasks = tasks.map(|(task, is_unread)| AssignmentView::new(task, api.tag(), is_unread, with_json));
+    Ok(AssignmentsAnswer { tasks: tasks.collect() })
 }
 
 /// Polls the engine. Returns each task with `is_unread`, which is true if the worker must read its suspension itself.
@@ -54,23 +54,24 @@ pub(crate) async fn claim(
     request: PollTasksRequest,
     prefetch: Option<u32>,
     closing: Option<Extension<Closing>>,
-) -> Result<Vec<(Assignment, bool)>, Refusal> {
+) -> Result<Vec<(Task, bool)>, Refusal> {
     let wait_most = millis(POLL_WAIT_MAX);
-    let wait_ms = ids::within("max_wait_ms", request.max_wait_ms.unwrap_or(WAIT_DEFAULT_MS), 0, wait_most)?;
+    let wait_ms = fields::within("max_wait_ms", request.max_wait_ms.unwrap_or(WAIT_DEFAULT_MS), 0, wait_most)?;
     let poll = PollTasks {
-        lanes: request.lanes.iter().map(|lane| ids::parse("lanes", lane)).collect::<Result<_, _>>()?,
-        worker_id: ids::worker("worker_id", worker_id)?,
-        worker_instance_id: ids::worker("worker_instance_id", &request.worker_instance_id)?,
-        capabilities: ids::offered(&request.capabilities)?,
+        lanes: request.lanes.iter().map(|lane| fields::parse("lanes", lane)).collect::<Result<_, _>>()?,
+        worker_id: fields::worker("worker_id", worker_id)?,
+        worker_instance_id: fields::worker("worker_instance_id", &request.worker_instance_id)?,
+        capabilities: fields::offered(&request.capabilities)?,
         credits: request.credits,
+        prefetch: prefetch.unwrap_or(0),
         lease_ttl_ms: request.lease_ttl_ms,
         max_wait: Duration::from_millis(wait_ms),
-        request_id: ids::parse_optional("request_id", request.request_id.as_deref())?,
+        request_id: fields::parse_optional("request_id", request.request_id.as_deref())?,
     };
 
     let tasks = tokio::select! {
         biased;
-        tasks = api.engine.poll_with_prefetch(poll, prefetch.unwrap_or(0)) => tasks?,
+        tasks = api.engine.poll_tasks(poll) => tasks?,
         () = Closing::closed(closing) => Vec::new(),
     };
 
@@ -87,24 +88,6 @@ pub(crate) async fn claim(
     }
     futures::stream::iter(reads).buffer_unordered(READS_AT_ONCE).collect::<()>().await;
     Ok(tasks)
-}
-
-/// Shows a task. Its `suspension` is null if none applies, and absent if the worker must read it.
-fn view(api: &Api, mut assignment: Assignment, is_unread: bool, with_json: bool) -> AssignmentView {
-    let terms = assignment.terms.take();
-    let actor = assignment.actor.take();
-    let fair = assignment.fair;
-    let (task, steps) = assignment.into_parts();
-    let has_none = task.suspension.is_none() && !is_unread;
-    let mut view = TaskView::new(task, api.tag(), with_json);
-    if has_none {
-        view.deny_suspension();
-    }
-    let mut view = AssignmentView::new(view, steps);
-    view.terms = terms;
-    view.actor = actor;
-    view.fair = fair;
-    view
 }
 
 #[cfg(test)]

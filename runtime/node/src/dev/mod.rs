@@ -15,17 +15,20 @@ mod ignore;
 mod test;
 mod watch;
 
+pub(crate) use test::end_of_input;
+
 use crate::config::{Config, Log};
 use crate::options::{Edge, edge};
 use crate::serve::plain_message;
 use crate::serve::process::{Stop, raise_handle_limit};
 use group::Group;
+use leasehold::embed::http_defaults;
 use leasehold::testing::skip::{Held, held_leases};
-use leasehold::{Node, NodeBuilder, http_defaults};
+use leasehold::{Node, NodeBuilder};
 use leasehold_cli::{DevArgs, output};
 use leasehold_contract::{EngineError, Leases};
 use leasehold_core::command::RevokeLease;
-use leasehold_http::{ConnectionLimits, TestClock, router_with, serve_on};
+use leasehold_http::{ConnectionLimits, TestClock, router, serve_on};
 use rustix::process::Signal;
 use std::future::{Pending, pending};
 use std::io::ErrorKind;
@@ -142,7 +145,7 @@ fn store(args: &DevArgs) -> Result<(NodeBuilder, String), String> {
     let mut options = leasehold::SqliteOptions::new(&path);
     if args.test {
         // A test's store must survive a killed process, but not a loss of power.
-        (options.synchronous, options.wal_reserve_bytes) = (leasehold::Synchronous::Normal, 0);
+        (options.synchronous, options.wal_reserve_bytes) = (leasehold::embed::Synchronous::Normal, 0);
     }
     Ok((Node::builder().on_current_runtime().sqlite_with(options), path.display().to_string()))
 }
@@ -155,13 +158,13 @@ pub(crate) async fn serve_during<T>(
     work: impl Future<Output = T>,
 ) -> Result<T, String> {
     let engine = node.engine();
-    let (mut options, mut extras) = http_defaults(node);
+    let mut options = http_defaults(node);
     options.token.clone_from(&edge.token);
-    extras.test_clock = test_clock;
-    edge.complete(&mut extras);
+    options.test_clock = test_clock;
+    edge.complete(&mut options);
     let tls = edge.tls.map(|tls| tls.clock(engine.env().clock.clone()));
     let (limits, no_linger) = (ConnectionLimits::default(), None::<Pending<()>>);
-    let router = router_with(Arc::new(engine.clone()), options, extras);
+    let router = router(Arc::new(engine.clone()), options);
     // The workers have ended by then, so open requests are not waited for.
     let ended = tokio::select! {
         Err(error) = serve_on(listener, tls, router, limits, pending(), no_linger) => {

@@ -7,10 +7,10 @@ use crate::serve::process::Stop;
 use leasehold::NodeBuilder;
 use leasehold::testing::TestNode;
 use leasehold::testing::skip::Skip;
-use leasehold::time::TimestampMs;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{DevArgs, output};
 use leasehold_contract::EngineResult;
+use leasehold_core::time::TimestampMs;
 use leasehold_http::AdvanceRequest;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub(super) async fn serve(
 }
 
 /// Reads on a thread of its own, because a runtime would wait for the read at its end.
-fn end_of_input() -> oneshot::Receiver<()> {
+pub(crate) fn end_of_input() -> oneshot::Receiver<()> {
     let (open, closed) = oneshot::channel();
     // An input that cannot be read counts as closed.
     std::thread::spawn(move || drop((std::io::copy(&mut std::io::stdin(), &mut std::io::sink()), open)));

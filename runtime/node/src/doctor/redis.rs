@@ -1,7 +1,7 @@
 //! Diagnoses a store on Valkey or Redis servers.
 
 use super::{clock, counts, of_obstacle, ownership, switch};
-use leasehold::Durability;
+use leasehold::embed::Durability;
 use leasehold_cli::doctor::Finding;
 use leasehold_cli::output::printable;
 use leasehold_core::partition::PartitionConfig;

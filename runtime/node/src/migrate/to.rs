@@ -3,8 +3,9 @@
 use super::{MigrateError, Plan, Target};
 use crate::config::{Config, StoreKind};
 use crate::options::partitions;
+use leasehold::SqliteOptions;
+use leasehold::embed::Synchronous;
 use leasehold::store_move::{self, Counts, Move, Progress};
-use leasehold::{SqliteOptions, Synchronous};
 use leasehold_backend::transfer::{Stage, Transfer};
 use leasehold_backend::{Clock as _, StoreError, SystemClock};
 use leasehold_cli::doctor::Verdict;
@@ -85,7 +86,7 @@ pub(super) async fn run(config: &Config, url: &str, as_json: bool) -> Result<(),
     let target_config = with_store_at(config, url)?;
     let to = StoreLocation::target(&target_config).await?;
     let from = StoreLocation::source(config).await?;
-    crate::log::init(&config.log).map_err(MigrateError::Log)?;
+    crate::log::init(&config.log).map_err(MigrateError::Setting)?;
 
     let source = from.options.open().await?;
     let moved = async {

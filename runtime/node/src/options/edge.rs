@@ -1,9 +1,9 @@
-//! Reads the settings of the server's *edge*, its HTTP port: TLS, authentication, allowed origins and the dashboard.
+//! Reads the settings of the server's HTTP port: TLS, authentication, allowed origins and the dashboard.
 
 use crate::config::{Access, Config, Dashboard, Http};
 use leasehold_access::{AccessOptions, Grant, GrantTerms, Proxy};
 use leasehold_contract::EngineError;
-use leasehold_http::{Cors, Extras, Hosts, Pages, Secret, Tls};
+use leasehold_http::{Cors, Hosts, HttpOptions, Pages, Secret, Tls};
 
 /// The first words of the server's own paths.
 const TAKEN: [&str; 5] = ["v1", "metrics", "healthz", "livez", "readyz"];
@@ -19,11 +19,11 @@ pub struct Edge {
 }
 
 impl Edge {
-    /// Adds these settings to the hooks of a node.
-    pub fn complete(&self, extras: &mut Extras) {
+    /// Adds these settings to the options of a node's router.
+    pub fn complete(&self, options: &mut HttpOptions) {
         let mut access = self.access.clone();
-        (access.keystore, access.clock) = (extras.access.keystore.take(), extras.access.clock.take());
-        (extras.access, extras.hosts, extras.pages) = (access, self.hosts.clone(), self.pages.clone());
+        (access.keystore, access.clock) = (options.access.keystore.take(), options.access.clock.take());
+        (options.access, options.hosts, options.pages) = (access, self.hosts.clone(), self.pages.clone());
     }
 
     /// Returns the address of the dashboard of the server at `url`.
@@ -115,14 +115,14 @@ fn pages(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String> {
 
 #[cfg(feature = "dashboard")]
 fn built_in(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String> {
-    let mut options = leasehold::dashboard::Options::default();
+    let mut options = leasehold::embed::dashboard::Options::default();
     options.prefix.clone_from(&dashboard.prefix);
     options.frame_ancestors.clone_from(&dashboard.frame_ancestors);
     // The pages check names as the API does: on loopback, or once a name is listed.
     let checks_names = http.listen.ip().to_canonical().is_loopback() || !http.hosts.is_empty();
     options.hosts = if checks_names { http.hosts.clone() } else { vec!["*".to_owned()] };
     options.check().map_err(|error| format!("dashboard: {}", detail(&error)))?;
-    Ok(Some(leasehold::dashboard::pages(options)))
+    Ok(Some(leasehold::embed::dashboard::pages(options)))
 }
 
 #[cfg(not(feature = "dashboard"))]

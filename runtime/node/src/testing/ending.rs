@@ -1,6 +1,6 @@
 //! Finds out what is left to do for an execution that has ended, so that a wait for it also covers its undos.
 
-use crate::EngineHandle;
+use crate::embed::EngineHandle;
 use leasehold_backend::StoreError;
 use leasehold_contract::{EngineError, EngineResult, Maintenance, Streams};
 use leasehold_core::error::BackendErrorKind;

@@ -30,8 +30,11 @@ mod tasks;
 
 pub use tasks::run_task;
 
+use crate::client::Outcome;
 use crate::codec::Codec;
-use crate::{EngineOptions, FleetHealth, IntoHandler, Node, NodeBuilder, Outcome, Submission, WorkerBuilder};
+use crate::embed::EngineOptions;
+use crate::worker::{FleetHealth, IntoHandler};
+use crate::{Node, NodeBuilder, Submission, WorkerBuilder};
 use clock::SkippingClock;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_contract::EngineResult;
@@ -179,7 +182,7 @@ impl TestNode {
         let clock = Arc::new(SkippingClock::new(time, runs));
         builder.keeps_all = true;
         let node = builder.options(options).clock(clock.clone()).open().await?;
-        leasehold_actors::live::enable_encoding_checks(node.engine());
+        leasehold_actors::apps::live::enable_encoding_checks(node.engine());
         let skipper = Skipper::new(node.engine().clone(), clock);
         Ok(Self { node, skipper, patience: PATIENCE, allows_poison: false, codec: Codec::new(), _closer: None })
     }

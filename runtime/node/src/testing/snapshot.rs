@@ -1,8 +1,8 @@
 //! Takes a snapshot of all partitions of a node: whether they are busy, and which timers, leases and ready work they
 //! have.
 
-use crate::EngineHandle;
-use leasehold_actors::partition::{PartitionMsg, PartitionSnapshot};
+use crate::embed::EngineHandle;
+use leasehold_actors::write::partition::{PartitionMsg, PartitionSnapshot};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Lease;

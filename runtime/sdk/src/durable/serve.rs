@@ -5,9 +5,6 @@
 //!
 //! A finish names the version of the state that it started from. If the stored state has changed since, the engine
 //! returns the newer state, and the front runs again.
-//!
-//! A method is *pure* if it touches nothing but its own actor. A *rejection* is a permanent error with which a method
-//! refuses one message, and after which the next message runs.
 
 use super::batch::{Batch, size};
 use super::defaults::Drawn;
@@ -147,7 +144,7 @@ impl Serving<'_> {
     /// Returns true if the engine has refused what a finish contains, as opposed to an outage or a lost lease.
     fn is_refusal(&self, error: &EngineError) -> bool {
         matches!(self.context.engine().fault(error), Fault::Content | Fault::State)
-            && !(self.context.is_lease_lost() || is_breakdown(error) || error.code() == "unavailable")
+            && !(self.context.is_lease_lost() || is_breakdown(error))
     }
 
     /// Runs the method of the first message.
@@ -245,9 +242,6 @@ fn call_method(
     message: Message,
     middleware: &Middleware,
 ) -> BoxFuture<'static, Ended> {
-    // Keep the method from extracting `Waits`: a suspension outside steps would block the mailbox unnoticed.
-    call.take_waits();
-
     let namespace = call.task.namespace.clone();
     let name = actor.name.clone();
     let key = actor.key.clone();

@@ -5,7 +5,9 @@ use crate::Method;
 use crate::worker::DataMap;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::EngineHandle;
-use leasehold_actors::live::{self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply};
+use leasehold_actors::apps::live::{
+    self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply,
+};
 use leasehold_contract::{EngineError, EngineResult};
 use std::borrow::Cow;
 use std::fmt::{self, Debug, Formatter};
@@ -128,7 +130,6 @@ struct Code<A> {
 impl<A: LiveActor> Definition for Code<A> {
     /// Finds the method of a call and decodes its argument, before the call reaches the instance.
     fn prepare(&self, message: &mut Message) -> EngineResult<()> {
-        message.decode_call()?;
         let Message::Call { method, index, argument } = message else { return Ok(()) };
         let position = self.methods.iter().position(|known| known.name == *method);
         *index = position.ok_or_else(|| live::lacks_method(A::NAME, method))?;

@@ -4,7 +4,7 @@ use super::{LiveActor, LiveValue, Topic};
 use crate::worker::DataMap;
 use crate::{Address, Client, Data, Method};
 use futures::{Stream, StreamExt, stream};
-use leasehold_actors::live::{Inputs, Message, check_encoding};
+use leasehold_actors::apps::live::{Inputs, Message, check_encoding};
 use leasehold_contract::EngineError;
 use leasehold_core::wire;
 use std::any::type_name;
@@ -78,7 +78,7 @@ macro_rules! context_methods {
             /// The client has no codec. To use one, share your own client with `.data(client)`.
             pub fn client(&self) -> &Client {
                 let context = &self$(.$context)?;
-                context.client.get_or_init(|| Client::new(context.inputs.engine().clone()))
+                context.client.get_or_init(|| Client::embedded(context.inputs.engine().clone()))
             }
 
             /// Calls a method once, after `delay`. It replaces the timer with the same name, if there is one.

@@ -1,6 +1,6 @@
 //! Defines the error of a call to a live actor.
 
-use leasehold_actors::live::METHOD_FAILED;
+use leasehold_actors::apps::live::METHOD_FAILED;
 use leasehold_contract::EngineError;
 use std::fmt::{self, Display, Formatter};
 

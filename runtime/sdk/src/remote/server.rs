@@ -1,7 +1,7 @@
 //! Hosts a fleet on a remote server, and turns its credits into polls.
 //!
-//! A *credit* is the fleet's request for one task, and a *poll* is an HTTP request that carries credits. The *intake*
-//! is the background task that sends the polls, and passes their tasks to the fleet.
+//! A background task sends the polls, each an HTTP request for as many tasks as it has credits, and passes their tasks
+//! to the fleet.
 //!
 //! A poll that used all its credits indicates a backlog. The next poll then does not wait for work, so the client can
 //! send it in one request with the outcomes that freed its slots.
@@ -11,7 +11,7 @@
 //!
 //! A poll that fails is repeated with its credits under its [`PollId`], which recovers the tasks of a lost answer.
 
-use super::error::RemoteError;
+use super::error::{RemoteError, SERVER_TOO_OLD};
 use super::outage::OutageLog;
 use super::polls::{Asked, Expected, Polls};
 use futures::future::BoxFuture;
@@ -19,7 +19,7 @@ use leasehold_backend::background::Background;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, HttpEngine};
 use leasehold_contract::{
-    Assignment, ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks, Task, Work,
+    ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks, Task, Work,
 };
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
@@ -27,9 +27,9 @@ use leasehold_core::ids::PollId;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers, is_breakdown};
 use leasehold_macros::async_impl;
-use std::convert::Infallible;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{SetOnce, mpsc};
 use tokio_util::sync::CancellationToken;
@@ -45,9 +45,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The longest pause between polls, whatever retry delay the server suggests.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(2);
-
-/// The time between two reads of the server's version.
-const VERSION_PAUSE: Duration = Duration::from_mins(1);
 
 /// The least time that one address has for a renewal.
 const RENEWAL_DEADLINE_MIN: Duration = Duration::from_secs(1);
@@ -77,17 +74,12 @@ pub(super) struct Shared {
     entropy: SystemEntropy,
     /// True once a poll has succeeded, which proves that the address is right.
     proven: AtomicBool,
-    /// True if the server is older than 0.4.0. It would search for the tasks of each poll that has an id, so polls then
-    /// carry none.
-    is_before_0_4: AtomicBool,
-    /// True if the server is 0.4.0 or later, and so fills prefetch credits only with tasks that may wait for a slot.
-    fills_prefetch: AtomicBool,
-    /// The cause of the current poll's failure, in the terms of HTTP.
+    /// The reason why the current poll or version check has failed, in the terms of HTTP.
     poll_failure: Mutex<Option<RemoteError>>,
     outage: OutageLog,
     /// Set when polls are refused for good.
     pub refused: SetOnce<RemoteError>,
-    /// Cancelled when the worker's future is dropped.
+    /// Cancelled when the worker has ended, or the future that runs it is dropped.
     pub dropped: CancellationToken,
 }
 
@@ -95,9 +87,9 @@ impl Shared {
     /// Records the cause of a failed poll. Also turns a proxy's refusal of a request body into `invalid_input`, so that
     /// the fleet does not retry it as an outage.
     fn explain(&self, operation: &str, cause: Cause<'_>, error: EngineError) -> EngineError {
-        if operation == "poll_tasks" {
+        if matches!(operation, "poll_tasks" | "capabilities") {
             let failure = RemoteError::of_poll(cause, self.proven.load(Ordering::Relaxed));
-            *self.poll_failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
+            *self.poll_failure.lock() = Some(failure);
         }
         let Cause::Refused(status, _) = cause else { return error };
         // These five statuses concern the credentials, the route, the time or the load, and not the body.
@@ -119,35 +111,43 @@ impl Server {
         Self { engine: engine.batching(), shared }
     }
 
-    /// Follows the server's version through upgrades and rollbacks.
-    pub async fn watch_version(&self) -> Infallible {
-        loop {
-            if self.engine.connect().await.is_ok() {
-                let version = self.engine.capabilities().identity.version;
-                let is_before_0_4 = (version.major, version.minor) < (0, 4);
-                self.shared.is_before_0_4.store(is_before_0_4, Ordering::Relaxed);
-                self.shared.fills_prefetch.store(!is_before_0_4, Ordering::Relaxed);
+    /// Fails if the server is of an earlier release than this SDK, or refuses the worker. Retries during an outage.
+    pub async fn check_version(&self) -> Result<(), (RemoteError, EngineError)> {
+        while let Err(error) = self.engine.connect().await {
+            let (failure, pause) = self.failure(error.clone());
+            if !failure.is_retryable() {
+                return Err((failure, error));
             }
-            self.clock().sleep(VERSION_PAUSE).await;
+            self.shared.outage.failed(self.clock().monotonic(), &failure);
+            self.clock().sleep(pause).await;
         }
+        Ok(())
     }
 
     /// Returns the tasks, or the failure with the pause before a repeat.
-    async fn poll(&self, poll: PollTasks, prefetch: u32) -> Result<Vec<Assignment>, (RemoteError, Duration)> {
-        let answer = self.engine.poll_with_prefetch(poll, prefetch).await;
-        self.shared.proven.fetch_or(answer.is_ok(), Ordering::Relaxed);
-        let failure = self.shared.poll_failure.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let advice = answer.as_ref().err().and_then(EngineError::retry_after_ms).unwrap_or(0);
-        let answer = answer.map_err(|error| match (failure, error) {
-            (Some(failure), _) => failure,
+    async fn poll(&self, poll: PollTasks, prefetch: u32) -> Result<Vec<Task>, (RemoteError, Duration)> {
+        let tasks =
+            self.engine.poll_tasks(PollTasks { prefetch, ..poll }).await.map_err(|error| self.failure(error))?;
+        self.shared.proven.store(true, Ordering::Relaxed);
+        self.shared.poll_failure.lock().take();
+        Ok(tasks)
+    }
+
+    /// Returns the cause of a failed poll or version check, and the pause before a repeat.
+    fn failure(&self, error: EngineError) -> (RemoteError, Duration) {
+        let advice = Duration::from_millis(error.retry_after_ms().unwrap_or(0));
+        let cause = self.shared.poll_failure.lock().take();
+        let failure = match (cause, error) {
+            (_, error) if error.code() == SERVER_TOO_OLD => RemoteError::ServerTooOld(error.to_string()),
+            (Some(cause), _) => cause,
             (None, EngineError::Transport { backend: "http", kind: BackendErrorKind::Protocol, message }) => {
                 RemoteError::Garbled(message)
             }
             // The poll failed inside a batched request, whose HTTP cause is not known. The next poll is sent alone, and
             // shows whether the failure is permanent.
             (None, error) => RemoteError::Unreachable(error.to_string()),
-        });
-        answer.map_err(|failure| (failure, Duration::from_millis(advice).clamp(RETRY_PAUSE, RETRY_AFTER_MAX)))
+        };
+        (failure, advice.clamp(RETRY_PAUSE, RETRY_AFTER_MAX))
     }
 
     /// Repeats a poll during an outage, until the intake is closed.
@@ -156,15 +156,22 @@ impl Server {
         polls: &Polls,
         mut poll: PollTasks,
         prefetch: u32,
-    ) -> Result<Vec<Assignment>, RemoteError> {
+    ) -> Result<Vec<Task>, RemoteError> {
         let id = PollId(self.entropy().next_u64());
-        let mut request_id = id.first();
+        poll.request_id = Some(id.first());
+        let mut has_met_page = false;
         loop {
-            poll.request_id = (!self.shared.is_before_0_4.load(Ordering::Relaxed)).then_some(request_id);
             let due = self.clock().monotonic() + poll.max_wait;
             let pause = match self.poll(poll.clone(), prefetch).await {
                 Err((error, pause)) if error.is_retryable() => {
                     self.shared.outage.failed(self.clock().monotonic(), &error);
+                    pause
+                }
+                // One error page of a proxy must not stop the worker, unless it rejects the credentials.
+                Err((RemoteError::Refused { status, code, .. }, pause))
+                    if code.is_empty() && status != 401 && !has_met_page =>
+                {
+                    has_met_page = true;
                     pause
                 }
                 Err((error, _)) => return Err(error),
@@ -182,7 +189,7 @@ impl Server {
             if polls.closed.run_until_cancelled(self.clock().sleep(pause)).await.is_none() {
                 return Ok(Vec::new());
             }
-            request_id = id.repeat();
+            poll.request_id = Some(id.repeat());
 
             // A repeat needs all its credits to recover its tasks, and only a poll that does not wait can carry
             // prefetch credits.
@@ -194,7 +201,7 @@ impl Server {
     ///
     /// The fleet counts from the arrival, but a response may sit unread while the whole process is paused.
     /// The server's clock is read only if a deadline could have passed since the poll was sent.
-    async fn deduct_transit(&self, tasks: &mut [Assignment], sent: TimestampMs) {
+    async fn deduct_transit(&self, tasks: &mut [Task], sent: TimestampMs) {
         let transit_ms_max = self.steady_now().since(sent);
         let mut doubtful = Vec::new();
         for task in tasks {
@@ -221,7 +228,7 @@ impl Server {
     }
 
     /// Polls until the intake is closed or the server refuses for good.
-    async fn take_in(self, polls: Arc<Polls>, options: FleetOptions, sink: mpsc::Sender<Vec<Assignment>>) {
+    async fn take_in(self, polls: Arc<Polls>, options: FleetOptions, sink: mpsc::Sender<Vec<Task>>) {
         let _ended = polls.ended.drop_guard_ref();
         tokio::join!(
             self.poll_on(&polls, &options, &sink, PollLoop::Main),
@@ -230,21 +237,12 @@ impl Server {
     }
 
     /// Sends one poll after another, until the intake is closed or the server refuses for good.
-    async fn poll_on(
-        &self,
-        polls: &Polls,
-        options: &FleetOptions,
-        sink: &mpsc::Sender<Vec<Assignment>>,
-        role: PollLoop,
-    ) {
+    async fn poll_on(&self, polls: &Polls, options: &FleetOptions, sink: &mpsc::Sender<Vec<Task>>, role: PollLoop) {
         let mut expected = Expected::Nothing;
         loop {
             if role == PollLoop::Backlog && expected != Expected::Backlog {
                 let Some(()) = polls.closed.run_until_cancelled(polls.backlog.notified()).await else { return };
                 expected = Expected::Backlog;
-            }
-            if expected != Expected::Nothing && !self.shared.fills_prefetch.load(Ordering::Relaxed) {
-                expected = Expected::ForSlots;
             }
 
             // Take the credits, and send the poll.
@@ -300,7 +298,7 @@ impl Server {
 
 /// Returns true if finishing this task frees another message of its actor. The next poll then shares the request that
 /// finishes it.
-fn has_next_message(task: &Assignment) -> bool {
+fn has_next_message(task: &Task) -> bool {
     task.actor.as_ref().is_some_and(|actor| actor.has_next)
 }
 
@@ -357,6 +355,8 @@ impl Host for Server {
     fn fault(&self, error: &EngineError) -> Fault {
         match error.root() {
             EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => Fault::Caller,
+            // The server was rolled back, which is no fault of the task.
+            _ if error.code() == SERVER_TOO_OLD => Fault::Caller,
             // A restart of the server or of its proxy may cure these.
             EngineError::Unavailable { .. } => Fault::Outage,
             other if is_breakdown(other) => Fault::Outage,
@@ -382,7 +382,7 @@ impl Host for Server {
         }
     }
 
-    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
+    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake> {
         let polls = Arc::new(Polls::default());
         polls.grant(credits);
         tokio::spawn(self.clone().take_in(polls.clone(), options.clone(), sink));

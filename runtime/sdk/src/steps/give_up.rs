@@ -1,8 +1,8 @@
 //! Stores that the handler has dropped a step, so that later runs and replays take the same path.
 //!
-//! A handler drops a step when the step loses a `select!` or a timeout. The run then *gives the step up* with a
-//! `gave_up` entry, and the step stays pending in later runs. A `forget` entry can *lift* the `gave_up`, after which
-//! the step goes on. A *fallback* is the step that the handler starts in place of a dropped one.
+//! A handler drops a step when the step loses a `select!` or a timeout. The run then gives the step up with a `gave_up`
+//! entry, and the step stays pending in later runs. A `forget` entry can *lift* the `gave_up`, after which the step
+//! continues.
 
 use super::abandoned::AbandonedStep;
 use super::entries::{forget_entry, lift_entry};
@@ -83,13 +83,7 @@ impl RunState {
                 self.writes.push(forget_entry(vec![name.to_string()]));
             }
 
-            if !self.has_version_2() {
-                tracing::warn!(
-                    step = &*name,
-                    "a step was dropped, but this server cannot record that, so a later run may still use the step; \
-                     upgrade all nodes, and run `leasehold migrate`"
-                );
-            } else if let Some(seq) = self.abandoned.stored_at(&self.journal, &name) {
+            if let Some(seq) = self.abandoned.stored_at(&self.journal, &name) {
                 self.fallbacks.note_give_up(seq);
             } else {
                 self.writes.push_before_bodies(NewEntry::named(EntryKind::GaveUp, &*name));

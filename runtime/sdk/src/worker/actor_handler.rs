@@ -12,14 +12,14 @@ use super::extract::Call;
 use super::handler::{IntoHandler, KindHandler};
 use crate::steps;
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_actors::fleet::{HandlerContext, HandlerOutcome};
+use leasehold_actors::apps::fleet::{HandlerContext, HandlerOutcome};
 use leasehold_contract::{Engine, GiveBack, Leases, RevokeLease, Task};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::policy::DEFAULT_MAX_RECLAIM_COUNT;
 use mailbox::Ended;
 use ractor::{ActorRef, ActorStatus, Message, RpcReplyPort};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -182,13 +182,8 @@ async fn decline(call: &Call, was_missing: bool) -> HandlerOutcome {
     let context = call.erased();
     match context.decline(None).await {
         Ok(_) => match context.leave().await {},
-        // An older server lacks the operation.
         Err(error) => steps::give_back(&context, &call.task, &format!("its actor is not running ({error})")),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the failure of an attempt whose actor has died.

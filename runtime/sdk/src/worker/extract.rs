@@ -8,17 +8,15 @@ use crate::codec::Codec;
 use crate::steps::Shared;
 use bytes::Bytes;
 #[cfg(feature = "engine")]
-use leasehold_actors::fleet::HandlerContext;
+use leasehold_actors::apps::fleet::HandlerContext;
 use leasehold_contract::{ActorTask, Task};
 use leasehold_core::backoff::FailureClass;
-use leasehold_core::ids::LeaseFence;
 use leasehold_fleet::HandlerOutcome;
 use serde::de::DeserializeOwned;
 use std::any::{Any, TypeId, type_name};
 use std::collections::HashMap;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio_util::sync::CancellationToken;
 
 /// Shared values by their type.
@@ -62,34 +60,35 @@ pub struct Call {
     /// The task to run.
     pub task: Task,
     origin: Origin,
+    /// The context of `origin`, in a type that is the same for embedded and remote workers.
+    plain: leasehold_fleet::HandlerContext,
     data: Arc<DataMap>,
     pub(crate) codec: Codec,
-    /// True once the handler has extracted `Waits`, or if it may not do so.
-    waits_taken: AtomicBool,
     /// The run, if the handler takes steps.
     pub(crate) steps: Option<Arc<Shared>>,
 }
 
 impl Call {
     pub(crate) fn new(task: Task, origin: Origin, data: Arc<DataMap>, codec: Codec) -> Self {
-        Self { task, origin, data, codec, waits_taken: AtomicBool::new(false), steps: None }
+        let plain = match &origin {
+            #[cfg(feature = "engine")]
+            Origin::Local(context) => context.erased(),
+            Origin::Remote(context) => context.clone(),
+        };
+        Self { task, origin, plain, data, codec, steps: None }
     }
 
     /// Returns a copy of this call, which shares its run.
     pub(crate) fn duplicate(&self) -> Self {
         Self {
             steps: self.steps.clone(),
-            waits_taken: self.waits_taken.load(Ordering::Relaxed).into(),
             ..Self::new(self.task.clone(), self.origin.clone(), self.data.clone(), self.codec.clone())
         }
     }
 
     /// Returns the same call in a run with steps.
     pub(crate) fn with_steps(&self, run: Arc<Shared>) -> Self {
-        Self {
-            steps: Some(run),
-            ..Self::new(self.task.clone(), self.origin.clone(), self.data.clone(), self.codec.clone())
-        }
+        Self { steps: Some(run), ..self.duplicate() }
     }
 
     /// Returns the lease and the engine. [`Context`](crate::Context) lists the methods.
@@ -112,45 +111,22 @@ impl Call {
 
     /// Cancelled when the lease is lost or given back, or the worker stops.
     pub fn token(&self) -> &CancellationToken {
-        match &self.origin {
-            #[cfg(feature = "engine")]
-            Origin::Local(context) => context.token(),
-            Origin::Remote(context) => context.token(),
-        }
+        self.plain.token()
     }
 
-    /// Returns the context with its codec, in a type that is the same for embedded and remote workers.
+    /// Returns the context with its codec.
     pub(crate) fn erased(&self) -> Coded {
-        let plain = match &self.origin {
-            #[cfg(feature = "engine")]
-            Origin::Local(context) => context.erased(),
-            Origin::Remote(context) => context.clone(),
-        };
-        Coded { plain, codec: self.codec.clone() }
+        Coded { plain: self.plain.clone(), codec: self.codec.clone() }
     }
 
     /// Returns the mailbox of the task, if it is a message.
     pub(crate) fn actor(&self) -> Option<&ActorTask> {
-        match &self.origin {
-            #[cfg(feature = "engine")]
-            Origin::Local(context) => context.actor(),
-            Origin::Remote(context) => context.actor(),
-        }
+        self.plain.actor()
     }
 
     /// Returns true if the task came with a journal that has entries.
     pub(crate) fn has_entries(&self) -> bool {
-        let steps = match &self.origin {
-            #[cfg(feature = "engine")]
-            Origin::Local(context) => context.steps(),
-            Origin::Remote(context) => context.steps(),
-        };
-        steps.is_some_and(|steps| steps.length > 0)
-    }
-
-    /// Marks the call's waits as taken. Returns true only the first time.
-    pub(crate) fn take_waits(&self) -> bool {
-        !self.waits_taken.swap(true, Ordering::Relaxed)
+        self.plain.steps().is_some_and(|steps| steps.length > 0)
     }
 }
 
@@ -353,17 +329,5 @@ impl Deref for Cancel {
 impl FromCall for Cancel {
     fn from_call(call: &Call) -> Result<Self, Rejection> {
         Ok(Self(call.token().clone()))
-    }
-}
-
-/// The fencing token of the lease. An external system can use it to reject writes from a worker that has lost its
-/// lease. [`TaskInfo`] has the same value in `claimed.fence()`.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FenceOf(pub LeaseFence);
-
-impl FromCall for FenceOf {
-    fn from_call(call: &Call) -> Result<Self, Rejection> {
-        Ok(Self(call.task.claimed.fence()))
     }
 }

@@ -1,4 +1,4 @@
-"""Turns a client's submits into *creates*, the requests for new executions, and sends them.
+"""Turns a client's submits into requests for new executions, and sends them.
 
 They normally go through the client's outbox, an in-memory queue that merges concurrent submits into bulk requests. With
 `within=`, they are inserted into the engine's inbox table, in the application's own transaction.
@@ -114,15 +114,12 @@ async def submit(
     is_keyed, needs_now, mailbox = "idempotency_key" in bodies[0], requests[0].needs_now, mailbox_of(bodies[0])
     io = client._transport.io()
     outbox = client._outboxes.get(io) or client._outboxes.setdefault(io, Outbox(client._transport))
-    has_mode = any(options.get(mode) is not None for mode in ("singleton", "replacing", "debounce"))
+    if any(options.get(mode) is not None for mode in ("singleton", "replacing", "debounce")):
+        # Without a token, the server could not tell a retry from a new submit with the same key.
+        for body in bodies:
+            body["policy"] = body["policy"] | {"submit_token": uuid4().hex}
     creates = [
-        Create(
-            body,
-            len(request.payload.data),
-            needs_now=needs_now,
-            token=uuid4().hex if has_mode else None,
-            mailbox=mailbox,
-        )
+        Create(body, len(request.payload.data), needs_now=needs_now, mailbox=mailbox)
         for request, body in zip(requests, bodies, strict=True)
     ]
 

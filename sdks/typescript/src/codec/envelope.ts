@@ -2,10 +2,9 @@
 //
 // Each stage wraps the value in an *envelope*, `{"$leasehold":{"codec":NAME,...}}`, whose name tells a reader how to
 // reverse that stage. Besides the names of layers there are two: `stored` refers to an object, and `plain` escapes a
-// user's value that itself looks like an envelope. In this file, a *store* is the object storage, not the engine's
-// store.
+// user's value that itself looks like an envelope.
 import { fromBase64, toBase64, utf8 } from "../core/codec.js";
-import { CodecError, messageOf, refuseUnknown, Unreachable } from "../core/errors.js";
+import { CodecError, messageOf, refuseUnknown, unlessThrown, Unreachable } from "../core/errors.js";
 import { noteOf, type Owner, USED } from "./notes.js";
 import { isName, type Store } from "./stores.js";
 import { type Waiter, hedged } from "./transfers.js";
@@ -91,11 +90,7 @@ function envelope(codec: string, members: Members): Uint8Array {
 }
 
 function membersOf(data: Uint8Array): Members | undefined {
-  try {
-    return wellFormed((JSON.parse(toText(data)) as { $leasehold: unknown }).$leasehold);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => wellFormed((JSON.parse(toText(data)) as { $leasehold: unknown }).$leasehold));
 }
 
 /** Returns the content of `$leasehold` if it makes an envelope. Anything else is a user's value. */

@@ -19,7 +19,8 @@ export class LeaseholdError extends Error {
 
 /**
  * The server has refused a call. `code` is a stable word to match, such as `execution_not_found`. `status` is the HTTP
- * status, and `details` has the facts for this code.
+ * status, and `details` has the facts for this code. The code `server_too_old` means that the server is older than this
+ * SDK, and must be upgraded first.
  */
 export class Refused extends LeaseholdError {
   static {
@@ -227,6 +228,15 @@ export function isRejection(error: unknown): error is Permanent {
 
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
+}
+
+/** Returns `undefined` if `work` throws, for example because a text is not JSON. */
+export function unlessThrown<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch {
+    return undefined;
+  }
 }
 
 export function isRefused(error: unknown, ...codes: string[]): error is Refused {

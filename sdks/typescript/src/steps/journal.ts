@@ -2,7 +2,7 @@
 // step. It reads no clock and does no I/O, so every run derives the same state from the same entries.
 //
 // A `seq` is an entry's position. A `forget` entry discards outcomes, so that their steps run again. With a `floor` it
-// is a *restart*, which discards them all. A *misuse* is a mistake in the handler's code that parks the execution.
+// is a *restart*, which discards them all.
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted, fromBase64 } from "../core/codec.js";
 
@@ -164,6 +164,12 @@ export class Journal {
   /** Returns true if a step has failed with a programming error, or has taken a message that it cannot decode. */
   hasBug(name: string): boolean {
     return this.steps.get(name)?.isBug ?? false;
+  }
+
+  /** Returns the parsed result of a step, if the journal has one and it is JSON. */
+  json(name: string): unknown {
+    const step = this.steps.get(name);
+    return step?.kind === "result" && typeof step.value === "string" ? JSON.parse(step.value) : undefined;
   }
 
   generation(name: string): Generation {

@@ -2,10 +2,8 @@
 // decides whether an error is retried, and makes sure that a cancellation or a shutdown uses none of the step's
 // retries.
 //
-// A body is *shielded* if its result must be stored, for example because it has an undo. It may run on for the worker's
-// grace period after its timeout. *Frames* are what a body writes to the output stream. To *withdraw* them is to append
-// a mark that tells readers to discard them. With `onBug: "park"`, a *bug* parks the execution until new code is
-// deployed.
+// A body whose result must be stored, such as one with an undo, may run on for the worker's grace period after its
+// timeout.
 import { fitted } from "../core/codec.js";
 import { Delay, messageOf, Permanent, Transient } from "../core/errors.js";
 import { backoffOf, STEP_RETRIES, type StepDefaults } from "../core/task.js";
@@ -14,7 +12,7 @@ import { ifNegative, toMs, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { UndecodedSignal } from "../worker/coding.js";
 import { isLockout } from "../worker/lease.js";
-import { checkRetryOn, type Failure, LEAVE, type Outcome, outcomeOf, postpone } from "../worker/outcome.js";
+import { checkRetryOn, type Failure, LEAVE, outcomeOf, postpone } from "../worker/outcome.js";
 import { inBody, signalOf } from "./body.js";
 import { isProgrammingError, REPEAT_AFTER_FIX, Unstorable, unstoredReason } from "./bugs.js";
 import type { NewEntry } from "./entries.js";
@@ -28,20 +26,6 @@ export type Queued = { type: "outcome" } | { type: "backoff"; errors: number };
 
 /** Calls the body, and returns its `result`. */
 export type Work = (next: Try) => Promise<NewEntry>;
-
-/** The consequence of a body's error. */
-type Verdict =
-  /** The run ends, and the step uses no try. */
-  | { type: "end"; outcome: Outcome }
-  | { type: "retry"; failure: Failure; sleepMs: number }
-  /** The error allows no retry. */
-  | { type: "final"; failure: Failure }
-  /** A programming error has used up its retries, and parks the execution. */
-  | { type: "bug"; failure: Failure }
-  /** A programming error allows no retry, so only an operator may repeat the step. */
-  | { type: "halt"; failure: Failure }
-  /** The step has no try left. */
-  | { type: "exhausted"; failure: Failure };
 
 /** Returns true for an error of the worker's own calls. The step is not at fault, so it uses no retry. */
 const isNoFault = (error: unknown): boolean => isLockout(error) || error instanceof UndecodedSignal;
@@ -101,7 +85,7 @@ export class OneTry {
     if (state.stop && !state.hasSucceeded) return undefined;
 
     // After a cancel, the server waits only for the bodies of an execution that has a journal.
-    if (body.isShielded && lease.hasSteps2) state.writes.requireJournal();
+    if (body.isShielded) state.writes.requireJournal();
     if (state.writes.beforeBodies) {
       try {
         await state.writes.beforeBodies;
@@ -170,50 +154,34 @@ export class OneTry {
     }
   }
 
+  /** Retries the step, fails it or ends the run, depending on the body's error. */
   #fail(error: unknown): Queued | undefined {
-    const { state } = this.site;
-    const verdict = this.#classify(error);
-    switch (verdict.type) {
-      case "end":
-        return void state.end(verdict.outcome);
-      case "retry":
-        return this.#retry(verdict.failure, verdict.sleepMs);
-      case "final":
-        return this.#failStep(verdict.failure);
-      case "bug":
-        return this.#failStep({ ...verdict.failure, reason: fitted(BUG_PREFIX + verdict.failure.reason, 4096) });
-      case "halt":
-        return void state.endForOperator(
-          `step ${JSON.stringify(this.site.name)} has a bug and allows no retry: ${fitted(verdict.failure.reason, 3000)}; ` +
-            `${REPEAT_AFTER_FIX}, or cancel the execution`,
-        );
-      case "exhausted":
-        return this.#failStep(this.#withRetriesHint(verdict.failure));
-    }
-  }
-
-  /** Decides and logs the consequence of an error. It changes no state of the run. */
-  #classify(error: unknown): Verdict {
     const { state, name, log } = this.site;
     const { lease } = state;
     const outcome = state.isMisused ? LEAVE : outcomeOf(lease, error);
-    if (outcome.type !== "fail") return { type: "end", outcome };
-    if (isNoFault(error)) return { type: "end", outcome: postpone(lease, messageOf(error)) };
+    // If the run ends here, the step uses no try.
+    if (outcome.type !== "fail") return void state.end(outcome);
+    if (isNoFault(error)) return void state.end(postpone(lease, messageOf(error)));
 
     lease.log.warn(`A try of step ${JSON.stringify(name)} failed: ${outcome.reason}`);
     const categories = retriedCategories(this.policy, error, outcome);
     const isBug = state.settings.onBug === "park" && isProgrammingError(error);
     const mayRetry = checkRetryOn(log, outcome, categories);
-    if (isBug && (!mayRetry || this.policy.retries === 0)) return { type: "halt", failure: outcome };
-    if (!mayRetry) return { type: "final", failure: outcome };
+    if (isBug && (!mayRetry || this.policy.retries === 0)) {
+      return void state.endForOperator(
+        `step ${JSON.stringify(name)} has a bug and allows no retry: ${fitted(outcome.reason, 3000)}; ` +
+          `${REPEAT_AFTER_FIX}, or cancel the execution`,
+      );
+    }
+    if (!mayRetry) return this.#failStep(outcome);
 
     const sleepMs = pauseAfter(this.policy, this.#retriesUsed);
     // A bug parks once the retries are used up. A step that has parked before parks again at once.
     if (isBug && (sleepMs === undefined || state.journal.parkedSteps.has(name)))
-      return { type: "bug", failure: outcome };
-    if (sleepMs === undefined) return { type: "exhausted", failure: outcome };
+      return this.#failStep({ ...outcome, reason: fitted(BUG_PREFIX + outcome.reason, 4096) });
+    if (sleepMs === undefined) return this.#failStep(this.#withRetriesHint(outcome));
     const leastMs = (error instanceof Transient && error.retryAfterMs) || 0;
-    return { type: "retry", failure: outcome, sleepMs: Math.max(sleepMs, leastMs) };
+    return this.#retry(outcome, Math.max(sleepMs, leastMs));
   }
 
   /** Queues the error with its backoff. */
@@ -234,7 +202,7 @@ export class OneTry {
     const { state, name } = this.site;
     const { terms } = state.lease.task;
     // Tests skip time, which needs the park.
-    if (!terms || state.settings.testing) return;
+    if (state.settings.testing) return;
     // Half of the remaining time may go to the backoff and the next try, which is assumed to take as long as this one.
     const spareMs = ((terms.attempt_timeout_at ?? Infinity) - state.lease.now()) / 2;
     if (sleepMs < Math.min(PATIENCE_MS, spareMs - tookMs)) {
@@ -251,7 +219,7 @@ export class OneTry {
 
   /** Adds the remedy to the reason's first line, if the task sets retries and the step does not. */
   #withRetriesHint(failure: Failure): Failure {
-    if (this.policy.retries !== undefined || !this.site.state.lease.task.terms?.max_retries) return failure;
+    if (this.policy.retries !== undefined || !this.site.state.lease.task.terms.max_retries) return failure;
     const tries = this.next.step.retryCount + 1;
     const hint = ` (after ${tries} tries; the task's retries do not apply to steps, so set stepDefaults)`;
     return { ...failure, reason: fitted(failure.reason.replace(/$/m, hint), 4096) };

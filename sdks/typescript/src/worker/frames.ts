@@ -1,13 +1,11 @@
 // Buffers the frames of a task's output stream, and appends them one request at a time.
 //
 // A frame that a step's body emits is labelled with that step. A stream is append-only, so if the step runs again, the
-// worker *withdraws* its earlier output by appending a *mark*: a `step_retry` frame with the same label. *Words* are
-// the small pieces of text from a language model, which are merged into larger frames.
-//
-// A *frame* is one item of the stream. A step is *forgotten* if a replay has discarded its outcome.
+// worker *withdraws* its earlier output by appending a *mark*: a `step_retry` frame with the same label.
 import type { Wire } from "../api/types.js";
 import { MAILBOX_MARK } from "../client/follow.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
+import { unlessThrown } from "../core/errors.js";
 import { type Deferred, deferred, nextTurn, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import { currentBody } from "../steps/body.js";
@@ -48,13 +46,7 @@ interface Buffered {
 
 /** Accepts only objects and arrays, because a word of a text may be a number. */
 function isJsonDocument(text: string): boolean {
-  if (!/^\s*[[{]/.test(text)) return false;
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  return /^\s*[[{]/.test(text) && unlessThrown((): unknown => JSON.parse(text)) !== undefined;
 }
 
 export class Frames {

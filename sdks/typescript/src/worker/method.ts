@@ -2,9 +2,6 @@
 //
 // The task is the *front*, the first message in the mailbox. If its method is pure, the task also carries *followers*,
 // later messages that run under the same lease. A follower that cannot run is left out, and becomes the next front.
-//
-// A method is *pure* if it uses no steps and changes nothing but `me`, so it can safely be run again. A *rejection* is
-// a `Permanent` that the method throws. It fails only its own message.
 import { Activation, type Ended } from "../actors/activation.js";
 import { type AnyActor, laneOf, type Method, type Methods, taskOf } from "../actors/actor.js";
 import type { Members } from "../actors/defaults.js";
@@ -14,7 +11,7 @@ import type { Wire } from "../api/types.js";
 import { decode, type Encoded, mayBeRounded, sizeOf, withValue } from "../core/codec.js";
 import { isRejection, Permanent } from "../core/errors.js";
 import { performance } from "../core/timers.js";
-import { DEFAULTS, type Journal } from "../steps/journal.js";
+import { DEFAULTS } from "../steps/journal.js";
 import type { RunState } from "../steps/state.js";
 import type { Steps } from "../steps/api.js";
 import { type Deployment, encodeResult, invoke, NO_STEPS, type Registration } from "./handle.js";
@@ -29,6 +26,8 @@ const ITEMS_MAX = 96;
 
 /** The outcomes of one batch. With the largest state they stay below the server's 4 MiB. */
 const BYTES_MAX = 2 << 20;
+
+type Follower = Wire["Follower"] & { sent_at: number };
 
 export interface MethodRegistration extends Omit<Registration, "handler" | "actor"> {
   actor: AnyActor;
@@ -60,12 +59,6 @@ export function methodRegistration(actor: AnyActor, name: string, handlers: obje
     takesSteps: true,
     call: (me, argument, steps) => handler.call(handlers, me, ignoresNull ? (argument ?? undefined) : argument, steps),
   };
-}
-
-/** Returns the generated defaults of the state, such as a random id, that an earlier run of this message has stored. */
-function drawnDefaults(journal: Journal): Members | undefined {
-  const step = journal.steps.get(DEFAULTS);
-  return step?.kind === "result" && typeof step.value === "string" ? (JSON.parse(step.value) as Members) : undefined;
 }
 
 /**
@@ -113,13 +106,15 @@ export class MessageRun {
 
     try {
       checkNumbers(own.actor, part.stored);
-      ends.push(await this.#end(own, execution_id, before, call, drawnDefaults(state.journal)));
+      // An earlier run of this message may have stored generated defaults of the state, such as a random id.
+      const drawn = state.journal.json(DEFAULTS) as Members | undefined;
+      ends.push(await this.#end(own, execution_id, before, call, drawn));
     } catch (error) {
       if (error instanceof Unreadable && !state.actor.activation) state.end({ type: "misuse", reason: error.message });
       throw error;
     }
 
-    if (pure) await this.#follow(ends, JSON.parse(part.followers ?? "[]") as Wire["Follower"][]);
+    if (pure) await this.#follow(ends, JSON.parse(part.followers ?? "[]") as Follower[]);
     this.#count = ends.length;
 
     const after = ends.at(-1)!.stored;
@@ -175,7 +170,7 @@ export class MessageRun {
   }
 
   /** Appends the outcomes of followers, up to the first that must run as a front. */
-  async #follow(ends: Ended[], followers: Wire["Follower"][]): Promise<void> {
+  async #follow(ends: Ended[], followers: Follower[]): Promise<void> {
     const until = performance.now() + BATCH_MS;
     let items = ends[0]!.items;
     let bytes = sizeOf(ends[0]!.message);

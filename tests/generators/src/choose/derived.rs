@@ -5,7 +5,9 @@ use crate::call::Call;
 use crate::model::State;
 use leasehold_core::ids::{ExecutionId, LaneId};
 
-/// One entry for each row of `derived_operations!`. An entry builds the arguments of a call about an execution:
+/// One entry for each row of the table that no other file draws.
+///
+/// An entry builds the arguments of a call about an execution:
 ///
 /// ```text
 /// |draw, execution_id| leasehold_contract::Example { execution_id, reason: draw.text() }.into(),
@@ -54,7 +56,7 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
     |draw, id| draw.looking(id),
     |draw, id| draw.bulk(id),
     |_, execution_id| leasehold_contract::ReleaseHold { execution_id }.into(),
-    |draw, id| leasehold_contract::DescribeLane { lane_id: draw.lane_of(id), limit: None }.into(),
+    |draw, id| leasehold_contract::DescribeLane { lane_id: draw.lane_of(id), limit: None, wait_ms: None }.into(),
     |draw, _| leasehold_contract::ReconcileIndex { dry_run: draw.dice.one_in(2), ..Default::default() }.into(),
     |draw, _| leasehold_contract::ReconcileFlowCounters { dry_run: draw.dice.one_in(2), ..Default::default() }.into(),
 ];

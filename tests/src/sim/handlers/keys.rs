@@ -68,7 +68,7 @@ pub fn calls(dice: &Dice, ledger: &Arc<Ledger>) -> [Vec<Call>; 2] {
     let export = |_| {
         let key = dice.pick(&["flood", "flood", "flood", "other"]);
         call(move |engine| async move {
-            let export = Client::new(engine).submit_json("export", &()).tag("sim.key", key);
+            let export = Client::embedded(engine).submit_json("export", &()).tag("sim.key", key);
             export.quota(QUOTA).quota_key(key).timeout(Duration::from_secs(2)).retries(1).await.map(drop)
         })
     };
@@ -79,7 +79,11 @@ pub fn calls(dice: &Dice, ledger: &Arc<Ledger>) -> [Vec<Call>; 2] {
             async move {
                 ledger.work(1500).await;
                 ledger.seen().keys.tries += 1;
-                Client::new(engine).submit_json("index", &edit).debounce("text", Duration::from_secs(1)).await.map(drop)
+                Client::embedded(engine)
+                    .submit_json("index", &edit)
+                    .debounce("text", Duration::from_secs(1))
+                    .await
+                    .map(drop)
             }
         })
     };

@@ -20,7 +20,7 @@ use leasehold_actors::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult, Retention, SetRetention};
 use leasehold_core::record::Execution;
 use leasehold_generators::Dice;
-use leasehold_sdk::{Worker, WorkerBuilder, WorkerRuntime};
+use leasehold_sdk::{Worker, WorkerBuilder};
 use ledger::Ledger;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -94,7 +94,7 @@ impl Act {
         for engine in engines {
             if self.workers.iter().all(|(staffed, _)| !Arc::ptr_eq(staffed.env(), engine.env())) {
                 self.drop_calls();
-                let worker = WorkerRuntime::builder(engine.clone());
+                let worker = WorkerBuilder::embedded(engine.clone());
                 let is_even = (self.seed as usize / 2 + self.workers.len()).is_multiple_of(2);
                 let worker = if is_even { worker.slots(4) } else { worker.slots(2).prefetch(4) };
                 let worker = worker.lease_ttl(Duration::from_secs(4));

@@ -22,6 +22,7 @@ pub fn poll(worker: usize, lane: &'static str, credits: u64) -> PollTasks {
         worker_instance_id: WorkerInstanceId::try_new(format!("user-{worker}")).expect("a name"),
         capabilities: CapabilitySet::EMPTY,
         credits: credits as u32,
+        prefetch: 0,
         lease_ttl_ms: 4000,
         max_wait: Duration::from_secs(1),
         request_id: None,
@@ -101,7 +102,7 @@ impl Round {
             let sent = account.book().now();
             let spent = engine.report_usage(ReportUsage::new(BRAKE, id, held.lease_epoch, units(3))).await;
             account.trace(format_args!("{id} spends: {spent:?}"));
-            match spent {
+            match spent.map(|answer| answer.outcome) {
                 Ok(UsageOutcome::HardBreach { .. }) => account.book().breach(sent),
                 Ok(_) => {}
                 Err(_) => return,

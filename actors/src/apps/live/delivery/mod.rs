@@ -3,8 +3,7 @@
 //! This is the slow path, which a sender's `Route` takes if the key has no open mailbox on this node. [`Target::send`]
 //! finds the owner, and retries for as long as the message has certainly not started.
 //!
-//! The sender of an *ask* waits for a reply, and the sender of a *tell* does not. When a key moves to another node, its
-//! queued tells are *forwarded* there. A *kind* is a registered type of live actor.
+//! When a key moves to another node, the queued messages that expect no reply (`Mode::Tell`) are forwarded there.
 //!
 //! | File | Job |
 //! |---|---|
@@ -25,20 +24,22 @@ pub(crate) use upstream::stream_topic;
 
 use super::check_name;
 use super::envelope::Envelope;
+use super::errors::is_missing_code;
 use super::mailbox::Mailbox;
 use super::payload::{Encoded, Message, Payload};
+use super::target::Target;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::{Subscribe, ToActor};
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use crate::write::router::unserved;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::partition::{Partition, PartitionFamily};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tracing::{Instrument, Span};
 
@@ -54,9 +55,6 @@ pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
 /// The longest pause between two tries of a message.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// Identifies the error for a kind or a method that the owner lacks.
-const NOT_REGISTERED: &str = "kind: the node that owns this key has not registered";
-
 tokio::task_local! {
     /// The mailbox of the actor whose code this task runs.
     static CURRENT: Arc<Mailbox>;
@@ -65,27 +63,6 @@ tokio::task_local! {
 /// Returns true if the current task is running a live actor's method or hook.
 fn is_inside_actor() -> bool {
     CURRENT.try_with(|_| ()).is_ok()
-}
-
-/// Returns the error for a kind that this node has not registered.
-fn not_registered(kind: &str) -> EngineError {
-    EngineError::invalid_input(format!(
-        "{NOT_REGISTERED} {kind:?}; register the actor on every node, and set `weight = 0` in the cluster settings of \
-         a node that runs no actors, such as `leasehold serve`"
-    ))
-}
-
-/// Returns the error for a call to a method that this node has not registered.
-pub fn lacks_method(kind: &str, method: &str) -> EngineError {
-    EngineError::invalid_input(format!(
-        "{NOT_REGISTERED} the method {method:?} of {kind:?}; add it with `.method(..)` on every node"
-    ))
-}
-
-/// Returns true if the owner's program lacks the code for a message, as it may during a deploy.
-pub(super) fn is_missing_code(error: &EngineError) -> bool {
-    let EngineError::Validation { detail, .. } = error else { return false };
-    detail.contains(NOT_REGISTERED)
 }
 
 pub(super) const fn timed_out(mode: Mode, timeout: Duration) -> EngineError {
@@ -119,13 +96,6 @@ impl Mode {
     }
 }
 
-/// A kind and a key.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Target {
-    pub kind: Arc<str>,
-    pub key: Arc<str>,
-}
-
 impl Target {
     /// Hashes the key alone, so the actors of one key share a node. All releases must agree on this.
     pub fn partition(&self, engine: &EngineHandle) -> Partition {
@@ -138,7 +108,7 @@ impl Target {
     }
 
     pub fn span(&self, parent: Option<tracing::Id>) -> Span {
-        tracing::info_span!(parent: parent, "keyed_actor", kind = &*self.kind, key = &*self.key)
+        tracing::info_span!(parent: parent, "live_actor", kind = &*self.kind, key = &*self.key)
     }
 
     /// Opens the span of a message, below the span of its sender.
@@ -233,12 +203,12 @@ impl Target {
         // Holds the message while it has certainly not started.
         let unsent = &Mutex::new(message);
         let once = |peer: Option<Arc<Peer>>| async move {
-            let mut message = lock(unsent).take();
+            let mut message = unsent.lock().take();
             let answer = match peer {
                 Some(peer) => Box::pin(self.deliver_at(&peer, &mut message, mode)).await,
                 None => self.deliver_here(engine, &mut message, mode).await,
             };
-            **lock(unsent) = message;
+            **unsent.lock() = message;
             answer
         };
         let retrying = async {
@@ -255,7 +225,7 @@ impl Target {
                 let pause = (waited / 30).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
                 // Stopping early gives the caller the cause, and not a timeout that leaves the outcome open.
                 let last_try = (timeout / 10).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
-                let may_retry = self.may_retry(engine, &error, mode, lock(unsent).as_mut());
+                let may_retry = self.may_retry(engine, &error, mode, unsent.lock().as_mut());
                 if waited + pause + last_try >= timeout || !may_retry {
                     return Err(error);
                 }
@@ -274,7 +244,7 @@ impl Target {
             biased;
             answer = retrying => answer,
             () = expired => {
-                Err(if lock(unsent).is_some() { unserved(partition) } else { timed_out(mode, timeout) })
+                Err(if unsent.lock().is_some() { unserved(partition) } else { timed_out(mode, timeout) })
             }
         }
     }
@@ -316,7 +286,7 @@ impl Target {
         let request = ToActor {
             kind,
             key,
-            message: message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?,
+            call: message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?,
             is_ask: mode == Mode::Ask,
             forwarded_from: mode.forwarded_from(),
         };

@@ -1,15 +1,14 @@
-//! The task of one key. It starts and stops the key's instances, and hands the mailbox over after a move.
+//! The task of one key. It starts and stops each [`Instance`](crate::apps::live::Instance) of the key's actor, and
+//! hands the mailbox over after a move.
 //!
 //! The task has up to three stages:
 //!
-//! 1. It serves the mailbox until the key is idle or the ownership term ends (`lifecycle.rs`).
-//! 2. It closes the mailbox, returns the queued asks to their callers, and forwards the tells to the next owner.
-//! 3. If that owner cannot decode the tells, this node *keeps* them. It runs them under an *extended* ownership term,
-//!    while the next actor waits.
-//!
-//! An *instance* is the application's value for one key, from its start hook to its stop hook. An *ownership term* is
-//! the period in which this node is a partition's only owner. The sender of an *ask* waits for a reply, and the sender
-//! of a *tell* does not.
+//! 1. It serves the mailbox until the key is idle or the [ownership term](crate::apps::ownership_term) ends
+//!    (`lifecycle.rs`).
+//! 2. It closes the mailbox. It returns the queued asks, whose callers wait for a reply, to those callers. It forwards
+//!    the tells, which expect no reply, to the next owner.
+//! 3. If that owner cannot decode the tells, this node keeps them. It extends the ownership term for this key and runs
+//!    them, while the next actor waits.
 
 mod lifecycle;
 
@@ -17,14 +16,15 @@ use super::successor::overlapped;
 use super::{CURRENT, Target};
 use crate::apps::live::activity::{Phases, Registration};
 use crate::apps::live::envelope::Envelope;
-use crate::apps::live::kind::{Opened, shared};
+use crate::apps::live::kind::Opened;
+use crate::apps::live::kinds::shared;
 use crate::apps::live::mailbox::Mailbox;
 use crate::apps::ownership_term::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use crate::supervision::{Role, RunningGuard};
 use futures::FutureExt;
 use futures::future::join;
-use leasehold_backend::Clock;
+use leasehold_backend::{Backoff, Clock};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,8 +32,8 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// The longest pause before rejected tells are offered again.
-const OFFER_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The pauses before rejected tells are offered again.
+const OFFER_PAUSES: Backoff = Backoff::new(LOOK_EVERY, Duration::from_secs(5));
 
 /// The supervisor of one key in one ownership term.
 struct Supervisor {
@@ -181,10 +181,11 @@ impl Supervisor {
              them"
         );
 
-        let mut pause = LOOK_EVERY;
-        while !tells.is_empty() && self.phases().expired.unless(self.clock().sleep(pause)).await.is_some() {
+        let mut backoff = OFFER_PAUSES;
+        while !tells.is_empty()
+            && self.phases().expired.unless(self.clock().sleep(backoff.next_pause())).await.is_some()
+        {
             tells = target.forward(&self.engine, tells, &self.mailbox.term).await;
-            pause = (pause * 2).min(OFFER_PAUSE_MAX);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Implements `list_findings`. A *finding* is a problem that needs an operator.
+//! Implements `list_findings`, which lists the problems that need an operator.
 //!
 //! The dashboard, `doctor` and the alerts all show this one list. `doctor` shows findings as warnings, so they do not
 //! affect its exit code. The metric `leasehold_findings` is updated once a minute, and `LeaseholdNeedsAttention` fires
@@ -72,7 +72,6 @@ pub(crate) mod waits;
 mod wording;
 
 use crate::engine::EngineHandle;
-use crate::shared::meters::lock;
 use futures::future::{BoxFuture, FutureExt, join_all};
 use leasehold_backend::urgency;
 use leasehold_contract::{EngineResult, EngineStats, Finding, FindingPage, ListFindings, ReadStats, Severity};
@@ -290,7 +289,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
                     *counts.entry(labels(&engine, &found)).or_default() += found.count;
                 }
             }
-            *lock(&meters.findings) = counts;
+            *meters.findings.lock() = counts;
             failovers::update_metric(&engine).await;
             clock.sleep(REST).await;
         }

@@ -11,7 +11,7 @@ use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{ApiKeyView, EngineResult, Finding, FindingPage, ListApiKeys, Severity};
 use leasehold_core::mailbox::Mailbox;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Named, RecordKind};
+use leasehold_core::record::{Kinded, RecordKind};
 use leasehold_core::schedule::Schedule;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const DAY_MS: u64 = 86_400_000;
 
 /// Reads the first records of a kind, with one list for each partition. The returned page has an `unchecked` note,
 /// which calls the records `things`, if some were left out.
-pub(super) async fn scan<T: Named>(
+pub(super) async fn scan<T: Kinded>(
     scope: Scope<'_>,
     kind: RecordKind,
     things: &str,

@@ -1,14 +1,13 @@
-//! Maintains the stored counts of a partition's ended executions, so that a census need not read them all. The record
-//! is exact up to a cutoff time, which advances periodically.
-//! A *census* is the scan that counts the stored executions for the metrics.
+//! Maintains the stored counts of a partition's ended executions, so that the census, the scan that counts stored
+//! executions for the metrics, need not read them all. The record is exact up to a cutoff time, which advances
+//! periodically.
 //! See `docs/design/observability.md#counts`.
 //!
-//! A *tally* holds one partition's metrics, and its *inventory* is the part that counts executions. A *round* is one
-//! occasion on which all partitions of the node store their counts.
+//! The counts come from the `inventory` in the partition's metrics. All partitions of a node store theirs together, in
+//! numbered rounds.
 
 use super::pending_metrics::PendingMetrics;
 use crate::env::Env;
-use crate::shared::meters::lock;
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::record::{Kinded, Named, Record};
 use leasehold_core::retention::EndedCounts;
@@ -63,7 +62,7 @@ impl History {
 
     /// Returns a change that advances the cutoff to now, at most once per round. The caller must stage it.
     pub fn renew(&mut self, env: &Env, metrics: &PendingMetrics, now: TimestampMs) -> Option<Change> {
-        let mut tally = lock(&metrics.tally);
+        let mut tally = metrics.tally.lock();
         let own = std::mem::take(&mut tally.inventory.new_ends);
         let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
         let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));

@@ -1,8 +1,7 @@
 //! Decides commands on cached records, stages their changes, and answers once those are durable.
 //!
-//! The changes are staged in the partition's *slot*, a buffer that a committer task empties. The partition numbers its
-//! commits, and each response waits for one of these numbers. A *generation* is the partition's in-memory state from
-//! one load to the next.
+//! The changes are staged in the partition's [`Slot`](crate::write::slot::Slot), which a committer task empties. The
+//! partition numbers its commits, and each response waits for one of these numbers.
 
 mod commands;
 mod history;
@@ -16,7 +15,6 @@ mod stage;
 pub(super) mod weight;
 
 use super::PartitionArgs;
-use crate::shared::hub::EventHub;
 use crate::write::commit_queue::CommitterHandle;
 use crate::write::slot::Slot;
 use history::History;
@@ -28,7 +26,6 @@ use std::sync::Arc;
 /// The state of the commit path, which lasts as long as the actor: staged changes and the responses that wait for them.
 pub(super) struct Commit {
     committer: CommitterHandle,
-    events: EventHub,
     pub slot: Arc<Slot>,
     /// The epoch at the latest load. It identifies the places in fair lanes that were assigned since that load.
     pub loaded_epoch: u64,
@@ -51,7 +48,6 @@ impl Commit {
         let PartitionArgs { env, taken, .. } = args;
         Self {
             committer: args.committer.clone(),
-            events: args.events.clone(),
             slot: Arc::new(Slot::new(taken.partition, taken.epoch, args.nonce)),
             loaded_epoch: taken.epoch,
             durable: 0,

@@ -1,8 +1,7 @@
 //! Handles the outcome of a commit: sends the responses that waited for it, or reloads the partition if it failed.
 //!
-//! A failed commit needs a reload because the cache already contains its changes. `generation` is the state that a
-//! reload discards. To *park* work here means to keep it in memory until it can run, which is unrelated to a parked
-//! workflow.
+//! A failed commit needs a reload because the cache already contains its changes. The reload discards the current
+//! [generation](crate::write::partition::lifecycle::generation::Generation).
 
 use super::release::{self, Release, answer};
 use crate::env::failure_log;
@@ -47,7 +46,6 @@ impl State {
             match release {
                 Release::Answer { submit, outcome } => answer(*submit, outcome),
                 Release::Tasks { sink, tasks, request } => self.deliver(sink, tasks, &request),
-                Release::Event(event) => self.commit.events.publish(event),
                 Release::Stream(notice) => self.env.tails.publish(notice),
                 Release::Ended(execution) => self.ended(&execution),
                 Release::Failure(execution) => self.note_failure(&execution),

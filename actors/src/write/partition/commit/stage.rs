@@ -1,8 +1,8 @@
-//! Stages changes for the committer, and updates the in-memory state that is derived from records.
+//! Stages changes in the [`Slot`](crate::write::slot::Slot) for the committer, and updates the in-memory state that is
+//! derived from records.
 //!
 //! Every change passes through [`State::stage`], so the cache, the ready queues, the timers and the leases always agree
-//! with the staged records. Each of those has a method named `follow` or `staged` for this. The *slot* is the buffer
-//! from which a committer takes the changes.
+//! with the staged records. Each of those has a method named `follow` or `staged` for this.
 
 use super::release::Release;
 use crate::env::failure_log;
@@ -24,13 +24,9 @@ impl State {
         self.commit.history.follow(&mut changes);
         self.reconcilers.generated_keys.follow(&self.env, self.partition, &mut changes, time);
 
-        // The slot consumes the changes. Copy them now, before intents are added and events are thinned out.
+        // The slot consumes the changes. Copy them now, before intents are added.
         let records = changes.changes.clone();
         let blobs = changes.blobs.clone();
-        let has_subscribers = self.commit.events.is_heard();
-        // An entry's `facts` say what happened to the execution. Subscribers get only the entries that have some.
-        let published = changes.events.iter().filter(|entry| has_subscribers && !entry.facts.is_empty());
-        let events: Vec<_> = published.map(|entry| entry.event.clone()).collect();
 
         // Add the intents for other partitions that these changes cause.
         self.generation.work.outbox.pack(&mut changes, &self.commit.slot, &self.env.options.partitions);
@@ -52,7 +48,7 @@ impl State {
         self.generation.cache.stage(&derived, staged.commit);
         self.generation.backlog.follow(&derived, staged.commit);
         self.generation.work.staged(&derived, staged.commit);
-        self.env.search.follow(self.partition, &derived);
+        self.env.bulk_jobs.follow(self.partition, &derived);
         for change in &derived.changes {
             let old = change.old.as_ref().and_then(Record::as_execution);
             let new = change.new.as_ref().and_then(Record::as_execution);
@@ -66,9 +62,6 @@ impl State {
             }
         }
 
-        for event in events {
-            self.commit.waiting.add(staged.commit, Release::Event(Arc::new(event)));
-        }
         // The committer is told later, by `announce`, so that further changes can join this commit.
         if staged.announce {
             self.generation.unannounced = Some(staged.turn);

@@ -1,15 +1,15 @@
 //! Counts stuck executions: those missing from an index, and those with an overdue timer or commit.
 //!
 //! Such an execution would never run or time out, and nothing else would report it. The partition's execution counts
-//! (its *inventory*) come from the records. Its *windows*, which hold the start of each ready queue and of the timers
-//! in memory, come from the store's indexes. If a window holds a whole index but has fewer entries than the counts
-//! predict, the index is missing some.
+//! (`inventory`) come from the records. Its [windows](super::window), which hold the start of each ready queue and of
+//! the timers in memory, come from the store's indexes. If a window holds a whole index but has fewer entries than the
+//! counts predict, the index is missing some.
 //!
 //! After a restart, the watchdog skips partitions whose executions are still being counted. The checks for `not_queued`
 //! and `no_timer` cover only the part of a backlog that the node has loaded into memory. The settings
 //! `node.ready_window` and `node.due_window` limit how much that is.
 
-use crate::shared::meters::{is_leased, is_queued, lock};
+use crate::shared::meters::{is_leased, is_queued};
 use crate::write::partition::state::State;
 use leasehold_core::index::stored_due;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +45,7 @@ impl State {
 
     /// Returns the number of executions missing from the ready queues, and the number missing a timer.
     fn unindexed(&self) -> (u64, u64) {
-        let tally = lock(&self.commit.metrics.tally);
+        let tally = self.commit.metrics.tally.lock();
         // The counts are not reliable until all stored executions have been counted.
         if !tally.inventory.is_exact() {
             return (0, 0);

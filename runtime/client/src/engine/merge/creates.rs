@@ -8,9 +8,8 @@
 //!
 //! Every retry leaves out the creates whose callers have dropped their futures.
 
-use super::{JSON_OVERHEAD_BYTES, Mergeable, Merged, is_request_rejected};
+use super::{JSON_OVERHEAD_BYTES, Mergeable, Merged};
 use crate::engine::HttpEngine;
-use crate::engine::availability::NO_ROUTE;
 use crate::engine::routes::is_safe_to_resend;
 use crate::overload::{TokioTimer, is_busy};
 use crate::servers::is_work_moving;
@@ -91,14 +90,11 @@ impl Mergeable for Creates {
             }
 
             let counts: Vec<_> = calls.iter().map(|call| call.executions.len()).collect();
-            let engine = HttpEngine { error_map: engine.no_route_error_map(), ..engine.clone() };
             let mut results = match engine.create_bulk(&calls).await {
                 Ok(results) => results.into_iter(),
-                Err(error) if is_request_rejected(&error) => {
-                    engine.merger.iter().filter(|_| error == NO_ROUTE).for_each(|merger| merger.bulks.pause());
-                    return vec![None; counts.len()];
-                }
-                Err(error) => return vec![Some(Err(error)); counts.len()],
+                // One call may be the cause, so the others may succeed alone.
+                Err((_, true)) => return vec![None; counts.len()],
+                Err((error, false)) => return vec![Some(Err(error)); counts.len()],
             };
             counts.into_iter().map(|count| Some(Ok(results.by_ref().take(count).collect()))).collect()
         })
@@ -129,7 +125,7 @@ impl HttpEngine {
         let call =
             Creates { is_repeatable: executions.iter().all(is_safe_to_resend), executions: executions.into(), caller };
         let alone = Box::pin(self.create_unmerged(&call));
-        match self.merger.as_ref().filter(|merger| merger.bulks.is_open()) {
+        match &self.merger {
             Some(merger) => merger.creates.call(self, call.clone(), alone).await,
             None => alone.await,
         }
@@ -140,15 +136,18 @@ impl HttpEngine {
         if let [single] = &call.executions[..] {
             return Ok(vec![Ok(self.routes().create_execution(single).await?)]);
         }
-        Box::pin(self.create_bulk(std::slice::from_ref(call))).await
+        Box::pin(self.create_bulk(std::slice::from_ref(call))).await.map_err(|(error, _)| error)
     }
 
-    async fn create_bulk(&self, calls: &[Creates]) -> EngineResult<Results> {
+    /// An error comes with true if the whole request was refused, and so has had no effect.
+    async fn create_bulk(&self, calls: &[Creates]) -> Result<Results, (EngineError, bool)> {
         let items: Vec<_> = calls.iter().flat_map(Creates::items).collect();
         let (engine, failures) = self.recording_failures();
         let mut response = engine.post_bulk(items.clone()).await;
         failures.correct(&mut response);
-        let mut results = response?;
+        // A refused retry says nothing about an earlier try whose answer was lost.
+        let is_refused = failures.refused.get().is_some() && failures.unknown.get().is_none();
+        let mut results = response.map_err(|error| (error, is_refused))?;
 
         let resend = |refused| engine.post_bulk(refused);
         let limit = self.times.overload_limit();
@@ -157,6 +156,7 @@ impl HttpEngine {
         for result in &mut results {
             failures.correct(result);
         }
+        self.blame_version(results.iter_mut().filter_map(|result| result.as_mut().err()).collect()).await;
         Ok(results)
     }
 

@@ -1,11 +1,8 @@
 //! `create_execution`: creates an execution, or returns the existing one with the same idempotency key or id.
 //!
-//! The execution that currently owns an idempotency key is its *holder*. By default the holder is returned unchanged.
-//! `duplicates.rs` implements the other two modes, `replace` and `debounce`. A holder of another kind is a conflict.
-//!
-//! A *message* is an execution in a mailbox. A *group* is a name under which executions can be cancelled together.
-//! A *submit token* identifies one call, so that its retry can be told from a new request with the same key. An
-//! *extension* is an optional field of a record.
+//! By default, the execution that holds the key is returned unchanged. `duplicates.rs` implements the other two modes,
+//! `replace` and `debounce`, and the submit tokens that tell a retried call from a new one. If the key's holder is of
+//! another kind, the create is a conflict.
 
 use super::duplicates::{DebouncedSince, check_kind, holder_of, keep_hold, store_submit_token};
 use super::earlier_holders::note_earlier_holders;
@@ -14,7 +11,6 @@ use crate::command::finish::groups;
 use crate::command::{ExecutionRule, mailbox, steps, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
-use crate::format::Format;
 use crate::full_policy::Policy;
 use crate::full_policy::duplicates::{Duplicates, KeepsKey};
 use crate::ids::{ExecutionId, LaneId, Namespace};
@@ -161,12 +157,6 @@ impl CreateExecution {
         Duplicates::from_members(&self.members()).is_ok_and(Duplicates::changes_holder)
     }
 
-    /// Returns the oldest store format that supports every option of the policy. It does not validate the policy.
-    #[doc(hidden)]
-    pub fn first_format(&self) -> Format {
-        Policy::first_format_of(self.policy_json.as_deref().unwrap_or_default())
-    }
-
     /// Returns true if the requested policy equals that of an existing execution. An invalid policy never does.
     ///
     /// # Errors
@@ -275,15 +265,10 @@ impl CreateExecution {
     /// Returns the execution that it would create.
     #[doc(hidden)]
     pub fn preview(&self, now: TimestampMs) -> Result<Execution, EngineError> {
-        self.preview_in(Format::NEWEST, now)
-    }
-
-    /// Like [`Self::preview`], but in the store's current format, for a rule that stores a part of the result.
-    pub(crate) fn preview_in(&self, format: Format, now: TimestampMs) -> Result<Execution, EngineError> {
         let policy = self.policy(&self.members())?;
         let extras = policy.extras()?;
         let mut execution = self.execution(policy.base, extras, policy.duplicates.latest(now), now)?;
-        execution.date_start_deadline(format)?;
+        execution.date_start_deadline()?;
         self.apply_mailbox(&mut execution, policy.mailbox, policy.duplicates, None)?;
         Ok(execution)
     }
@@ -387,7 +372,7 @@ impl CreateExecution {
         since.map_or(Ok(()), |since| extras.extensions.set(&DebouncedSince(since)))?;
         let mut execution = self.execution(policy.base, extras, duplicates.latest(since.unwrap_or(now)), now)?;
         // Compute the time by which the execution must start, if its policy limits that.
-        execution.date_start_deadline(view.format())?;
+        execution.date_start_deadline()?;
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
         self.apply_mailbox(&mut execution, policy.mailbox, duplicates, key.as_ref().map(|_| key_until))?;
         // New work must survive an earlier cancellation of its group.

@@ -1,19 +1,15 @@
-//! Numbers the children, undos and hooks that one execution creates under the same name.
+//! Numbers the children, undos and failure hooks that one execution creates under the same name.
 //!
-//! The number goes into the work's *seed*, the hash from which the idempotency keys of its steps derive (see
-//! `seeds.rs`). Work that is repeated on purpose must get new keys. Work that is repeated because the store was
-//! restored from a backup must get the same keys as before.
+//! The number goes into the hash from which the idempotency keys of the work's steps derive (see `seeds.rs`). Work that
+//! is repeated on purpose must get new keys. Work that is repeated because the store was restored from a backup must
+//! get the same keys as before.
 //!
-//! A name is used again after a replay, a yield or a `forget`, the journal entry that makes stored steps run again.
-//! Such an event may happen in the history that a restore loses but not in the repeated one, or the reverse. So each
-//! name has its own counters: if a replay repeats the child `charge`, that child gets number 1, while a later child
-//! `ship` still gets number 0.
+//! A name is used again after a replay, after an actor's message yields to break a deadlock, or after a `forget` entry
+//! in the journal makes stored steps run again. Such an event may happen in the history that a restore loses but not in
+//! the repeated one, or the reverse. So each name has its own counters: if a replay repeats the child `charge`, that
+//! child gets number 1, while a later child `ship` still gets number 0.
 //!
 //! A name is tracked only once it can be used again, so an execution without failures stores nothing.
-//!
-//! A *hook* is the execution that runs after another has failed. To *adopt* a child is to resume an earlier one
-//! instead of creating another. In a *yield*, an actor's message is aborted and runs again to resolve a deadlock. A
-//! *restart* is a `forget` of the whole journal.
 //!
 //! Keys still change after a restore if the payload differs, which includes turning a codec on or off, or if a
 //! different caller is now the first to send an actor's message with a shared idempotency key. They also change if a
@@ -22,7 +18,6 @@
 //! again.
 
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::partition::fnv1a64;
 use crate::record::{Execution, Extension, Tag};
 use crate::steps::{EntryKind, NewEntry, StepEntry, StoredStep};
@@ -36,11 +31,6 @@ const NAMES_MAX: usize = 1024;
 
 /// The most entries that a replay reads to find the names that it forgets.
 const ENTRIES_READ_MAX: u64 = 256;
-
-/// Returns true if the store's format has seeds.
-pub(crate) fn has_seeds(view: &View<'_>) -> bool {
-    view.format() >= Format::SEVEN
-}
 
 /// Distinguishes a piece of work from all others with the same creator, role and name.
 #[derive(Clone, Copy)]
@@ -95,22 +85,14 @@ fn take_next(next: &mut u64) -> Occurrence {
 }
 
 impl Occurrences {
-    /// Applies `change` to an execution's stored occurrences. Before format 7, does nothing and returns `None`.
-    pub fn update<T>(
-        view: &View<'_>,
-        execution: &mut Execution,
-        change: impl FnOnce(&mut Self) -> T,
-    ) -> Result<Option<T>, EngineError> {
-        if !has_seeds(view) {
-            return Ok(None);
-        }
-
+    /// Applies `change` to an execution's stored occurrences.
+    pub fn update<T>(execution: &mut Execution, change: impl FnOnce(&mut Self) -> T) -> Result<T, EngineError> {
         let mut occurrences = execution.extension::<Self>()?.unwrap_or_default();
         let result = change(&mut occurrences);
         if occurrences != Self::default() {
             execution.set_extension(&occurrences)?;
         }
-        Ok(Some(result))
+        Ok(result)
     }
 
     /// Starts counting a name that has been used and can be used again. Returns `None` if `names` is full.
@@ -180,13 +162,12 @@ impl Occurrences {
     }
 }
 
-/// Notes the end of a child that was cancelled with its parent. A worker of 0.2.0 replaces it without naming it.
+/// Notes the end of a child that was cancelled with its parent. A worker may replace it without naming it.
 pub(crate) fn note_cancelled_child(view: &mut View<'_>, parent: &mut Execution, spawn: u64) -> Result<(), EngineError> {
-    if has_seeds(view)
-        && let Some(spawn) = view.named::<StoredStep>(&StoredStep::key_of(parent.id, spawn))
+    if let Some(spawn) = view.named::<StoredStep>(&StoredStep::key_of(parent.id, spawn))
         && let Some(name) = &spawn.entry.name
     {
-        Occurrences::update(view, parent, |all| _ = all.track(name))?;
+        Occurrences::update(parent, |all| _ = all.track(name))?;
     }
     Ok(())
 }
@@ -197,20 +178,16 @@ pub(crate) fn note_forgotten_range(
     execution: &mut Execution,
     seqs: RangeInclusive<u64>,
 ) -> Result<(), EngineError> {
-    if !has_seeds(view) {
-        return Ok(());
-    }
     if seqs.end().saturating_sub(*seqs.start()) >= ENTRIES_READ_MAX {
-        return Occurrences::update(view, execution, |all| all.is_incomplete = true).map(drop);
+        return Occurrences::update(execution, |all| all.is_incomplete = true);
     }
 
     // If an entry is not in memory, the rule runs again after one load for all of them.
     let steps: Vec<_> =
         seqs.filter_map(|seq| view.named::<StoredStep>(&StoredStep::key_of(execution.id, seq))).collect();
-    Occurrences::update(view, execution, |all| {
+    Occurrences::update(execution, |all| {
         for step in &steps {
             all.note_forgotten_step(&step.entry);
         }
-    })?;
-    Ok(())
+    })
 }

@@ -1,7 +1,7 @@
-//! Wraps a new member's payload in an object that will also hold the results of its upstreams.
+//! Wraps a new member's payload in an object that will also hold the results of the members it depends on.
 //!
-//! An *upstream* is a flow member on which this one depends. `passing.rs` fills in the results once the member's
-//! dependencies are met, and recognises such a member by its payload's encoding.
+//! `passing.rs` fills in the results once the member's dependencies are met, and recognises such a member by its
+//! payload's encoding.
 
 use crate::command::CreateExecution;
 use crate::flow::results::{ENCODING, Results};
@@ -18,7 +18,6 @@ pub fn request(create: &mut CreateExecution) {
 ///
 /// The end of the wrapper is not removed. A caller that needs only the member's own payload must stop after the first
 /// JSON value.
-#[doc(hidden)]
 pub fn own_payload(create: &CreateExecution) -> &[u8] {
     let inner = create.input_payload.strip_prefix(br#"{"payload":"#);
     inner.filter(|_| create.payload_encoding.as_deref() == Some(ENCODING)).unwrap_or(&create.input_payload[..])

@@ -1,7 +1,6 @@
 //! `claim_execution`: use a grant and start a new attempt.
 //!
-//! A *grant* reserves an execution for one worker, and comes from `issue_claim_grant`. Fleets use `claim` instead,
-//! which needs no grant. `vector()` is the execution's state.
+//! The worker has reserved the execution with `issue_claim_grant`. Fleets use `claim` instead, which needs no grant.
 
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::command::registry::lanes;
@@ -10,7 +9,7 @@ use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};
-use crate::record::{Execution, Holder, RecordKey};
+use crate::record::{Execution, RecordKey};
 use crate::state::{AttemptState, OwnershipState};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -83,14 +82,7 @@ impl ExecutionRule for ClaimExecution {
         grants::require(view, &execution, &self.worker_id, &self.worker_instance_id, now)?;
         lanes::require_open(view, &execution)?;
 
-        let grantee = Grantee {
-            worker_id: self.worker_id.clone(),
-            worker_instance_id: self.worker_instance_id.clone(),
-            holder: Holder::Remote,
-            request_id: None,
-            lease_id: self.lease_id,
-            lease_ttl_ms: self.lease_ttl_ms,
-        };
+        let grantee = Grantee::remote(&self.worker_id, &self.worker_instance_id, self.lease_id, self.lease_ttl_ms);
         let fresh = FreshAttempt {
             attempt_id: self.attempt_id,
             policy_json: self.attempt_policy_json.clone(),

@@ -1,7 +1,7 @@
 //! `reclaim_execution`: use a grant to start a new attempt after the previous lease expired or was revoked.
 //!
-//! A *grant* reserves the execution for one worker, and comes from `issue_reclaim_grant`. An execution that kills
-//! its workers must not be reclaimed for ever, so it fails at its *cap*, the maximum number of reclaims.
+//! The worker has reserved the execution with `issue_reclaim_grant`. An execution that kills its workers must not be
+//! reclaimed for ever, so it fails at its maximum number of reclaims.
 
 use crate::command::grants::{self, GrantStatus};
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
@@ -10,7 +10,7 @@ use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, WorkerId, WorkerInstanceId};
-use crate::record::{Execution, GrantPurpose, Holder};
+use crate::record::{Execution, GrantPurpose};
 use crate::state::{AttemptLifecycle, TerminalOutcome};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -101,14 +101,7 @@ impl ExecutionRule for ReclaimExecution {
         }
         lanes::require_open(view, &execution)?;
 
-        let grantee = Grantee {
-            worker_id: self.worker_id.clone(),
-            worker_instance_id: self.worker_instance_id.clone(),
-            holder: Holder::Remote,
-            request_id: None,
-            lease_id: self.lease_id,
-            lease_ttl_ms: self.lease_ttl_ms,
-        };
+        let grantee = Grantee::remote(&self.worker_id, &self.worker_instance_id, self.lease_id, self.lease_ttl_ms);
         let fresh = FreshAttempt {
             attempt_id: self.attempt_id,
             policy_json: self.attempt_policy_json.clone(),

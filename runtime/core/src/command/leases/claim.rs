@@ -1,11 +1,8 @@
 //! `claim`: leases an execution to a worker in one step, without a separate grant. It starts a new attempt, continues
-//! an interrupted one, or reclaims one whose lease was lost.
+//! one that released its lease to wait or was interrupted, or reclaims one whose lease was lost.
 //!
-//! The partition tries one candidate after another. A candidate that is no longer ready, is granted to another worker
+//! The partition tries one candidate after another. A candidate that is no longer ready, is reserved for another worker
 //! or needs a capability that this worker lacks is skipped without an error.
-//!
-//! A *grant* reserves an execution for a worker that claims it in a second call. An attempt is *interrupted* when
-//! it releases its lease without ending, as in a wait. `vector()` is the execution's state.
 
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::capability::{CapabilitySet, TIMEOUTS_CAPABILITY};
@@ -16,7 +13,6 @@ use crate::command::grants::reclaim_execution;
 use crate::command::registry::lanes;
 use crate::command::waits::interrupted_wait;
 use crate::decision::{Context, Rejection};
-use crate::format::Format;
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, RequestId, WorkerId, WorkerInstanceId};
 use crate::record::Holder;
@@ -71,7 +67,7 @@ impl Claim {
     /// If the worker supports it, lets its calls trigger the attempt timeout instead of a timer. A dead worker's task
     /// is then reclaimed instead of timing out.
     fn opt_in_to_timeout_on_call(&self, view: &mut View<'_>, context: &Context) -> Result<(), Rejection> {
-        if !self.capabilities.contains(TIMEOUTS_CAPABILITY) || view.format() < Format::SEVEN {
+        if !self.capabilities.contains(TIMEOUTS_CAPABILITY) {
             return Ok(());
         }
         let leased = view.execution(self.execution_id)?;
@@ -123,7 +119,7 @@ impl ExecutionRule for Claim {
             return Ok(ClaimOutcome::Skipped(Skip::ReclaimCapExceeded));
         }
         // An attempt that was interrupted on its way into a wait may have a delay to serve before it runs again.
-        if interrupted_wait::apply_resume_delay(view, &execution, now) {
+        if interrupted_wait::apply_resume_delay(view, &execution, now)? {
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
 

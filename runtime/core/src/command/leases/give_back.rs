@@ -1,17 +1,14 @@
 //! `give_back`: returns a claimed task to its queue, for example when its worker shuts down.
 //!
-//! If the handler has not started, the claim is undone. Only the lease epoch keeps its new value, so that the old
-//! fence stays invalid. If the handler has started, the attempt is interrupted (*cut off*) and runs again.
+//! If the handler has not started, the claim is undone. Only the lease epoch keeps its new value, so that the old fence
+//! stays invalid. If the handler has started, the attempt is cut off and runs again. If the attempt has already ended,
+//! this releases the lease that was kept until the handler stopped (see `steps/linger.rs`).
 //!
 //! This file also has `SettleDelivery`, which decides whether the task of a lost poll is given back or delivered to the
 //! retry of that poll.
-//!
-//! A *poll* is a worker's request for tasks. A *rerun* repeats a run that was cut off. A lease *lingers* if its
-//! attempt has been ended while the handler may still run. A *grace period* is extra time that a lease gets after
-//! an outage of the engine. An attempt's *lineage* says why it exists, and `vector()` is the execution's state.
 
 pub use super::fencing::GiveBack;
-use super::fencing::{self, Held, OnExpiry, Override, Source};
+use super::fencing::{self, Held, OnExpiry, Source};
 use super::leasing::{self, Rerun};
 use crate::command::finish::expire_execution::{ExpirePhase, expire};
 use crate::command::flow::{FlowView, Halt, On, member_rule};
@@ -46,7 +43,7 @@ pub(crate) fn held(
     id: ExecutionId,
     fence: LeaseFence,
 ) -> Result<Held, Rejection> {
-    fencing::validate(view, context, id, &fence.into(), &Source::LeaseHolder, Override::Nobody, OnExpiry::Report)
+    fencing::validate(view, context, id, &fence.into(), &Source::LeaseHolder, OnExpiry::Report)
 }
 
 impl ExecutionRule for GiveBack {
@@ -164,7 +161,6 @@ impl ExecutionRule for SettleDelivery {
 
 impl Execution {
     /// Returns true if no handler can have started before the current lease.
-    #[doc(hidden)]
     pub fn is_first_claim(&self) -> bool {
         // If an extension is corrupt, let the task start. `give_back` reports the corruption.
         self.total_attempt_count == 1 && began_attempt(self).unwrap_or(false)

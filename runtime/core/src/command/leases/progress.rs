@@ -1,16 +1,15 @@
 //! `progress`: store the progress that a worker reports.
 //!
-//! Progress is a percentage and a message for readers. SDKs also use the message to report that a task is waiting
-//! for its *codec*, which encrypts values or keeps them in an external store. Such a report is stored separately,
-//! and leaves the handler's own message in place.
+//! Progress is a percentage and a message for readers. SDKs also use the message to report that a task is waiting for
+//! its codec, which encrypts values or keeps them in an external store. Such a report is stored separately, and leaves
+//! the handler's own message in place.
 
-use super::fencing::{self, FenceTriple, OnExpiry, Override, Source};
+use super::fencing::{self, FenceTriple, OnExpiry, Source};
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::envelope::WAITS;
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
-use crate::record::Execution;
 use crate::steps::BUG_PREFIX;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -42,13 +41,9 @@ pub struct ProgressUpdated {
 impl UpdateProgress {
     /// Extracts the error from a message with which an SDK reports that it is waiting for its codec. An empty result
     /// means that the wait is over. The report of a bug is kept in the same place, with its prefix.
-    fn codec_report(&self, execution: &Execution) -> Option<&str> {
-        match self.message.as_deref()? {
-            // A released SDK ends the wait with an empty message.
-            "" if execution.codec_fault().is_some() => Some(""),
-            message if message.starts_with(BUG_PREFIX) => Some(message),
-            message => message.strip_prefix(WAITS),
-        }
+    fn codec_report(&self) -> Option<&str> {
+        let message = self.message.as_deref()?;
+        if message.starts_with(BUG_PREFIX) { Some(message) } else { message.strip_prefix(WAITS) }
     }
 }
 
@@ -63,19 +58,12 @@ impl ExecutionRule for UpdateProgress {
         }
         text::optional(text::reason, "message", self.message.as_deref())?;
 
-        let held = fencing::validate(
-            view,
-            context,
-            self.execution_id,
-            &self.fence,
-            &Source::LeaseHolder,
-            Override::Nobody,
-            OnExpiry::Report,
-        )?;
+        let held =
+            fencing::validate(view, context, self.execution_id, &self.fence, &Source::LeaseHolder, OnExpiry::Report)?;
 
         let mut next = (*held.execution).clone();
         next.progress.percent = self.percent.or(next.progress.percent);
-        if let Some(report) = self.codec_report(&next) {
+        if let Some(report) = self.codec_report() {
             next.set_codec_fault(report)?;
         } else if let Some(message) = &self.message {
             next.progress.message = Some(message.clone());

@@ -1,27 +1,26 @@
-//! Creates, changes, resets and deletes limits.
+//! Creates, changes, resets and deletes [budgets and quota policies](crate::record::limits).
 //!
-//! A budget has three kinds of dependent records. A *receipt* deduplicates a usage report, a *reservation* sets an
-//! amount aside before it is spent, and a *ledger* holds one execution's spending so that it can be refunded.
+//! A budget has three kinds of dependent records: receipts that deduplicate usage reports, reservations, and ledgers
+//! from which an execution's spending can be refunded.
 //!
-//! A limit's `terms` are its definition. Its record can exist without one, for example if usage was reported first,
-//! and `head.created_at` is set only once it is defined. A *dimension* is a named amount, such as tokens. A *slot*
-//! is one unit of a quota's concurrency, whose maximum is `cap`. A *waiter* is an execution that is queued for a
-//! limit.
+//! A limit's `terms` are its definition. Its record can exist without one, for example if usage was reported first, and
+//! `head.created_at` is set only once it is defined. A quota's `cap` is its maximum concurrency.
 
 use super::records::{LimitRecords, ledger_expiry};
+use super::reset_calendar::CalendarChange;
 use crate::error::{EngineError, Entity, ValidationKind};
 use crate::ids::{BudgetId, QuotaPolicyId};
 use crate::log::Notice;
 use crate::partition::Partition;
 use crate::record::limits::{
-    Amounts, Budget, BudgetTerms, DIMENSIONS_MAX, LimitId, Period, Quota, QuotaTerms, ResetCalendar, SLOTS_MAX,
-    StopOrder, StopWork,
+    Amounts, Budget, BudgetTerms, DIMENSIONS_MAX, LimitId, OwnTerms, Period, Quota, QuotaTerms, ResetCalendar,
+    SLOTS_MAX, StopOrder, StopWork,
 };
 use crate::text;
 use std::collections::BTreeSet;
 
 /// The longest window of a rate limit: one year.
-pub(super) const WINDOW_SECONDS_MAX: u64 = 366 * 86_400;
+const WINDOW_SECONDS_MAX: u64 = 366 * 86_400;
 
 /// Outcome of creating, deleting or releasing.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
@@ -96,18 +95,37 @@ pub struct DefineBudget {
     pub id: BudgetId,
     /// The definition.
     pub terms: BudgetTerms,
+    /// The name from which the id is derived. It is also given to an existing limit that lacks it.
+    pub name: Option<String>,
+    /// The calendar of its resets, in place of an interval.
+    pub calendar: Option<CalendarChange>,
+    /// True lets executions that have started continue while the budget is exhausted.
+    pub finish_started: Option<bool>,
 }
 
 impl DefineBudget {
+    /// Returns the validated calendar, if one is given.
+    pub fn reset_calendar(&self) -> Result<Option<ResetCalendar>, EngineError> {
+        self.calendar.as_ref().map(|change| change.applied_to(None, self.terms.reset_interval_ms)).transpose()
+    }
+
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let calendar = self.reset_calendar()?;
         let now = records.now;
         let budget = records.budget(self.id);
+        budget.extensions.name_limit(self.name.as_deref())?;
         if budget.head.created_at.is_some() {
             return Ok(LimitOutcome::AlreadySatisfied);
         }
 
         budget.head.created_at = Some(now);
         budget.terms.clone_from(&self.terms);
+        if let Some(calendar) = calendar {
+            budget.extensions.set(&calendar)?;
+        }
+        if let Some(finishes) = self.finish_started {
+            budget.finish_started(finishes)?;
+        }
         budget.schedule(now)?;
         normalise(budget).map(|()| LimitOutcome::Created)
     }
@@ -131,6 +149,10 @@ pub struct AdjustBudget {
     pub reset_interval_ms: Option<u64>,
     /// A new action for executions that breach the budget.
     pub stop_work: Option<StopWork>,
+    /// A new calendar. It replaces an interval.
+    pub calendar: Option<CalendarChange>,
+    /// True lets executions that have started continue while the budget is exhausted.
+    pub finish_started: Option<bool>,
 }
 
 impl AdjustBudget {
@@ -141,9 +163,21 @@ impl AdjustBudget {
         budget.terms.hard_limits.extend(self.hard_limits.clone());
         budget.terms.soft_limits.extend(self.soft_limits.clone());
         budget.terms.stop_work = self.stop_work.unwrap_or(budget.terms.stop_work);
+        if let Some(finishes) = self.finish_started {
+            budget.finish_started(finishes)?;
+        }
 
         let has_calendar = budget.extensions.contains::<ResetCalendar>();
-        if let Some(interval) =
+        if let Some(change) = &self.calendar {
+            let present = budget.reset_calendar()?;
+            let calendar = change.applied_to(present.as_ref(), self.reset_interval_ms.unwrap_or(0))?;
+            // A retry must not reschedule, which could skip a reset that is due.
+            if present.as_ref() != Some(&calendar) {
+                budget.terms.reset_interval_ms = 0;
+                budget.extensions.set(&calendar)?;
+                budget.schedule(now)?;
+            }
+        } else if let Some(interval) =
             self.reset_interval_ms.filter(|ms| has_calendar || *ms != budget.terms.reset_interval_ms)
         {
             budget.extensions.remove::<ResetCalendar>();
@@ -199,18 +233,28 @@ pub struct DefineQuota {
     pub id: QuotaPolicyId,
     /// The definition.
     pub terms: QuotaTerms,
+    /// The name from which the id is derived. It is also given to an existing limit that lacks it.
+    pub name: Option<String>,
+    /// The limits across all of its keys.
+    pub total: Option<OwnTerms>,
 }
 
 impl DefineQuota {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let total = self.total.map(|given| total_terms(given, QuotaTerms::default())).transpose()?;
         let terms = checked(self.terms)?;
         let now = records.now;
         let quota = records.quota(self.id);
+        quota.extensions.name_limit(self.name.as_deref())?;
         if quota.head.created_at.is_some() {
             return Ok(LimitOutcome::AlreadySatisfied);
         }
+
         quota.head.created_at = Some(now);
         quota.terms = terms;
+        if let Some(total) = total {
+            records.set_total(self.id, total)?;
+        }
         Ok(LimitOutcome::Created)
     }
 }
@@ -230,6 +274,8 @@ pub struct AdjustQuota {
     pub cap: Option<u64>,
     /// A new jitter.
     pub jitter_ms: Option<u64>,
+    /// The limits of the total to change. The reply does not show this change.
+    pub total: Option<OwnTerms>,
 }
 
 impl AdjustQuota {
@@ -241,7 +287,13 @@ impl AdjustQuota {
             cap: self.cap.unwrap_or(quota.terms.cap),
             jitter_ms: self.jitter_ms.unwrap_or(quota.terms.jitter_ms),
         })?;
-        Ok(Box::new(quota.clone()))
+        let adjusted = Box::new(quota.clone());
+
+        if let Some(given) = self.total {
+            let total = total_terms(given, records.total(self.id)?.terms)?;
+            records.set_total(self.id, total)?;
+        }
+        Ok(adjusted)
     }
 }
 
@@ -291,7 +343,7 @@ impl DeleteLimit {
                 budget.extensions.remove::<ResetCalendar>();
                 budget.extensions.remove::<StopOrder>();
                 // The emptied record stays until `kept_until`, so that its generation outlives all dependent records.
-                // It also lets the executions that were using the budget go on making reservations.
+                // It also lets the executions that were using the budget keep making reservations.
                 if existed {
                     budget.kept_until = budget.kept_until.max(ledger_expiry(now));
                 }
@@ -308,4 +360,22 @@ impl DeleteLimit {
         }
         Ok(if existed { LimitOutcome::Deleted } else { LimitOutcome::AlreadySatisfied })
     }
+}
+
+/// Merges the given limits into a total's current ones, and validates the result.
+fn total_terms(given: OwnTerms, present: QuotaTerms) -> Result<QuotaTerms, EngineError> {
+    let cap = given.cap.unwrap_or(present.cap);
+    let rate = given.rate.unwrap_or(present.rate);
+    let window_seconds = given.window_seconds.unwrap_or(if rate == 0 { 0 } else { present.window_seconds });
+
+    let detail = if cap > SLOTS_MAX {
+        format!("total_max_concurrent: must be at most {SLOTS_MAX}, but is {cap}")
+    } else if window_seconds > WINDOW_SECONDS_MAX {
+        format!("total_window_seconds: must be at most {WINDOW_SECONDS_MAX}, but is {window_seconds}")
+    } else if window_seconds > 0 && rate == 0 {
+        "total_window_seconds: a window only applies to a rate limit; give total_max_requests_per_window too".to_owned()
+    } else {
+        return Ok(QuotaTerms { window_seconds, rate, cap, jitter_ms: 0 });
+    };
+    Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
 }

@@ -11,9 +11,7 @@
 //!
 //! A slot is stored before its lease and freed after it. An audit voids the ticket of a slot before it frees the slot.
 //!
-//! A *slot* is one unit of a quota's concurrency, and its *ticket* lets one claim start. A *waiter* is an execution
-//! in a limit's queue, and an *alarm* is the time at which the limit needs attention. An *audit* finds slots that
-//! are not in use. `record/limits/mod.rs` defines the other terms.
+//! [`crate::record::limits`] defines the terms.
 
 mod admission;
 mod breach;
@@ -21,7 +19,7 @@ mod define;
 mod keys;
 mod linger;
 mod maintenance;
-pub(super) mod name_limit;
+mod name_limit;
 mod pool;
 mod records;
 mod reservations;
@@ -33,30 +31,19 @@ mod stop;
 mod total;
 mod total_records;
 
-#[doc(hidden)]
 pub use admission::{Admitted, AuditSlots, HoldBack, NEEDS_ADMISSION, WakeWaiters};
-#[doc(hidden)]
 pub use define::StopLimit;
 pub use define::{AdjustBudget, AdjustQuota, DefineBudget, DefineQuota, DeleteLimit, LimitOutcome, ResetUsage};
-#[doc(hidden)]
 pub use keys::{AdjustKey, TakeKeySlots};
-#[doc(hidden)]
 pub use linger::FreeSlot;
 pub(super) use linger::{follow_answer, keep_slots, prolong_slot};
-#[doc(hidden)]
 pub use maintenance::{ApplyEffects, ExpireRecords, RecountLimit, TendLimit};
-#[doc(hidden)]
 pub use reservations::{EndReservations, TieLease};
-#[doc(hidden)]
-pub use reset_calendar::{BudgetChange, SetResetCalendar};
+pub use reset_calendar::CalendarChange;
 pub use slots::{AdmissionOutcome, AdmissionResult, Ask, CheckBudget, Refusal, TakeGuard, TakeSlots};
-#[doc(hidden)]
-pub use spending::{CountAmounts, Counted};
-pub use spending::{SpendBudget, Spending, Spent, UsageOutcome};
-#[doc(hidden)]
+pub use spending::{Counted, SpendBudget, Spending, UsageOutcome};
 pub use stop::StopLease;
-#[doc(hidden)]
-pub use total::{QuotaChange, RecountTotal, SetTotal, TendTotal};
+pub use total::{RecountTotal, TendTotal};
 
 use super::flow::{FlowView, Halt, On};
 use super::{PartitionRule, Subject};
@@ -90,5 +77,5 @@ macro_rules! partition_rules {
 
 partition_rules!(DefineBudget, AdjustBudget, ResetUsage, DefineQuota, AdjustQuota, DeleteLimit, SpendBudget);
 partition_rules!(CheckBudget, TakeSlots, TakeGuard, ApplyEffects, ExpireRecords, RecountLimit, TendLimit);
-partition_rules!(AdjustKey, CountAmounts, EndReservations, SetResetCalendar, StopLimit, TakeKeySlots);
-partition_rules!(RecountTotal, SetTotal, TendTotal);
+partition_rules!(AdjustKey, EndReservations, StopLimit, TakeKeySlots);
+partition_rules!(RecountTotal, TendTotal);

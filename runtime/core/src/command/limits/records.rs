@@ -1,19 +1,18 @@
-//! Holds working copies of the budget and quota records that one command edits.
+//! Holds working copies of the [budget and quota records](crate::record::limits) that one command edits.
 //!
 //! A rule opens records through `LimitRecords` and changes them freely. `LimitRecords::close` then stages those that
-//! changed, and updates what derives from them: versions, alarms and totals.
+//! changed, and updates what derives from them: their versions, the times at which they next need attention, and a
+//! policy's total across its keys.
 //!
-//! A *slot* is one unit of a quota's concurrency. A policy can apply separately to each *key*, and its *total*
-//! limits all keys together. The *pool* holds the slots of the keys that have no record of their own. An *alarm* is
-//! the stored time at which a record needs attention, and a limit's `head` has the counters that budgets and quotas
-//! share.
+//! A limit's `head` has the counters that budgets and quotas share. For quota keys without a record of their own, see
+//! `pool.rs`.
 
 use super::pool::Pool;
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use crate::record::limits::{Alarm, Budget, Contenders, Head, LimitId, Quota, QuotaKey, Slot, Slots, Timed, Total};
-use crate::record::{Kinded, Named, RecordKey};
+use crate::record::{Kinded, RecordKey};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::collections::BTreeMap;
@@ -50,7 +49,7 @@ pub(super) struct LimitRecords<'a, 'v> {
 }
 
 /// Returns the working copy of a record. `unused` gives the key, and the initial value if nothing is stored.
-fn edit<'a, T: Named + Clone>(open: &'a mut Open<T>, view: &mut View<'_>, unused: T) -> &'a mut T {
+fn edit<'a, T: Kinded + Clone>(open: &'a mut Open<T>, view: &mut View<'_>, unused: T) -> &'a mut T {
     let (_, record) = open.entry(unused.key()).or_insert_with_key(|key| {
         let old: Arc<T> = view.named(key).unwrap_or_else(|| Arc::new(unused));
         (Arc::clone(&old), T::clone(&old))
@@ -71,7 +70,7 @@ fn follow_policy(view: &mut View<'_>, quota: &mut Quota) -> Result<bool, EngineE
 }
 
 /// Stages a record or its deletion, and moves its alarm along. Returns the earlier version.
-pub(super) fn replace<T: Timed>(view: &mut View<'_>, key: RecordKey, new: Option<T>) -> Option<Arc<T>> {
+pub(super) fn replace<T: Timed + Kinded>(view: &mut View<'_>, key: RecordKey, new: Option<T>) -> Option<Arc<T>> {
     let old = view.named::<T>(&key);
     let before = old.as_deref().and_then(T::alarm);
     let after = new.as_ref().and_then(T::alarm);

@@ -1,7 +1,8 @@
-//! Checks amounts against a budget and counts them, in one atomic step.
+//! Checks amounts against a [budget](crate::record::limits) and counts them, in one atomic step.
 //!
-//! A call reports usage, reserves an amount, or settles a reservation. A counted call with a key leaves a receipt for a
-//! day, which makes retries idempotent. A ledger records what one execution spent, so that it can be refunded.
+//! A call reports usage, reserves an amount, or settles a reservation with the amount that was really spent. A counted
+//! call with a key leaves a receipt for a day, which makes retries idempotent. A ledger records what one execution
+//! spent, so that it can be refunded.
 //!
 //! A report or reservation that would exceed a hard limit is rejected whole. A settlement cannot be rejected, because
 //! the money is already spent. With a limit of 100 and a usage of 90, settling 30 raises the usage to 100 and records
@@ -17,15 +18,13 @@
 //! A report that would exceed the hard limit of one dimension counts no amount at all. A settlement is not a breach if
 //! it is within the reserved amount.
 //!
-//! A *dimension* is a named amount, such as tokens. A *reservation* sets an amount aside, and to *settle* it is to
-//! replace it with the amount that was really spent, which is unrelated to a settled execution. A *stop order* ends
-//! the lease of an execution that has breached the budget.
+//! A stop order ends the lease of an execution that has breached the budget (see `stop.rs`).
 
 use super::breach::HardBreach;
 use super::define::check_dimensions;
 use super::records::{DAY_MS, LimitRecords, ledger_expiry, replace};
 use super::reservations;
-use super::spending::{CountAmounts, Counted, SpendBudget, Spending, Spent, UsageOutcome};
+use super::spending::{Counted, SpendBudget, Spending, UsageOutcome};
 use crate::error::{EngineError, Entity};
 use crate::ids::ExecutionId;
 use crate::log::Notice;
@@ -48,14 +47,6 @@ const RETRY_MS: u64 = 1000;
 /// The suggested retry delay for a reservation from a budget that does not exist.
 const MISSING_RETRY_MS: u64 = 5000;
 
-impl CountAmounts {
-    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Counted>, EngineError> {
-        let counted = self.spend.apply(records)?;
-        let warnings = warnings(records.budget(self.spend.id), &self.spend.amounts, counted.retry_at.is_some());
-        Ok(Box::new(Counted { warnings, ..counted }))
-    }
-}
-
 /// Warns about calls that are probably mistakes, such as an unknown budget or a dimension without a limit.
 fn warnings(budget: &Budget, amounts: &Amounts, waits: bool) -> Vec<String> {
     let id = budget.id;
@@ -71,8 +62,10 @@ fn warnings(budget: &Budget, amounts: &Amounts, waits: bool) -> Vec<String> {
 }
 
 impl SpendBudget {
-    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Spent, EngineError> {
-        self.apply(records).map(|counted| Box::new((counted.outcome, counted.stop)))
+    pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Box<Counted>, EngineError> {
+        let counted = self.apply(records)?;
+        let warnings = warnings(records.budget(self.id), &self.amounts, counted.retry_at.is_some());
+        Ok(Box::new(Counted { warnings, ..counted }))
     }
 
     /// Decides the call: skips a retry, looks for a hard breach, and then reserves, counts or refuses the amounts.

@@ -4,21 +4,18 @@
 //! followers. Their results, the actor's new state, the messages they send and their reminders are stored together or
 //! not at all.
 //!
-//! A *tell* is a message that a method sends without waiting for its result, and a *reminder* is one that the actor
-//! schedules for itself. A method *rejects* a message by answering with an error. A *pure* method has used no steps
-//! and touched nothing outside its actor. A *seed* is the hash from which an execution's steps derive their
-//! idempotency keys.
+//! The messages that a method sends here are tells: it does not wait for their results. A method that returns an error
+//! rejects its message. It is reported as pure if it has used no steps and touched nothing outside its actor.
 
 use super::ending::{begin, end};
 use super::enrol::check_size;
 use super::{Sender, open, reminders, state};
 use crate::command::create::seeds;
-use crate::command::leases::fencing::{self, OnExpiry, Override};
+use crate::command::leases::fencing::{self, OnExpiry};
 use crate::command::{CommandSource, CreateExecution, CreateOutcome, ExecutionRule, posts};
 use crate::decision::{Context, Rejection};
 use crate::erasure::tell_uuid;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::mailbox::{
     FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FOLLOWERS_MAX, FinishMessages, FinishOutcome, FinishedMessage, MailboxAddress,
@@ -101,18 +98,18 @@ impl FinishMessages {
         for (index, tell) in finished.tells.iter().enumerate() {
             let create =
                 CreateExecution::requested(tell, Sender::Execution(&sender), OnFailure::Pause, uuid(index), &config)?;
-            let seed = seeds::of_tell(view, &sender, index, &create)?;
+            let seed = Some(seeds::of_tell(&sender, index, &create)?);
             partitions.push(create.execution_id.partition());
 
             let is_own = create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key));
-            if !is_own && view.format() >= Format::SEVEN {
+            if !is_own {
                 // Record the sender, so that an erasure of the new message can report that it may hold the same data.
                 let body = PostBody::Tell { create: posts::encode(&create, seed)?, sender: sender.id };
                 view.post(create.execution_id, context.now, body);
                 continue;
             }
             // A message to the actor itself adds several rows to this commit, so beyond the limit it is posted too.
-            if !is_own || own.count == FINISH_ITEMS_MAX {
+            if own.count == FINISH_ITEMS_MAX {
                 posts::create(view, &create, seed, context.now)?;
                 continue;
             }
@@ -180,15 +177,7 @@ impl ExecutionRule for FinishMessages {
         if has_finished && fencing::ended_under(&front, &fence) {
             return Ok(finished);
         }
-        let held = fencing::validate(
-            view,
-            context,
-            id,
-            &fence,
-            &CommandSource::LeaseHolder,
-            Override::Nobody,
-            OnExpiry::Mark,
-        )?;
+        let held = fencing::validate(view, context, id, &fence, &CommandSource::LeaseHolder, OnExpiry::Mark)?;
 
         // An operator may have edited the state, or a follower may have been cancelled, while the worker ran.
         let mut mailbox = open(view, &address);

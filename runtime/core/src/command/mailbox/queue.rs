@@ -3,9 +3,8 @@
 //! The first ids are in the mailbox's own record, and the rest in a doubly linked list of pages. Each message remembers
 //! the page that it joined, so it can be removed without a search.
 //!
-//! Paging keeps the mailbox's record small, however long the queue is. Pages are numbered from 1, and `pages` holds
-//! the first and the last number. The *front* is the first message, and its *followers* are the next ones, which a
-//! worker may run in the same batch. The *poison* is a failed message that has paused the mailbox.
+//! Paging keeps the mailbox's record small, however long the queue is. Pages are numbered from 1, and `pages` holds the
+//! first and the last number. A worker may run the first message and those that follow it in one batch.
 
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -103,8 +102,10 @@ impl Mailbox {
 }
 
 /// Returns true if the finished steps of a message are valid only while no other message changes the actor's state.
+///
+/// An unreadable message may have such steps, so no other message may overtake it.
 pub(super) fn must_run_first(poison: &Execution) -> bool {
-    matches!(poison.message(), Ok(Some(message)) if message.version.is_some())
+    !poison.message().is_ok_and(|message| message.is_none_or(|message| message.version.is_none()))
 }
 
 /// Counts the messages at the front that a bulk job has replayed, and that run before the poison.

@@ -2,8 +2,8 @@
 //!
 //! The mailbox lists the reminders by name. Each has a timer, which holds the command that creates its message.
 //!
-//! A reminder's *origin* identifies the message that set it. The idempotency keys of the steps in its messages
-//! derive from the origin, through a hash called the *seed*.
+//! A reminder's origin identifies the message that set it. The idempotency keys of the steps in its messages derive
+//! from that origin (see `create/seeds.rs`).
 
 use super::{Sender, open};
 use crate::command::create::seeds::ReminderOrigin;
@@ -104,7 +104,6 @@ impl Mailbox {
     /// Returns the names of the periodic reminders that last fired at a time that is now in the future.
     ///
     /// That happens after the clock has jumped backward.
-    #[doc(hidden)]
     pub fn reminders_ahead(&self, now: TimestampMs) -> Result<Vec<&str>, EngineError> {
         let mut names = Vec::new();
         for reminder in &self.reminders {
@@ -141,7 +140,7 @@ impl Mailbox {
         let gone: Vec<_> =
             self.reminders.extract_if(.., |reminder| name.is_none_or(|name| reminder.name == name)).collect();
         for reminder in gone {
-            self.set_reminder_origin(view, &reminder.name, None)?;
+            self.set_reminder_origin(&reminder.name, None)?;
             if let Some(at) = reminder.due_at {
                 view.cancel_timer(at, &self.timer_name(&reminder.name));
             }
@@ -199,7 +198,7 @@ impl Mailbox {
             _ => ReminderOrigin::new(sender, change.at.map_or(due_at, |at| at.min(due_at)))?,
         };
         self.forget(view, context, Some(&change.name))?;
-        self.set_reminder_origin(view, &change.name, Some(origin))?;
+        self.set_reminder_origin(&change.name, Some(origin))?;
 
         let name = change.name.clone();
         let kind = create.execution_kind.to_string();
@@ -264,7 +263,7 @@ impl PartitionRule for FireReminder {
             create.retry_by_default(&RetryPolicy::default())?;
             self.set(view, &mailbox, next)?;
         } else {
-            mailbox.set_reminder_origin(view, &self.name, None)?;
+            mailbox.set_reminder_origin(&self.name, None)?;
         }
         mailbox.close(view, now)?;
 

@@ -3,19 +3,17 @@
 //! `join` queues a message as blocked, and `follow` removes it once it has settled. Both end in `Mailbox::close`, which
 //! unblocks the first message, the front, and sets the timer that detects a stuck mailbox.
 //!
-//! A mailbox's `is_free` means that its front has been unblocked, and `look` is its pending check for being stuck. A
-//! pause `is_ordered` if an operator requested it. A message has a `page` only while it is queued.
+//! A mailbox's `is_free` means that its front has been unblocked, `has_failed` that its front has failed a try, and
+//! `look` is its pending check for being stuck. A pause `is_ordered` if an operator requested it. A message has a
+//! `page` only while it is queued.
 //!
-//! An *ask* is a message whose sender waits for the result. The *poison* is a failed message that has paused its
-//! mailbox. A *hold* is an operator's block on starting an execution, and `is_lost` means that an execution has
-//! finished without success. A mailbox's `has_failed` means that its front has failed a try.
+//! A failed front can pause the mailbox, and is then recorded as its poison. The sender of an ask waits for its result.
 
 use super::queue::replayed_ahead;
 use super::step_results::keeps_result;
 use crate::command::controls::saved_hold;
 use crate::command::lost_work::losses;
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
 use crate::mailbox::{ActorState, Mailbox, MailboxAddress, MailboxPause, Message, OnFailure, STUCK_MS};
@@ -64,7 +62,7 @@ pub(in crate::command) fn join(
         message.page = Some(0);
     } else if message.page.is_none() {
         let is_new = next.replay_count == 0 && next.attempt.is_none();
-        if is_new && view.format() >= Format::SEVEN {
+        if is_new {
             mailbox.number_arrival(&mut next)?;
         }
         message.page = Some(mailbox.push(view, id)?);

@@ -1,15 +1,15 @@
 //! `declare_tasks`: stores the tasks that a worker declares it can run. A timer removes a declaration once no worker
 //! has refreshed it for 30 days.
 //!
-//! A "task" here is a kind of job in a lane, not one claimed execution. The declarations form the *catalogue*, from
-//! which the engine knows that a kind has a handler even while no worker is running.
+//! A "task" here is a kind of job in a lane, not one claimed execution. The declarations form the
+//! [catalogue](crate::catalogue), which shows that a kind has a handler even while no worker is running.
 
 use super::workers::{NAMESPACE, REGISTRY, within};
 use crate::catalogue::{DECLARE_TASKS_MAX, DeclareTasks, DeclaredCount, DeclaredKind, DeclaredTask, TasksDeclared};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject, text};
 use crate::ids::Namespace;
-use crate::record::{Extensions, Named, RecordKey, StoredCommand, Timer};
+use crate::record::{Extensions, Kinded, Named, RecordKey, StoredCommand, Timer};
 use crate::view::View;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -114,6 +114,6 @@ fn adjust_counts(view: &mut View<'_>, DeclaredTask { namespace, task, .. }: &Dec
 }
 
 /// Stores a counter's record, or deletes it if the count is 0.
-fn put_unless_zero(view: &mut View<'_>, count: u32, record: impl Named) {
+fn put_unless_zero(view: &mut View<'_>, count: u32, record: impl Kinded) {
     view.set(record.key(), (count > 0).then(|| Arc::new(record).into_record()));
 }

@@ -1,20 +1,17 @@
 //! Lets a replayed parent reuse an earlier child or undo, which keeps its finished steps and idempotency keys.
 //!
 //! If the child was erased after it completed, the parent's step fails with the category `result_erased`. If it was
-//! erased after it failed, a new child starts. Before store format 7, that takes two replays if the erased child was an
-//! `ask` or had the option `spread`.
+//! erased after it failed, a new child starts.
 //!
-//! A spawn adopts the earlier child with the same name, kind and payload. A failed or cancelled child resumes. For any
-//! other, the parent uses or awaits the result.
+//! A `spawn` entry *adopts* the earlier child with the same name, kind and payload. A failed or cancelled child
+//! resumes. For any other, the parent uses or awaits the result.
 //!
 //! A new child with new keys starts if the parent had completed, the child was spawned at or after the `--from` step,
 //! the payload has changed, or the earlier child was deleted. So does one if the child has stored no step and a fixed
 //! option has changed (see `full_policy/adopt.rs`). A child with stored steps keeps its old fixed options.
 //!
-//! A *spawn* is the journal entry that starts a child, and an *ask* is a child that is a message to an actor. A
-//! child is *posted* if it may be in another partition, as with the option `spread`. The parent then knows it only
-//! by the `PostedSpawn` that is stored with the spawn. A step is *kept* if its undo has failed, so that its effect
-//! remains. `is_lost` means that an execution has finished without success, and `Remains` says what is left of it.
+//! If a child may be in another partition, the parent knows it only by the `PostedSpawn` that is stored with the entry
+//! (see `posted.rs`). `Remains` says what is left of an earlier child.
 
 use super::follow;
 use super::writer::JournalWriter;
@@ -24,7 +21,6 @@ use crate::command::{CreateExecution, ReplayExecution, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::envelope::{PayloadComparison, compare};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::full_policy::Policy;
 use crate::ids::ExecutionId;
 use crate::record::{BlobKey, BlobKind, Execution, Extension, Tag};
@@ -73,8 +69,7 @@ pub(in crate::command) fn report_erasure(
     now: TimestampMs,
 ) -> Result<(), EngineError> {
     let child = view.execution(id)?;
-    if view.format() >= Format::SEVEN
-        && child.is_posted()
+    if child.is_posted()
         && Remains::of(&child)? == Remains::Erased
         && let Some(link) = child.parent()?
     {
@@ -163,7 +158,7 @@ impl JournalWriter {
         }
 
         if child.is_lost() && child.is_settled()? {
-            let wanted = wanted.preview_in(view.format(), context.now)?;
+            let wanted = wanted.preview(context.now)?;
             if let Some(why) = obstacle_after_end(Remains::of(&child)?, Policy::replaces_local(&child, &wanted)?) {
                 return replace(why);
             }
@@ -183,7 +178,7 @@ impl JournalWriter {
 /// Returns a child with the options of the spawn that resumes it, as far as they can change.
 pub(super) fn renewed(view: &mut View<'_>, child: &Execution, wanted: &Execution) -> Result<Execution, EngineError> {
     let mut next = child.clone();
-    Policy::update_adopted(&mut next, wanted, view.format())?;
+    Policy::update_adopted(&mut next, wanted)?;
     groups::rejoin(view, &mut next, wanted)?;
     Ok(next)
 }

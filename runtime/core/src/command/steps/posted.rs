@@ -1,19 +1,17 @@
-//! Handles children that may be in another partition than their parent. The two communicate through posts, which are
-//! durable messages between partitions.
+//! Handles *posted* children, which may be in another partition than their parent. The two communicate through posts.
 //!
 //! ```text
 //! parent ── Spawn, Cancel, GrantReplay ──▶ child
 //!        ◀── Ended, AskReplay, Detach ────
 //! ```
 //!
-//! Posts keep their order, so a cancel never overtakes its spawn. Posts in opposite directions may cross, so each
-//! names its spawn. The parent checks a post against that spawn's *tag* ([`PostedSpawn`]), and the child checks it
-//! against its *link* ([`Parent`]).
+//! Posts keep their order, so a cancel never overtakes its spawn. Posts in opposite directions may cross, so each names
+//! the `spawn` entry that started the child. The parent checks a post against that entry's tag ([`PostedSpawn`]), and
+//! the child checks it against its link to the parent ([`Parent`]).
 //!
-//! A *spawn* is the journal entry that starts a child. A [`Tie`] is the link together with what the child inherits.
-//! To *adopt* a child is to reuse it after the parent's replay, which *supersedes* the earlier spawn. A spawn's
-//! *identity* is a digest by which that replay recognises the same child. A payload's `Form` says how it can be
-//! compared, which depends on its codec.
+//! A [`Tie`] is that link together with what the child inherits. A replayed parent recognises an earlier child by a
+//! digest, the spawn's identity, and reuses the child under a new entry that supersedes the old one (see `adopt.rs`). A
+//! payload's `Form` says how it can be compared, which depends on its codec.
 
 use super::writer::{self, JournalWriter};
 use super::{adopt, follow, spawn};
@@ -161,7 +159,7 @@ pub(in crate::command) fn land(
     match view.execution(id) {
         Ok(child) if child.flow_id.is_none() && child.parent()?.is_some_and(is_own) => {
             if child.is_lost() && child.is_settled()? {
-                let child = adopt::renewed(view, &child, &wanted.preview_in(view.format(), context.now)?)?;
+                let child = adopt::renewed(view, &child, &wanted.preview(context.now)?)?;
                 adopt::resume(view, context, &child, tie.link.id, keeps_steps)?;
             }
         }
@@ -183,7 +181,7 @@ fn create_keyed(
     };
 
     let repeat = CreateExecution { idempotency_key: None, ..wanted.clone() };
-    let mut repeat = repeat.preview_in(view.format(), context.now)?;
+    let mut repeat = repeat.preview(context.now)?;
     repeat.set_extension(&RepeatOf(first))?;
     let payload = BlobKey { execution: repeat.id.uuid(), kind: BlobKind::Payload };
     if view.get(&RecordKey::Execution(repeat.id.uuid())).is_some() {

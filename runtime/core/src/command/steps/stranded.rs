@@ -3,14 +3,13 @@
 //! Every posted cancel gets a response: the child's outcome, or that the child is missing. Posts keep their order, so
 //! an outcome that was only delayed arrives first, and the parent then ignores the response.
 //!
-//! A *spawn* is the journal entry that starts a child, and `seq` is its position in the parent's journal.
+//! `seq` is the position, in the parent's journal, of the `spawn` entry that started the child.
 
 use super::writer::{self, JournalWriter};
 use super::{follow, posted};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{PartitionRule, Subject};
 use crate::error::EngineError;
-use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::{Execution, PostBody, RecordKey};
 use crate::state::PublicState;
@@ -50,10 +49,6 @@ pub(in crate::command) fn respond_to_cancel(
     (parent, seq): (ExecutionId, u64),
     now: TimestampMs,
 ) -> Result<(), EngineError> {
-    if view.format() < Format::SEVEN {
-        return Ok(());
-    }
-
     let child = view.find_execution(id);
     match (ChildStatus::of(child.as_deref(), parent, seq)?, child) {
         (ChildStatus::Open, _) => {}

@@ -2,15 +2,14 @@
 //!
 //! The writes under one lease are numbered. The journal remembers the last one, so a retried write appends nothing.
 //!
-//! A write's `seen` is the last journal entry that its worker has read. A *spawn* is an entry that starts a child.
-//! A *restart* runs the workflow again from nothing, and sets the *floor*, the first entry that still counts. A
-//! lease *lingers* after a cancel or timeout, so that the handler can still store the outcomes of its running
-//! steps.
+//! A write's `seen` is the last journal entry that its worker has read. A restart runs the workflow again from nothing,
+//! by raising the journal's `floor` past the earlier entries. After a cancel or timeout the lease lingers (see
+//! `linger.rs`), so that the handler can still store the outcomes of its running steps.
 
 use super::writer::{self, JournalWriter};
 use super::{NOTICE_REASON_BYTES, check, linger, spawn};
 use crate::command::create::seeds;
-use crate::command::leases::fencing::{self, OnExpiry, Override, Source};
+use crate::command::leases::fencing::{self, OnExpiry, Source};
 use crate::command::leases::leasing;
 use crate::command::lost_work::losses;
 use crate::command::waits::{postponed_waits, retried_waits};
@@ -33,7 +32,6 @@ use uuid::Uuid;
 
 /// A write with the ids of its children.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct AppendSteps {
     /// The write.
     pub write: WriteSteps,
@@ -82,8 +80,7 @@ impl AppendSteps {
             return Ok(true);
         }
 
-        let source = &Source::LeaseHolder;
-        fencing::validate(view, context, execution_id, &fence.into(), source, Override::Nobody, OnExpiry::Report)?;
+        fencing::validate(view, context, execution_id, &fence.into(), &Source::LeaseHolder, OnExpiry::Report)?;
         if linger_ms.is_some() {
             return Err(EngineError::invalid_input(
                 "linger_ms: not allowed while the execution is still running; leave it out",
@@ -98,7 +95,10 @@ impl AppendSteps {
         let WriteSteps { fence, sequence, seen, .. } = self.write;
         let detail = match journal.last_write.filter(|last| last.lease_epoch == fence.lease_epoch) {
             Some(last) if sequence == last.sequence && self.digest() == last.digest => return Ok(true),
-            Some(last) if sequence == last.sequence => return Err(RefusalCause::SequenceUsed.error(&[&sequence])),
+            Some(last) if sequence == last.sequence => {
+                let detail = format!("sequence: {sequence} was used for another write; give each a higher number");
+                return Err(RefusalCause::SequenceUsed.of("sequence").error(detail));
+            }
             Some(last) if sequence < last.sequence => format!(
                 "sequence: {sequence} is lower than the previous number, {}; give each write a higher number",
                 last.sequence
@@ -217,7 +217,7 @@ fn append(
     if kind == EntryKind::Forget && floor.is_none() {
         retried_waits::mark_outdated(view, &mut writer.execution)?;
     }
-    seeds::note_entry(view, &mut writer.execution, new)?;
+    seeds::note_entry(&mut writer.execution, new)?;
     let floor = floor.map(|floor| floor.max(writer.journal.floor));
     // An entry with a floor is a restart, which forgets all steps from entry 1 on.
     let from = floor.map_or(from, |_| Some(1));

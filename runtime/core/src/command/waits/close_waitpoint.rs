@@ -1,8 +1,8 @@
-//! `close_waitpoint`: closes a pending waitpoint that has expired or will not be used.
+//! `close_waitpoint`: closes a waitpoint that `create_waitpoint` made in advance, and that has expired or will not be
+//! used.
 //!
-//! A waitpoint is *pending* from `create_waitpoint` until a suspension uses it, which makes it *active*. A wait is
-//! *notifying* while its worker tells others where to send their signals. It is *postponed* if it was interrupted
-//! then, and the handler has since started another wait.
+//! Such a waitpoint is pending until a suspension makes it active. For a wait whose worker is still sending out its
+//! tokens, see `suspend/notification.rs`. For one that was set aside for another wait, see `postponed_waits.rs`.
 
 use super::waiting::close_waitpoints;
 use crate::command::ExecutionRule;
@@ -59,15 +59,8 @@ impl ExecutionRule for CloseWaitpoint {
         let waitpoint =
             view.waitpoint(self.execution_id, self.waitpoint_id).ok_or(ContentionKind::WaitpointNotFound)?;
         let mut waits = view.waits(self.execution_id);
-        let is_notifying = waits.open().is_some_and(|open| open.is_notifying() && open.waitpoints.len() == 1);
-        let is_postponed = !waits.open_waitpoints.contains(&self.waitpoint_id);
         match waitpoint.state {
             WaitpointState::Closed => return Ok(CloseWaitpointOutcome::AlreadyClosed),
-            // A 0.4.0 worker that has taken over a notification reports its failure in this way. The call has no fence,
-            // and another worker may be sending the waitpoint by now. So it stays open, and the next try reuses it.
-            WaitpointState::Active if (is_notifying || is_postponed) && self.because == GiveUp::Abandonment => {
-                return Ok(CloseWaitpointOutcome::NotYetDue);
-            }
             WaitpointState::Active => return Err(StateKind::WaitpointNotPending.into()),
             WaitpointState::Pending => {}
         }

@@ -4,24 +4,20 @@
 //! If signals that a pending waitpoint has buffered already satisfy the condition, the suspension closes immediately
 //! and the worker keeps its lease.
 //!
-//! A waitpoint is *pending* if `create_waitpoint` has made it in advance, and *fresh* if this call makes it. A
-//! worker may also suspend in two calls, and send out the waitpoints' tokens in between, which is the
-//! *notification*.
+//! A pending waitpoint comes from an earlier `create_waitpoint`, while this call creates the fresh ones. A worker may
+//! also suspend in two calls, and send out the waitpoints' tokens in between (see `suspend/notification.rs`).
 //!
-//! The field `continuation_metadata_pointer` holds a `Note`: options such as the stage of the notification,
-//! together with the *pointer*, by which the SDK recognises the wait. A *handle* is the opaque form of a lease.
+//! A [handle](crate::handle) identifies the lease in opaque form.
 
 mod notification;
 mod postpone;
 
-use super::interrupted_wait;
-use super::waiting::{abandon_suspension, check_open_waitpoints, close_suspension};
-use crate::command::leases::fencing::{self, FenceTriple, Held, OnExpiry, Override, Source};
+use super::waiting::{check_open_waitpoints, close_suspension};
+use crate::command::leases::fencing::{self, FenceTriple, Held, OnExpiry, Source};
 use crate::command::leases::leasing;
 use crate::command::{ExecutionRule, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
-use crate::format::Format;
 use crate::handle::{HandleKind, HandlePayload};
 use crate::ids::{AttemptIndex, ExecutionId, SuspensionId, WaitpointId};
 use crate::record::{
@@ -81,8 +77,8 @@ pub struct Suspend {
     pub timeout_at: Option<TimestampMs>,
     /// The action taken when the suspension times out.
     pub timeout_behavior: TimeoutBehavior,
-    /// Data that tells the worker where to continue; at most [`text::DOCUMENT_BYTES_MAX`] bytes.
-    pub continuation_metadata_pointer: Option<String>,
+    /// The worker's pointer, subject and options.
+    pub note: Note,
     /// The caller's current time. It is only used to validate the deadline and to compute the key's lifetime.
     pub now: TimestampMs,
     /// A retry with the same key returns the outcome of the first call.
@@ -90,32 +86,12 @@ pub struct Suspend {
 }
 
 impl Suspend {
-    /// Refuses options that the format does not have.
-    ///
-    /// # Errors
-    ///
-    /// `unavailable`. For `notification` it is `invalid_input`, as from an older server, so workers need one fallback.
-    #[doc(hidden)]
-    pub fn check_format(&self, format: Format) -> Result<(), EngineError> {
-        let note = Note::read(self.continuation_metadata_pointer.as_deref());
-        if note.notification.is_some() && format < Format::SEVEN {
-            return Err(EngineError::invalid_input(
-                "notification: this field needs store format 7; upgrade all nodes, then run `leasehold migrate`",
-            ));
-        }
-        if note.is_step {
-            format.require(Format::SEVEN, "is_step")?;
-        }
-        Ok(())
-    }
-
     fn notification(&self) -> Option<Notification> {
-        Note::read(self.continuation_metadata_pointer.as_deref()).notification
+        self.note.notification
     }
 
-    /// Returns the SDK's own pointer, without the options that share its field.
     fn pointer(&self) -> Option<&str> {
-        Note::read(self.continuation_metadata_pointer.as_deref()).pointer
+        self.note.pointer.as_deref()
     }
 
     fn timeout(&self) -> Option<SuspensionTimeout> {
@@ -149,9 +125,9 @@ impl Suspend {
     fn check(&self) -> Result<(), EngineError> {
         validate(&self.waitpoints, &self.resume_condition, self.timeout_at, self.now)?;
         text::name("reason_code", self.reason_code.as_str())?;
-        let note = Note::read(self.continuation_metadata_pointer.as_deref());
-        text::optional(text::document, "continuation_metadata_pointer", note.pointer)?;
-        text::optional(text::reason, "subject", note.subject)?;
+        let note = &self.note;
+        text::optional(text::document, "continuation_metadata_pointer", self.pointer())?;
+        text::optional(text::reason, "subject", note.subject.as_deref())?;
         if note.until_rejected {
             super::quorum::check(&self.waitpoints, &self.resume_condition)?;
         }
@@ -247,7 +223,7 @@ impl Suspend {
             condition: Arc::new(self.resume_condition.clone()),
             progress: Progress::new(&self.resume_condition),
             policy: Arc::new(self.resume_policy.clone()),
-            continuation_metadata_pointer: self.continuation_metadata_pointer.as_deref().map(Arc::from),
+            note: Arc::new(self.note.as_stored()),
             buffered: BufferedSummary::default(),
             last_signal_at: None,
             satisfied_at: None,
@@ -304,7 +280,7 @@ impl Suspend {
         Ok(details)
     }
 
-    /// Applies a call without `notification`. For an interrupted wait, it acts as the missing second call.
+    /// Applies a call without `notification`. For a postponed wait, it acts as the missing second call.
     fn stage_single_call(
         &self,
         view: &mut View<'_>,
@@ -312,15 +288,8 @@ impl Suspend {
         waits: &mut Waits,
         now: TimestampMs,
     ) -> Result<SuspendOutcome, EngineError> {
-        let is_interrupted = interrupted_wait::is_repeated(waits, held, &self.waitpoints, self.pointer())
-            || self.switch_wait(view, held, waits, now)?;
-        if is_interrupted && let Some(interrupted) = &waits.current {
-            let second_call = Self { suspension_id: interrupted.suspension_id, ..self.clone() };
-            // `create_waitpoint` knows only the key. If another step has got the waitpoint, its wait must start again.
-            if interrupted.note().pointer != self.pointer() && !interrupted.is_of_step(self.pointer()) {
-                abandon_suspension(view, waits, now);
-            }
-            return second_call.stage_notification(Notification::Sent, view, held, waits, now);
+        if self.switch_wait(view, held, waits, now)? {
+            return self.stage_notification(Notification::Sent, view, held, waits, now);
         }
 
         let details = self.open(view, &held.execution, waits, now)?;
@@ -379,7 +348,6 @@ impl ExecutionRule for Suspend {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Box<SuspendOutcome>, Rejection> {
         self.check()?;
-        self.check_format(view.format())?;
         if self.handle_kind == Some(HandleKind::Suspended) {
             return Err(StateKind::AlreadySuspended.into());
         }
@@ -389,15 +357,8 @@ impl ExecutionRule for Suspend {
             return Ok(Box::new(known.outcome.clone()));
         }
 
-        let mut held = fencing::validate(
-            view,
-            context,
-            self.execution_id,
-            &self.fence,
-            &Source::LeaseHolder,
-            Override::Nobody,
-            OnExpiry::Mark,
-        )?;
+        let mut held =
+            fencing::validate(view, context, self.execution_id, &self.fence, &Source::LeaseHolder, OnExpiry::Mark)?;
         if self.attempt_index.is_some_and(|index| index != held.execution.current_attempt_index()) {
             return Err(EngineError::validation(ValidationKind::InvalidLeaseForSuspend, "another attempt").into());
         }

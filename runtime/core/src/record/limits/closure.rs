@@ -1,8 +1,8 @@
 //! Decides whether a budget admits new work, so that executions wait instead of starting work that they cannot pay for.
 //!
-//! A budget's usage never exceeds its hard limit, so spending that does not fit is recorded separately as *refused*.
-//! The usage alone might then never reach the limit. So the budget is also *closed* to new starts until that amount
-//! would fit. Independently, an operator can *stop* a budget or a quota policy.
+//! A budget's usage never exceeds its hard limit, so spending that does not fit is recorded separately as refused. The
+//! usage alone might then never reach the limit. So the budget is also *closed* to new starts until that amount would
+//! fit. Independently, an operator can stop a budget or a quota policy.
 
 use super::budget::{Amounts, Budget, DIMENSIONS_MAX, StopWork, add};
 use super::quota::Quota;
@@ -45,7 +45,6 @@ impl Extension for FinishStarted {
 
 impl Execution {
     /// Returns true if its next run continues or retries an earlier one. A replay is a new start.
-    #[doc(hidden)]
     pub fn is_under_way(&self) -> bool {
         self.attempt.is_some() && self.vector().attempt_state() != AttemptState::PendingReplayAttempt
     }
@@ -69,7 +68,7 @@ impl Budget {
         self.spent().is_none() && !self.is_stopped()
     }
 
-    /// Returns true if executions that have started go on while it is spent.
+    /// Returns true if executions that have started continue while it is spent.
     pub fn finishes_started(&self) -> bool {
         self.extensions.contains::<FinishStarted>()
     }
@@ -82,7 +81,6 @@ impl Budget {
     /// Returns true if this execution may run although the budget is spent.
     ///
     /// One that the budget may have suspended still waits for room, because its next run would only breach it again.
-    #[doc(hidden)]
     pub fn lets_finish(&self, execution: &Execution) -> bool {
         let cause = execution.attempt.as_ref().and_then(|attempt| attempt.suspension_id.as_deref());
         let has_suspended = self.terms.stop_work != StopWork::None && cause == Some("budget_exceeded");

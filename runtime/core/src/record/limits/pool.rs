@@ -1,8 +1,7 @@
-//! Stores *pooled* slots. A *slot* is one unit of a quota's concurrency, and a policy can apply its limits separately
-//! to each *quota key*, such as a customer.
+//! Stores the concurrency slots of a quota policy's keys, such as customers, in a pool that the keys share.
 //!
 //! A record for each key would cost a write for each key in a claim. So keys that are below their limit have no record,
-//! and their slots share *pages* that belong to the policy. See `docs/design/limits.md#pooled-slots`.
+//! and their slots share pages that belong to the policy. See `docs/design/limits.md#pooled-slots`.
 
 use super::key::{KeyRange, QuotaKey};
 use super::quota::{Quota, Slot};
@@ -16,7 +15,6 @@ use std::sync::Arc;
 
 /// The slot of a key without a record.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct PooledSlot {
     /// The id of the key's quota.
     pub quota_id: QuotaPolicyId,
@@ -35,7 +33,6 @@ pub struct PooledSlot {
 
 /// The pooled slots of one policy and one partition's executions.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[non_exhaustive]
 pub struct PooledSlots {
     /// The quota policy.
     pub policy_id: QuotaPolicyId,
@@ -94,7 +91,6 @@ impl Quota {
     /// # Errors
     ///
     /// `corruption`.
-    #[doc(hidden)]
     pub fn pooled_partitions(&self) -> Result<BTreeSet<u16>, EngineError> {
         Ok(self.extensions.get::<Pages>()?.unwrap_or_default().0)
     }

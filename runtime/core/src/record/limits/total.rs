@@ -1,14 +1,12 @@
-//! Defines the *total* of a quota policy: a concurrency and a rate limit across all its *quota keys*, such as
-//! customers, each of which also has its own limits.
-//! See `docs/design/limits.md#a-total-across-keys`.
+//! Defines the *total* of a quota policy: a concurrency and a rate limit across all its keys, such as customers, each
+//! of which also has its own limits. See `docs/design/limits.md#a-total-across-keys`.
 //!
 //! ```text
 //! execution ── Waiter ──▶ quota of its key ── WaitingKey ──▶ total
 //! ```
 //!
-//! An execution that cannot start always waits at its key, as a *waiter*. A key that has waiters and capacity for them
-//! waits in the queue of the total. The executions without a key count as one key, whose record is the policy. A *slot*
-//! is one unit of concurrency.
+//! An execution that cannot start always waits at its key. A key that has waiters and capacity for them waits in the
+//! queue of the total. The executions without a key count as one key, whose record is the policy.
 
 use super::closure::StopOrder;
 use super::contenders::Contenders;
@@ -129,7 +127,6 @@ impl Total {
 
 impl Quota {
     /// Returns true if this policy stores a total, which may have been removed.
-    #[doc(hidden)]
     pub fn stores_total(&self) -> bool {
         self.extensions.contains::<Stored>()
     }
@@ -139,7 +136,6 @@ impl Quota {
     /// # Errors
     ///
     /// `corruption`.
-    #[doc(hidden)]
     pub fn total(&self) -> Result<Option<Total>, EngineError> {
         Ok(Some(Total::of(self)?).filter(Total::has_limits))
     }
@@ -151,7 +147,6 @@ impl Quota {
     }
 
     /// Returns true if a total decides when its waiters wake.
-    #[doc(hidden)]
     pub fn is_under_total(&self) -> bool {
         self.extensions.contains::<TotalPart>()
     }
@@ -161,7 +156,6 @@ impl Quota {
     /// # Errors
     ///
     /// `corruption`.
-    #[doc(hidden)]
     pub fn total_part(&self) -> Result<TotalPart, EngineError> {
         Ok(self.extensions.get()?.unwrap_or_default())
     }

@@ -14,12 +14,13 @@ operations! {
         CreateExecution IssueClaimGrant ClaimExecution ClaimResumedExecution Claim IssueGrantAndClaim RenewLease
         UpdateProgress AppendFrame CompleteExecution FailExecution CancelExecution Delay WaitChildren RevokeLease
         MarkLeaseExpired IssueReclaimGrant ReclaimExecution BlockExecution UnblockExecution HoldExecution ReleaseHold
-        ExpireExecution PromoteDelayed RescheduleExecution ChangePriority ReplayExecution SetExecutionTag Settle
+        ExpireExecution PromoteDelayed RescheduleExecution ChangePriority ReplayExecution SetExecutionTag
+        ApplyDueTimers
         StoreRenewal Rebase Admit CreateWaitpoint Suspend DeliverSignal DeliverApprovalSignal ResumeExecution
         CloseWaitpoint ExpireSuspension DefineBudget AdjustBudget ResetUsage DefineQuota AdjustQuota DeleteLimit
-        CountAmounts TieLease EndReservations StopLimit SetResetCalendar
+        TieLease EndReservations StopLimit
         SpendBudget CheckBudget TakeSlots TakeGuard Admitted HoldBack ApplyEffects StopLease WakeWaiters AuditSlots
-        AdjustKey TakeKeySlots SetTotal TendTotal RecountTotal
+        AdjustKey TakeKeySlots TendTotal RecountTotal
         DeclareTasks ExpireDeclaration AwaitHandler
         FinishMessages ReplayKeepingSteps SendMessages ReadMailbox EditActor RemoveActor StopMailbox StartMailbox
         FireReminder LookAtMailbox RemoveReminder EndUnrun NoteLoss ForgetLoss Erase EraseReasons
@@ -32,7 +33,7 @@ operations! {
         OrderShares GiveRound IndexTags RepairTagEntry
         SettleLaneOrder EnlistWorker HeartbeatWorker MarkWorkerDead SweepWorkers ChangeRetention KeepFlow
         RemoveExecutions PurgeExecution RemoveFlow DismissReminders SaveSweep TrimLog Defer RunDeferred Flow Keyring
-        ReceivePosts StartHook NameLimit GrantGrace
+        ReceivePosts StartHook GrantGrace
     }
     FlowCommand FlowReply {
         CreateFlow AddExecutionToFlow StageDependencyEdge ApplyDependencyToChild SetEdgeGroupPolicy ResolveDependency
@@ -70,8 +71,6 @@ enums! {
     ExpireSuspensionOutcome {
         Expired { behavior }, NotFoundCleaned, NotSuspendedCleaned, NoActiveSuspensionCleaned, NotYetDue,
     }
-    QuotaChange { Define { 0 }, Adjust { 0 } }
-    BudgetChange { Define { 0 }, Adjust { 0 } }
     LimitOutcome { Created, AlreadySatisfied, Deleted, Released }
     AdmissionOutcome { Admitted, AlreadyAdmitted, RateExceeded { retry_after_ms }, ConcurrencyExceeded }
     Effect {
@@ -110,7 +109,8 @@ enums! {
     AdmissionBlock { WaitingForBudget, WaitingForQuota, WaitingForCapableWorker, PausedByOperator, PausedByPolicy }
     ExpirePhase { AttemptTimeout, ExecutionDeadline }
     EngineError {
-        NotFound { entity }, Validation { kind detail }, Contention { kind }, Conflict { kind }, State { kind },
+        NotFound { entity }, Validation { kind detail refused }, Contention { kind }, Conflict { kind },
+        State { kind },
         Bug { kind detail }, Transport { backend kind message }, Unavailable { op },
         ResourceExhausted { pool max retry_after_ms }, Timeout { op elapsed_ms }, StreamDisconnected { cursor },
         StreamBackpressure, Contextual { source context }, OutcomeUnknown { op },
@@ -161,7 +161,7 @@ enums! {
         SignalLimitExceeded, InvalidWaitpointKey, InvalidToken, WaitpointNotTokenBound, RetentionLimitExceeded,
         InvalidLeaseForSuspend, InvalidDependency, InvalidWaitpointForExecution, InvalidBlockingReason, InvalidOffset,
         Unauthorized, InvalidBudgetScope, BudgetOverrideNotAllowed, InvalidQuotaSpec, InvalidKid, InvalidSecretHex,
-        InvalidGraceMs, InvalidTagKey, InvalidFrameType, FenceRequired, PartialFenceTriple, Corruption,
+        InvalidGraceMs, InvalidTagKey, InvalidFrameType, FenceRequired, PartialFenceTriple, ServerTooOld, Corruption,
         HandleFromOtherBackend, MissingToken, TokenExpired, UnsafeReplay, HmacSecretNotInitialized,
     }
     ContentionKind {

@@ -6,7 +6,7 @@ use leasehold_core::command::{flow::*, limits::*, *};
 use leasehold_core::record::{flow::*, limits::*, *};
 use leasehold_core::{
     bulk::*, error::*, event::EventId, flow::*, handle::*, ids::*, log::LogStart, mailbox::MessageOrder, partition::*,
-    retention::*, search::Filter, time::*,
+    retention::*, search::Filter, suspension::note::Note, time::*,
 };
 
 use super::sample::structs;
@@ -62,7 +62,6 @@ structs! {
     AdvanceJournal { execution_id }
     RecoverChild { execution_id seq }
     StartHook { create failure seed }
-    NameLimit { home limit name }
     FreeSlot { execution_id lease_epoch }
     WaitChildren { execution_id fence source }
     RevokeLease { execution_id expected_lease_id worker_instance_id reason }
@@ -90,7 +89,7 @@ structs! {
     Replayed { execution_id public_state }
     SetExecutionTag { execution_id key value }
     TagSet { execution_id }
-    Settle { execution_id holder_gone }
+    ApplyDueTimers { execution_id holder_gone }
     SettleOutcome { promoted lease_expired expired grant_dropped suspension_expired waitpoints_closed }
     StoreRenewal { execution_id lease_epoch }
     RenewalStored { expires_at }
@@ -101,8 +100,9 @@ structs! {
     PendingWaitpoint { waitpoint_id hmac_token }
     Suspend {
         execution_id fence handle_kind attempt_index suspension_id waitpoints resume_condition resume_policy
-        reason_code requested_by timeout_at timeout_behavior continuation_metadata_pointer now idempotency_key
+        reason_code requested_by timeout_at timeout_behavior note now idempotency_key
     }
+    Note { pointer subject until_rejected notification is_step }
     DeliverSignal {
         execution_id waitpoint_id signal_id signal_name signal_category source_type source_identity payload
         payload_encoding correlation_id idempotency_key target_scope created_at dedup_ttl_ms resume_delay_ms
@@ -116,29 +116,27 @@ structs! {
     Resumed { public_state }
     CloseWaitpoint { execution_id waitpoint_id because }
     ExpireSuspension { execution_id timeout_signal_id }
-    DefineBudget { home id terms }
-    AdjustBudget { home id hard_limits remove_hard_limits soft_limits reset_interval_ms stop_work }
+    DefineBudget { home id terms name calendar finish_started }
+    AdjustBudget { home id hard_limits remove_hard_limits soft_limits reset_interval_ms stop_work calendar finish_started }
     Budget {
         id head terms generation usage reserved closed breach_count soft_breach_count last_breach reset_count
         next_reset_at kept_until extensions
     }
     ResetUsage { home id }
-    DefineQuota { home id terms }
-    AdjustQuota { home id window_seconds rate cap jitter_ms }
+    DefineQuota { home id terms name total }
+    AdjustQuota { home id window_seconds rate cap jitter_ms total }
     Quota { id head terms window active called called_until audit_at doubts extensions }
     DeleteLimit { home limit }
     SpendBudget { home id spending amounts key execution_id lease_epoch }
-    CountAmounts { home spend }
     Counted { outcome stop retry_at warnings }
     TieLease { 0 }
     EndReservations { home id execution_id lease_epoch }
     StopLimit { home limit stops }
-    SetResetCalendar { home change cron time_zone finish_started }
+    CalendarChange { cron time_zone }
     CheckBudget { home id }
     Refusal { limit cause }
     TakeSlots { home id asks ranks key }
     TakeKeySlots { home takes }
-    SetTotal { home change terms }
     TendTotal { home id places keys absent emptied counted }
     RecountTotal { home id version waiting active mends }
     WaitingKey { policy_id rank number quota_id }

@@ -126,7 +126,7 @@ pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, place: Place) -> Markup {
         } @else {
             (ask("Reject", &to("reject")))
             @if keys.len() > BUTTONS_MAX || place == Place::Execution {
-                a.button.main href=(to("approve")) data-dialog { "Approve…" }
+                (ask_main("Approve", &to("approve")))
             } @else {
                 @for key in keys {
                     @let text = if is_plain { "Approve".to_owned() } else { format!("Approve as {key}") };
@@ -202,7 +202,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         @if keys.len() == 1 {
             input type="hidden" name="at" value=(first);
         } @else {
-            label.field { span { "Vote as" } select name="at" { @for key in &keys { option value=(key) { (key) } } } }
+            (select("Vote as", "at", html! { @for key in &keys { option value=(key) { (key) } } }, ""))
         }
     };
 
@@ -253,7 +253,7 @@ async fn deliver(cx: &Cx, execution_id: ExecutionId, key: &str, signal: &str) ->
     let lane = item.lane_id.clone();
     let mut vote = DeliverApproval::new(execution_id, lane, name, SignalId::new(), signal, cx.caller.name());
     cx.caller.name().clone_into(&mut vote.source_identity);
-    let outcome = cx.engine.deliver_approval(vote).await?;
+    let outcome = cx.engine.deliver_approval_signal(vote).await?;
 
     // The vote has been stored, so a failure of this read must not be reported as an error.
     let rest = match open(cx).await {

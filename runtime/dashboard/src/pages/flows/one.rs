@@ -20,14 +20,13 @@ pub(super) async fn show(cx: &Cx) -> Answer {
 
     let header = &flow.header;
     let page = cx.links.flow(flow.header.flow_id);
-    let (symbol, tone, word) = flow_look(header.public_flow_state);
     let id = header.flow_id.to_string();
     let is_open = header.counts.ended() < header.counts.total();
 
     let body = html! {
         div.title {
             h1.wrap { (header.flow_kind) }
-            span.pill.(tone) { (mark(symbol, tone, "")) (word) }
+            (marked_pill(flow_look(header.public_flow_state)))
             div.row.end {
                 @if cx.may(Scope::Submit) && is_open && header.cancelled.is_none() {
                     (ask("Cancel", &page.clone().at("cancel")))
@@ -53,7 +52,7 @@ fn verdict(cx: &Cx, flow: &Flow) -> Markup {
     let id = flow.header.flow_id.to_string();
     let failures = u64::from(counts.of(PublicState::Failed) + counts.of(PublicState::Expired));
     let culprits = flow.graph.culprit().into_iter().flat_map(|at| &flow.graph.nodes[at].members);
-    let first = culprits.map(|at| &flow.graph.members[*at]).find(|status| members::rank(status) == 0);
+    let first = culprits.map(|at| &flow.graph.members[*at]).find(|member| members::rank(member) == 0);
     let is_replayable =
         header.cancelled.is_none() && header.public_flow_state != PublicFlowState::Completed && flow.lost() > 0;
 
@@ -82,19 +81,17 @@ fn verdict(cx: &Cx, flow: &Flow) -> Markup {
                             " " (cancelled.reason)
                         }
                     }
-                    @if let Some(status) = first {
+                    @if let Some(member) = first {
                         p.soft {
-                            a.link href=(cx.links.execution(status.member.execution_id)) {
-                                (members::name(&status.member))
+                            a.link href=(cx.links.execution(member.execution_id)) {
+                                (members::name(member))
                             }
-                            @if let Some(reason) = &status.reason { " " code.error { (readable(reason)) } }
+                            @if let Some(reason) = &member.reason { " " code.error { (readable(reason)) } }
                         }
                     }
                 }
                 @if is_replayable && flow.may_replay(cx) {
-                    div.row.end {
-                        a.button.main href=(cx.links.flow(header.flow_id).at("replay")) data-dialog { "Replay…" }
-                    }
+                    div.row.end { (ask_main("Replay", &cx.links.flow(header.flow_id).at("replay"))) }
                 }
             }
             (shell(&command(&["flow", if is_replayable { "replay" } else { "show" }, &id])))

@@ -126,12 +126,14 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
         None => cx.links.submit().with("kind", kind).with("in", &stats.namespace),
     };
 
-    // A method needs the key of an actor, which the form does not ask for. Workers before 0.4.0 name no actor.
-    let guessed = kind.rsplit_once('.').filter(|_| lane.as_str().ends_with("leasehold.actors")).map(|(name, _)| name);
-    let actor = task.and_then(|task| task.actor.as_ref()).map(|actor| actor.name.as_str()).or(guessed);
+    // A method needs the key of an actor, which the form does not ask for.
+    let actor = match task {
+        Some(task) => task.actor.as_ref().map(|actor| actor.name.as_str()),
+        // Without a declaration, only the lane shows that the kind is a method.
+        None => kind.rsplit_once('.').filter(|_| lane.as_str().ends_with("leasehold.actors")).map(|(name, _)| name),
+    };
 
     let known = |shown: Markup| if counted.is_some() { shown } else { dash() };
-    let time = |ms: Option<u64>| ms.map_or_else(dash, |ms| html! { (duration(ms)) });
     html! {
         tr id={ "task-" (kind.len()) "-" (kind) "-" (lane) } {
             th.two.clip.part scope="row" {
@@ -156,8 +158,8 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
                 } @else { (known(count(0))) }
             }
             td.num.extra { (known(count(stats.retried))) }
-            td.num.extra { (time(stats.run_mean_ms())) }
-            td.num.extra { (time((stats.runs > 0).then_some(stats.run_max_ms))) }
+            td.num.extra { (or_dash(stats.run_mean_ms().map(duration))) }
+            td.num.extra { (or_dash((stats.runs > 0).then(|| duration(stats.run_max_ms)))) }
 
             td.num.two {
                 @if let Some(name) = actor { (button("Actors", &cx.links.actors().with("q", format!("{name}/")))) }

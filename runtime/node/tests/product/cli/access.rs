@@ -2,7 +2,7 @@
 
 use crate::cli::{Ended, ROOT, Server, run};
 use leasehold::RemoteClient;
-use leasehold::contract::{EngineError, Flows};
+use leasehold::contract::EngineError;
 use serde_json::{Value, json};
 
 /// Runs a line of words with a token.

@@ -16,6 +16,7 @@ mod flow_files;
 mod flows;
 pub mod front;
 mod hints;
+pub mod http;
 mod inputs;
 mod modes;
 mod mounted;
@@ -34,10 +35,10 @@ mod tls;
 mod trends;
 mod waits;
 
-use leasehold::{EngineOptions, Node, health_check, http_extras};
-use leasehold_backend::SystemEntropy;
+use leasehold::Node;
+use leasehold::embed::{EngineOptions, http_defaults};
 use leasehold_core::partition::PartitionConfig;
-use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
+use leasehold_http::{HttpOptions, Secret, serve};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -139,24 +140,26 @@ impl Server {
     }
 
     async fn with(change: impl FnOnce(&mut HttpOptions)) -> Self {
-        Self::with_extras(change, |_| Extras::default()).await
+        Self::on_new_node(|full| {
+            let mut bare = HttpOptions { health: full.health, ..HttpOptions::new(full.partitions, full.entropy) };
+            change(&mut bare);
+            bare
+        })
+        .await
     }
 
     /// Returns a server that knows API keys. [`ROOT`] is its token.
     async fn with_keys() -> Self {
-        Self::with_extras(|options| options.token = Some(Secret::try_new(ROOT).unwrap()), http_extras).await
+        Self::on_new_node(|full| HttpOptions { token: Some(Secret::try_new(ROOT).unwrap()), ..full }).await
     }
 
-    async fn with_extras(change: impl FnOnce(&mut HttpOptions), extras: fn(&Node) -> Extras) -> Self {
+    async fn on_new_node(change: impl FnOnce(HttpOptions) -> HttpOptions) -> Self {
         let partitions = PartitionConfig { num_flow_partitions: PARTITIONS, ..PartitionConfig::default() };
         let options = EngineOptions { partitions, ..EngineOptions::default() };
         let node = Node::builder().memory().options(options).open().await.unwrap();
-        let mut options = HttpOptions::new(partitions, Arc::new(SystemEntropy::default()));
-        options.health = health_check(node.engine().clone());
-        change(&mut options);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let router = router_with(Arc::new(node.engine().clone()), options, extras(&node));
+        let router = leasehold_http::router(Arc::new(node.engine().clone()), change(http_defaults(&node)));
         tokio::spawn(serve(listener, router, std::future::pending()));
         Self { node, address }
     }
@@ -201,6 +204,6 @@ impl Server {
 
     /// Every execution there is.
     async fn all(&self) -> Vec<Value> {
-        self.json(&["list", "--limit", "1000"]).await["executions"].as_array().unwrap().clone()
+        self.json(&["search", "--limit", "1000"]).await["items"].as_array().unwrap().clone()
     }
 }

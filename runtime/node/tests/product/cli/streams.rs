@@ -1,7 +1,9 @@
 //! Frames and summaries.
 
 use crate::cli::Server;
-use leasehold::{Frame, Frames, HandlerError, OnError, Steps};
+use leasehold::contract::Frame;
+use leasehold::steps::OnError;
+use leasehold::{Frames, HandlerError, Steps};
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -19,8 +21,8 @@ async fn a_pipe_gets_the_payloads_unchanged_and_the_exit_code_tells_the_end() {
     let ended = server.run(&["tail", &id]).await;
     ended.says(1, "failed: out of words");
     assert_eq!(ended.data, "one two\r\n");
-    assert_eq!(server.json(&["stream", "read", &id, "0", "--from", "5"]).await["frames"][0]["payload"], "one ");
-    assert_eq!(server.json(&["stream", "summary", &id, "0"]).await["summary"]["document"], json!({"words": 2}));
+    let frames = server.run(&["tail", &id, "--json"]).await.data;
+    assert!(frames.contains("one ") && frames.contains(r#"words\":2"#), "{frames}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

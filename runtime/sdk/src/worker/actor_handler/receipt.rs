@@ -4,11 +4,11 @@
 //! the actor handles the message. So the message is sent under a private subscriber, whose span records that it was
 //! entered, and enters the sender's real span.
 
-use super::lock;
+use parking_lot::Mutex;
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 use tracing::{Dispatch, Event, Level, Metadata, Span, Subscriber};
 use tracing_core::callsite::DefaultCallsite;
 use tracing_core::span::{Attributes, Current, Id, Record};
@@ -76,7 +76,7 @@ impl Observer {
     }
 
     fn receipt(&self, id: &Id) -> Option<Arc<Receipt>> {
-        lock(&self.receipts).get(id).cloned()
+        self.receipts.lock().get(id).cloned()
     }
 }
 
@@ -85,7 +85,7 @@ impl Subscriber for Observer {
     fn current_span(&self) -> Current {
         let Some(receipt) = SENDING.take() else { return Current::none() };
         let id = self.next_id();
-        lock(&self.receipts).insert(id.clone(), receipt);
+        self.receipts.lock().insert(id.clone(), receipt);
         Current::new(id, &METADATA)
     }
 
@@ -105,7 +105,7 @@ impl Subscriber for Observer {
 
     fn try_close(&self, id: Id) -> bool {
         // The sender's span closes outside the lock.
-        let receipt = lock(&self.receipts).remove(&id);
+        let receipt = self.receipts.lock().remove(&id);
         receipt.is_some()
     }
 

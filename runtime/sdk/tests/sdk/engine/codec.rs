@@ -6,7 +6,7 @@ mod shelf;
 mod transfers;
 mod unused;
 
-use crate::engine::rig::Rig;
+use crate::engine::rig::{Rig, request};
 use crate::engine::steps::{Ended, entries, ok};
 use bytes::Bytes;
 use futures::TryFutureExt;
@@ -78,7 +78,7 @@ async fn the_order_of_members_does_not_change_the_digests_of_a_payload() {
     let (rig, vectors) = (coded().await, vectors());
     for text in vectors["repeat"]["spellings"].as_array().unwrap() {
         let submission = rig.client.submit("t", text.as_str().unwrap().to_owned()).idempotency_key("k");
-        let payload: Value = serde_json::from_slice(&submission.into_create().unwrap().input_payload).unwrap();
+        let payload: Value = serde_json::from_slice(&request(submission).await.input_payload).unwrap();
         assert_eq!(payload["digests"][0], vectors["repeat"]["digest"]);
     }
 }
@@ -168,7 +168,7 @@ async fn a_repeated_flow_passes_bytes_and_the_inbox_gets_envelopes() {
     assert_eq!(rig.outcome(flow("old").await.unwrap().members["last"]).await.result.unwrap(), "ab");
     assert!(flow("new").await.unwrap().duplicate);
     let member = flow("new").into_spec().unwrap().nodes.remove(0).execution;
-    for create in [member, rig.client.submit("raw", "a").into_create().unwrap()] {
+    for create in [member, request(rig.client.submit("raw", "a")).await] {
         assert!(create.input_payload.starts_with(MARK.as_bytes()));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::engine::rig::{Rig, limited, plain, retries};
 use crate::engine::stage::{held, stage};
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_contract::{DescribeSupervision, Leases, Reads, RevokeLease, Stats};
 use leasehold_core::event::Fact;
 use leasehold_core::state::{AttemptType, PublicState};

@@ -1,11 +1,11 @@
 //! Tasks that are ordered by a key, take fair turns, or spread over partitions.
 
 use crate::engine::log::Log;
-use crate::engine::rig::Rig;
+use crate::engine::rig::{Rig, request};
 use crate::engine::stage::{held, stage};
 use futures::FutureExt;
 use futures::future::try_join_all;
-use leasehold_contract::{Controls, DescribeLane, DescribeMailbox, Reads, Streams};
+use leasehold_contract::{Controls, DescribeLane, DescribeMailbox, EventFamily, Reads, Streams, Subscribe};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::policy::{Backoff, ExecutionPolicy};
 use leasehold_core::state::PublicState;
@@ -74,8 +74,11 @@ async fn children_spread_and_they_and_schedules_take_a_fair_key() {
     rig.client.put_schedule(Schedule::every("s", second).submit("child", &()).lane("b").fair_key("k")).await.unwrap();
     rig.pass(second * 3).await;
     for (lane, is_fair) in [("a", true), ("b", true), ("default", false)] {
-        let described =
-            rig.engine.describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit: None }).await.unwrap();
+        let described = rig
+            .engine
+            .describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit: None, wait_ms: None })
+            .await
+            .unwrap();
         assert_eq!(described.fair, is_fair, "{lane}");
     }
 }
@@ -84,7 +87,8 @@ async fn children_spread_and_they_and_schedules_take_a_fair_key() {
 async fn a_fair_lane_cuts_the_prefetch_to_the_slots() {
     let (rig, log, (stage, _signals)) = (Rig::start().await, Log::start(), stage());
     let flood = rig.client.submit_many((0..30).map(|_| rig.client.submit("held", "").fair_key("acme"))).await;
-    let mut events = rig.client.subscribe().unwrap();
+    let leases = Subscribe { family: Some(EventFamily::Lease), ..Subscribe::default() };
+    let mut events = rig.client.events(leases).await.unwrap();
     rig.worker().slots(2).prefetch(20).data(stage).on("held", held).start().await.unwrap();
     rig.pass(Duration::from_secs(1)).await;
     let states = flood.into_iter().map(|one| rig.engine.read_execution_state(one.unwrap().execution_id));
@@ -130,7 +134,7 @@ async fn retries_and_a_timeout_override_only_their_members_of_a_policy() {
     let given = r#"{"max_retries": 1, "retryable_categories": ["a"], "timeout_policy": {"attempt_timeout_ms": 9}}"#;
     for (given, categories) in [(given, 1), ("", 0)] {
         let submission = rig.client.submit("kind", "").retries(7).timeout(Duration::from_micros(1)).policy_json(given);
-        let json = submission.into_create().unwrap().policy_json.unwrap();
+        let json = request(submission).await.policy_json.unwrap();
         let policy: ExecutionPolicy = serde_json::from_slice(&json).unwrap();
         let retry = policy.retry_policy.unwrap();
         assert_eq!((retry.max_retries, retry.retryable_categories.len()), (7, categories));

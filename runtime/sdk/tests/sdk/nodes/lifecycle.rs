@@ -4,9 +4,9 @@ use crate::engine::log::Log;
 use crate::nodes::rig::{Cause, Node, PATIENCE, Rig, partition_of, pass, until};
 use futures::future::join_all;
 use leasehold_actors::ShutdownReport;
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext, LiveHandle};
-use leasehold_sdk::{ActorOptions, HookError, Method, WorkerRuntime};
+use leasehold_sdk::{ActorOptions, HookError, Method, WorkerBuilder};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -260,7 +260,7 @@ async fn a_last_node_accepts_messages_from_its_handlers_and_actors_but_no_new_on
             address.tell(HANDLE, Relay(7, "b".into())).await.unwrap();
         }
     };
-    let worker = WorkerRuntime::builder(node.engine.clone()).on("relay", handler).start().await.unwrap();
+    let worker = WorkerBuilder::embedded(node.engine.clone()).on("relay", handler).start().await.unwrap();
     node.client.submit("relay", "").await.unwrap();
     until("the handler runs", || worker.status().running == 1).await;
 
@@ -373,7 +373,7 @@ async fn a_stop_hook_that_fails_or_hangs_is_reported_and_blocks_nothing() {
 async fn a_kind_that_only_the_owner_lacks_is_retried_until_the_deadline() {
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes[..1]);
-    assert_eq!(rig.nodes[0].engine.cluster_report().unwrap().actor_kinds.unwrap(), ["list"]);
+    assert_eq!(rig.nodes[0].engine.cluster_report().unwrap().actor_kinds, ["list"]);
     let address = list(&rig.nodes[0], &rig.nodes[1].key());
     let error = address.ask(HANDLE, Push(9)).timeout(SECOND).await.unwrap_err();
     assert!(error.cause().code() == "invalid_input" && error.to_string().contains("weight = 0"), "{error}");
@@ -396,7 +396,7 @@ async fn a_message_runs_in_a_span_with_its_kind_and_key_below_the_callers() {
     let _log = Log::start();
     let rig = Rig::start(1).await;
     Database::serve(&rig.nodes);
-    let message = ExpectSpans(vec!["keyed_actor{kind, key}".into(), "request{}".into()]);
+    let message = ExpectSpans(vec!["live_actor{kind, key}".into(), "request{}".into()]);
     let asked = async { list(&rig.nodes[0], "a").ask(HANDLE, message).await };
     asked.instrument(tracing::info_span!("request")).await.unwrap();
 }

@@ -3,7 +3,7 @@
 use crate::nodes::cart::CartMsg::{Add, Local, Panic};
 use crate::nodes::cart::{Cart, HANDLE, Shop, ask, cart};
 use crate::nodes::rig::{Cause, Rig, partition_of, pass, until};
-use leasehold_actors::partition::PartitionMsg;
+use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_contract::{DescribeSupervision, Stats};
 use leasehold_sdk::live::LiveActorBuilder;
 use leasehold_sdk::{ActorOptions, Method};
@@ -34,7 +34,7 @@ async fn a_panic_fails_its_message_and_those_behind_it_get_a_new_actor() {
     assert!(panic.failed().await.contains(r#""cart" with the key "a" panicked"#));
     assert_eq!((behind.seen().await.items, shop.living()), (vec![2], 1));
     let tree = node.engine.describe_supervision(DescribeSupervision::default()).await.unwrap();
-    let row = tree.items.into_iter().find(|row| row.kind == "partition/worker/keyed_actor").unwrap();
+    let row = tree.items.into_iter().find(|row| row.kind == "partition/worker/live_actor").unwrap();
     assert_eq!((row.running, row.restarts), (1, 1));
     assert!(row.last_failure.unwrap().contains(&partition_of("a").to_string()));
     assert!(ask(node, "bad", Add(3)).failed().await.contains("it panicked"));

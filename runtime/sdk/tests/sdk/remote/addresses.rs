@@ -64,7 +64,7 @@ async fn one_address_gets_a_second_connection_only_for_a_call_that_is_safe_to_re
 #[tokio::test]
 async fn a_worker_renews_at_its_next_address_when_the_first_falls_silent() {
     // One renewal goes alone, and two share a batch.
-    for (count, route) in [(1, "/renew HTTP"), (2, "/v1/batch HTTP")] {
+    for (count, route) in [(1, "/renew HTTP"), (2, "{\"renew\":")] {
         let rig = Rig::start().await;
         let (silent, _) = listen(&rig, route, "");
         let (next, mut renewals) = listen(&rig, route, PASS);

@@ -1,4 +1,4 @@
-//! The compact exchange: its counts, and the rules that it shares with the older routes.
+//! The compact exchange: its counts, and the rules that it shares with the JSON routes.
 
 use super::PATIENCE;
 use super::proxy::port;
@@ -9,7 +9,7 @@ use leasehold_client::{Client, HttpEngine, Request};
 use leasehold_contract::{PollTasks, Reads, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
+use leasehold_http::{HttpOptions, Secret, router, serve};
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use leasehold_sdk::{FleetOptions, RemoteWorker};
 use leasehold_services::TcpProxy;
@@ -35,12 +35,12 @@ impl Site {
             EngineOptions { partitions, permits_holders: 1, permit_wait: PATIENCE, ..EngineOptions::default() };
         let env = Env::new(Arc::new(backend), clock, entropy.clone(), options);
         let engine = EngineHandle::start(env).await.unwrap();
-        let (mut options, mut extras) = (HttpOptions::new(partitions, entropy), Extras::default());
+        let mut options = HttpOptions::new(partitions, entropy);
         options.token = Some(Secret::try_new(ROOT).unwrap());
-        extras.access.keystore = Some(Arc::new(engine.clone()));
+        options.access.keystore = Some(Arc::new(engine.clone()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = Client::new(&format!("http://{}", listener.local_addr().unwrap()), Some(ROOT)).unwrap();
-        tokio::spawn(serve(listener, router_with(Arc::new(engine.clone()), options, extras), std::future::pending()));
+        tokio::spawn(serve(listener, router(Arc::new(engine.clone()), options), std::future::pending()));
         Self { engine, client }
     }
 
@@ -110,7 +110,7 @@ async fn completions_reach_each_partition_as_one_message() {
 }
 
 #[tokio::test]
-async fn tasks_arrive_as_on_the_older_route() {
+async fn tasks_arrive_as_on_the_json_route() {
     let site = Site::start(MemoryStore::new()).await;
     let trace = json!({"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"});
     let plain = json!({"kind": "a", "partition_id": 0});
@@ -121,9 +121,9 @@ async fn tasks_arrive_as_on_the_older_route() {
     site.create(vec![rich.clone(), plain.clone(), plain, rich]).await;
     let options = FleetOptions::new("w".parse().unwrap(), "w-1".parse().unwrap(), vec!["default".parse().unwrap()]);
     let poll = PollTasks { request_id: Some(uuid::Uuid::from_u128(1).into()), ..options.poll(4, PATIENCE) };
-    let (older, mut seen) = (HttpEngine::new(site.client.clone()), Vec::new());
-    for engine in [older.clone().batching(), older] {
-        let mut tasks = engine.poll_assignments(poll.clone()).await.unwrap();
+    let (plain, mut seen) = (HttpEngine::new(site.client.clone()), Vec::new());
+    for engine in [plain.clone().batching(), plain] {
+        let mut tasks = engine.poll_tasks(poll.clone()).await.unwrap();
         assert_eq!(tasks.len(), 4);
         tasks.sort_by_key(|task| task.claimed.execution_id.uuid());
         seen.push(format!("{tasks:?}"));

@@ -1,14 +1,14 @@
 """Sizes the prefetch of a worker that has no `prefetch` setting.
 
-The *prefetch* is the number of tasks that a worker claims ahead of its free slots. It saves very short handlers a round
-trip to the server between tasks. For slow handlers it would only keep tasks from idle workers.
+Claiming tasks ahead of free slots saves very short handlers a round trip to the server between tasks. For slow handlers
+it would only keep tasks from idle workers.
 
 The prefetch is *earned*: it starts at 0, and grows by at most one with each task that finishes quickly.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from time import monotonic
 
@@ -42,7 +42,7 @@ def may_wait(lease: Lease) -> bool:
         return False
     if terms.get("attempt_timeout_at") and not terms.get("timeout_allows_prefetch"):
         return False
-    return not task.get("lease_reclaim_count") and terms.get("max_reclaim_count", 0) >= RECLAIMS_MIN
+    return not task.get("lease_reclaim_count") and terms["max_reclaim_count"] >= RECLAIMS_MIN
 
 
 @contextmanager
@@ -56,10 +56,8 @@ def timing_thread(lease: Lease) -> Iterator[None]:
 
 
 class Earning:
-    def __init__(self, slots: int, is_offered: Callable[[], bool]) -> None:
+    def __init__(self, slots: int) -> None:
         self._slots = slots
-        self.is_offered = is_offered
-        """Returns true while the server is known to fill a prefetch only with tasks that may wait."""
         self._starts: dict[Lease, float] = {}
         """The time at which each running task got its slot, oldest first."""
         self.reset()
@@ -91,7 +89,7 @@ class Earning:
     @property
     def prefetch(self) -> int:
         """The number of tasks to claim ahead: about `AHEAD` seconds of work, within the limits on bytes and tasks."""
-        if self._mean_time - self._mean_handover > SLOW_FROM or not self.is_offered():
+        if self._mean_time - self._mean_handover > SLOW_FROM:
             return 0
         by_time = self._quick_slots() * AHEAD / max(self._mean_time, 1e-6)
         by_size = BYTES_MAX / max(self._mean_size, 1)

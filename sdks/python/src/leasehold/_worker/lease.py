@@ -5,10 +5,10 @@ finished work is not lost, and stops the handler once another worker may have th
 
 A lease can end early in two ways. It is *lost* once the server has rejected it. It has *lapsed* if it expired on this
 machine's clock without a response. A lapse is only a suspicion, which a later renewal can undo. After a cancellation or
-a timeout, a lost lease may also *linger*: the server holds back undos and retries until the worker confirms that the
+a timeout, a lost lease may also linger: the server holds back undos and retries until the worker confirms that the
 task's code has stopped (see `linger.py`).
 
-A lapse cancels an `async def` handler. A *blocking* handler, a plain `def`, runs in a thread that cannot be stopped. So
+A lapse cancels an `async def` handler. A blocking handler, a plain `def`, runs in a thread that cannot be stopped. So
 it keeps running, and its result or current step is stored afterwards, unless it raises, reads `ctx.cancelled` or calls
 `ctx` or `steps` before the renewal.
 
@@ -20,9 +20,6 @@ Two rules avoid wasting work and retries at a shutdown:
   killed its subprocess. This does not apply if the error is in a step, is permanent or is excluded by `retry_on`, or if
   `max_reclaim_count` is 0.
 
-The *keeper* is a helper process that renews leases even while a handler blocks this process. *Frames* are the pieces of
-output that a handler writes to its execution's stream.
-
 Calls pass through four layers: `call` adds the lease's ids, `repeat` applies the codec, `repeat_uncoded` accounts for
 the time, and `_repeat` retries.
 """
@@ -30,11 +27,9 @@ the time, and `_repeat` retries.
 from __future__ import annotations
 
 import asyncio
-import base64
 import itertools
 import logging
 import math
-import random
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
@@ -43,6 +38,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
 from .._once import Once
+from .._overload import subject_of
+from .._pauses import doubling_pauses
 from .._transport import advised_pause, is_outage
 from .._values import Json
 from ..codec.envelope import Codec
@@ -68,7 +65,7 @@ OVERDUE_PAUSE = 0.5
 SIGNAL_WINDOW = 5
 """The seconds after SIGTERM or SIGINT in which a handler may fail because its subprocess got the same signal."""
 
-_OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget", "create_waitpoint")
+_OF_HANDLER = ("progress", "report_usage", "reserve_budget", "settle_budget")
 """The calls that stop retrying at a lapse, because a running handler waits for them. All others are *patient*."""
 
 _OUTCOMES = ("complete", "finish_messages", "fail")
@@ -95,7 +92,7 @@ shield: ContextVar[Shield | None] = ContextVar("shield", default=None)
 
 
 def _is_full_store(error: LeaseholdError) -> bool:
-    return isinstance(error, Refused) and (error.envelope.get("facts") or {}).get("subject") == "store"
+    return isinstance(error, Refused) and subject_of(error) == "store"
 
 
 def is_for_content(error: BaseException) -> bool:
@@ -112,18 +109,11 @@ class Lease:
         # `is_decoded` becomes true once the values in `task` have passed through the codec.
         self.codec, self.is_decoded = codec, False
         self.task, self._batcher, self._log, self._warned = task, batcher, log, warned
-        self.terms: Json = task.get("terms") or {}
-        """The execution's timeout, deadline, retries and similar settings. An older server sends none."""
+        self.terms: Json = task["terms"]
+        """The execution's timeout, deadline, retries and similar settings."""
         self.mailbox: Json = task.get("actor") or {}
         """Set for an actor's message, and for a task that runs in order with others of the same key."""
         self.timeout_at: float = self.terms.get("attempt_timeout_at", math.inf)
-
-        # The version of the steps protocol that the server supports. Version 2 adds `steps.close` and `gave_up`
-        # entries, version 3 adds `undoes` and more options for children, and version 4 marks a suspension as a step.
-        steps_version = (task.get("steps") or {}).get("version") or 1
-        self.has_steps_2 = steps_version >= 2
-        self.has_steps_3 = steps_version >= 3
-        self.has_steps_4 = steps_version >= 4
 
         self.id: str = task["id"]
         self.key = str(next(_keys))
@@ -213,8 +203,8 @@ class Lease:
 
     @property
     def payload(self) -> bytes:
-        payload = self.task["payload"]
-        return payload if isinstance(payload, bytes) else base64.b64decode(payload)
+        payload: bytes = self.task["payload"]
+        return payload
 
     @property
     def group(self) -> str | None:
@@ -278,7 +268,7 @@ class Lease:
 
         That does not apply to a task that may run only once.
         """
-        return time.monotonic() < self.signalled_at + SIGNAL_WINDOW and bool(self.terms.get("max_reclaim_count"))
+        return time.monotonic() < self.signalled_at + SIGNAL_WINDOW and bool(self.terms["max_reclaim_count"])
 
     @property
     def keeps_result(self) -> bool:
@@ -425,7 +415,7 @@ class Lease:
         # The time of the handler's own calls is not counted, or a stalled server would time out healthy work.
         pause = self.renewal_pause
         excused_ms = max(self._calling_ms, pause.lost * 1000 if pause else 0)
-        timeout_at = self.terms.get("attempt_timeout_at", math.inf) + excused_ms
+        timeout_at = self.timeout_at + excused_ms
         limit = min(timeout_at, self.terms.get("deadline_at", math.inf))
         is_late = self.now() > limit
 
@@ -522,7 +512,7 @@ class Lease:
         self, operation: str, arguments: Json, size: int, before_retry: BeforeRetry = None, *, is_patient: bool
     ) -> Any:
         """Sends a call, with a growing pause between tries. Raises `LeaseLost` if the server rejects the lease."""
-        pause = 0.02
+        pauses = doubling_pauses(0.02, 1)
         while True:
             if operation == "renew" and self.is_renewal_paused:
                 return None
@@ -563,11 +553,10 @@ class Lease:
 
             if before_retry and operation != "renew":
                 before_retry()
-            await asyncio.sleep(max(random.uniform(pause / 2, pause), advice))
+            await asyncio.sleep(max(next(pauses), advice))
             if self._batcher.is_closed:
                 raise LeaseLost
             if self.timing and operation not in _REPORTS and not (self.reason or self.is_lost):
                 # Before the start, a retry that arrived after the limit would time out a task that never ran.
                 self.timing.waited += time.monotonic() - began
                 self.timing.check()
-            pause = min(pause * 2, 1)

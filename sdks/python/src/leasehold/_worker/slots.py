@@ -1,10 +1,10 @@
 """Assigns slots to claimed tasks by priority and then by arrival, and computes how many tasks a poll may claim.
 
-A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may wait here without a slot. It is
-either the user's setting, or earned (see `earning.py`).
+Each running handler has a *slot*. A poll asks for one *credit* per task. The *prefetch* is the number of tasks that may
+wait here without a slot. It is either the user's setting, or earned (see `earning.py`).
 
-A *slot* is the right to run one handler. A poll can bring more tasks than there are free slots, so the rest wait here,
-or are given back if waiting would harm them.
+A poll can bring more tasks than there are free slots, so the rest wait here, or are given back if waiting would harm
+them.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ class Slots:
             room = max(free, room if is_busy else credits.total)
         share = (self.count + self.prefetch + 1) // 2 if is_busy and self.is_large else CREDITS_MAX
         credits.total = min(max(room, 1), share, at_most, CREDITS_MAX)
-        credits.prefetch = max(credits.total - free, 0) if self.earning and self.earning.is_offered() else 0
+        credits.prefetch = max(credits.total - free, 0) if self.earning else 0
         self._polls.add(credits)
 
     def release(self, credits: Credits) -> None:

@@ -1,8 +1,8 @@
 """Collects the changes that one call of a durable actor's method makes, and detects its misuse.
 
-The state, the *tells* (messages that the method sends) and the changes to its reminders are stored together when the
-method returns, and dropped if it raises. A method with steps may run several times, and later runs skip the bodies of
-finished steps. A change inside a body would thus be lost, so it is a *misuse*, which fails the message.
+The state, the messages that the method sends and the changes to its reminders are stored together when the method
+returns, and dropped if it raises. A method with steps may run several times, and later runs skip the bodies of finished
+steps. A change inside a body would thus be lost, so it fails the message.
 """
 
 from __future__ import annotations
@@ -44,12 +44,12 @@ class Ended(NamedTuple):
 class Activation:
     """One call of an actor's method. Its tells, reminders and state are stored together when the method returns."""
 
-    def __init__(self, method: Method, stored: Stored, run: RunState, sent_at: int | None) -> None:
+    def __init__(self, method: Method, stored: Stored, run: RunState, sent_at: int) -> None:
         lease = run.lease
         self.method = method
         self.lease = lease
         self.address = Address(method.actor.model, lease.task["actor"]["key"])
-        self.sent_at: int = lease.mailbox["now"] if sent_at is None else sent_at
+        self.sent_at = sent_at
 
         # The defaults, such as a `uuid4`, that an earlier run of this message generated for the state.
         drawn = run.journal.records.get(DEFAULTS)

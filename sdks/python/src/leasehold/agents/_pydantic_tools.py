@@ -1,6 +1,6 @@
 """Handles the two kinds of tools that Pydantic AI's own support for durable execution does not pass to Leasehold.
 
-* The tools of an *inner agent*, which runs inside another agent's tool, if that inner agent is not durable. They would
+* The tools of an agent that runs inside another agent's tool, if that inner agent is not durable. They would
   all share the outer step's idempotency key, so `with_inner_keys` gives each call its own.
 * The tools of an application's own toolset class. They would run again after each resume, so `storing` stores their
   outcomes.
@@ -20,8 +20,8 @@ from pydantic_ai.messages import ModelResponse
 from .. import _current
 from ..steps.entries import Misuse
 from ..steps.tries import Step
-from ._calls import Shared, shared
 from ._context import Watch
+from ._handler_state import Shared, shared
 from ._inner import Agent, UnkeyedStep
 from ._pydantic_usage import UsageMeter
 
@@ -40,9 +40,6 @@ class _ToolStep(Step):
 
     def idempotency_key(self) -> str:
         return inner.idempotency_key() if (inner := self._inner_step()) else super().idempotency_key()
-
-    def key(self) -> str:
-        return inner.key() if (inner := self._inner_step()) else super().key()
 
     def _inner_step(self) -> Step | None:
         """Returns the step of the inner agent's tool that is calling, or `None` if the caller is not such a tool."""

@@ -1,8 +1,6 @@
 """Counts the stored values under each encryption key, so that an operator knows when an old key can be dropped.
 
-It also finds the large values whose *object* is missing from the codec's store (a folder or a bucket). An encoded value
-is stored as an *envelope*, a JSON object `{"$leasehold": {...}}` that names its key or its object. A *holder* is the
-execution, actor state, schedule or reminder that contains a value.
+It also finds the large values that are missing from the codec's store (a folder or a bucket).
 """
 
 from __future__ import annotations
@@ -79,12 +77,11 @@ def usage(client: Client) -> Usage:
 
 def _reminders(reader: Reader) -> Iterator[tuple[str, str | None]]:
     """Yields each reminder's holder and key. No read returns a reminder's argument, so the server names its key."""
-    default = None if reader.store_id() else _UNKNOWN_KEY  # An older server names no key.
     for mailbox in reader.mailboxes():
         if mailbox["reminders"]:
             address = address_of(mailbox)
             for reminder in json.loads(reader.read("describe_mailbox", **address))["reminders"]:
-                yield place_of("reminder", *address.values(), reminder["name"]), reminder.get("codec_key") or default
+                yield place_of("reminder", *address.values(), reminder["name"]), reminder.get("codec_key")
 
 
 def _holders(reader: Reader) -> Iterator[tuple[str, Iterable[bytes]]]:

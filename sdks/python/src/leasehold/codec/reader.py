@@ -1,7 +1,7 @@
 """Reads all of an engine's values as they are stored, without decoding them.
 
-`usage`, `reencrypt` and `remove_unused` need to see the encoded values, which name their encryption key or their
-*object*, a large value in the codec's folder or bucket. An ordinary client call would decode them.
+`usage`, `reencrypt` and `remove_unused` need to see the encoded values, which name their encryption key or their object
+in the codec's folder or bucket. An ordinary client call would decode them.
 """
 
 from __future__ import annotations
@@ -56,12 +56,12 @@ class Reader:
                 return
             arguments[cursor] = following
 
-    def store_id(self) -> str | None:
-        """Returns the id of the engine's store, or `None` from an older server.
+    def store_id(self) -> str:
+        """Returns the id of the engine's store.
 
         It does not use the client's cached id, because another engine may now be at the same address.
         """
-        id: str | None = json.loads(self.read("whoami")).get("store_id")
+        id: str = json.loads(self.read("whoami"))["store_id"]
         return id
 
     def mailboxes(self) -> Iterator[Json]:

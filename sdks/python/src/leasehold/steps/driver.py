@@ -1,9 +1,7 @@
 """Drives one run: sends its writes one at a time, reads news, and parks it when all its branches wait.
 
 Steps only queue entries and block. The driver is the one place that sends those entries to the server, so that parallel
-steps share writes and the journal has one order. A *branch* is one of the handler's asyncio tasks or threads. *News*
-are the entries that others add: messages, the ends of children, and proof that a time has come. A *misuse* is a fault
-in the handler's code, for which the execution parks until a deploy fixes it.
+steps share writes and the journal has one order.
 """
 
 from __future__ import annotations
@@ -104,7 +102,7 @@ class _Driver:
                 self.drop_news()
                 if ending := await self.write(write):
                     return ending
-            elif run.ending and not (run.bodies or run.bodies.has_late or run.failures.is_holding_back):
+            elif run.ending and not (run.bodies or run.late_bodies or run.failures.held_back):
                 await self._queue_last_entries()
                 if not run.writes:
                     return run.ending
@@ -188,7 +186,7 @@ class _Driver:
             raise
 
         if not run.writes.has_journal:
-            run.writes.note_accepted()
+            run.writes.has_journal = True
             run.waiters.wake(None)
         adopted = self._restore_values(answer["items"], write.entries)
         if adopted and not self._has_checked_adoption:  # Each check costs a read.

@@ -3,14 +3,11 @@
 Each round asks the journal what to do, and then runs one try. A try only queues its entry. The handler gets the outcome
 from the journal, so the first run sees the same as all later runs.
 
-A body is *shielded* if it has an undo or a transaction, or reverses a step. It may then finish *late*, after the
-handler has stopped waiting for it, and its result is still stored. A *bug* is an error that only new code can fix, and
-for which the execution may park. *Frames* are the output that a body writes to the execution's stream.
+A body that has an undo or a transaction, or reverses a step, may finish after the handler has stopped waiting for it.
+Its result is still stored.
 
 A `Need` says why a step cannot go on: `write` waits until one of the run's entries is stored, and `any` waits until one
-of its sources ends, here the backoff after an `error` entry. A `seq` is a position in the journal. An *activation* is
-set when the handler is a method of a durable actor. `has_steps_2` and `has_steps_3` say that the server supports the
-second and third revision of the steps protocol.
+of its sources ends, here the backoff after an `error` entry.
 """
 
 from __future__ import annotations
@@ -75,10 +72,13 @@ class Step:
 
     def idempotency_key(self) -> str:
         """Returns a key for outside services. All tries have the same key, also if a restore repeats the work."""
-        return self._seed.key(self.name, self._forgotten_results) if self._seed else self.key()
+        return self._seed.key(self.name, self._forgotten_results) if self._seed else self._key()
 
-    def key(self) -> str:
-        """Returns the key of releases before 0.5.0, which a restore can change. Use `idempotency_key` in new code."""
+    def _key(self) -> str:
+        """Identifies the step in stored waits and proofs, and is the idempotency key if the execution has no seed.
+
+        Stored data depends on the formula, so it must not change.
+        """
         return key_of(self._execution_id, self._created_at, self._generation, self.name)
 
 
@@ -168,9 +168,9 @@ class Tries:
                 if prepare:
                     run.fallbacks.mark()  # A wait may suspend only when no write is left.
                     await prepare(found)
-                if self._is_shielded and run.lease.has_steps_2 and not run.writes.has_journal:
+                if self._is_shielded and not run.writes.has_journal:
                     # After a cancel, the server waits only for the bodies of an execution that has a journal.
-                    run.writes.require_journal()
+                    run.writes.requires_journal = True
                     await run.until(self._name, lambda: None if run.writes.has_journal else Need("write"))
                 await run.outcomes.start(self._name, is_shielded=self._is_shielded)
                 await self._try(found, body)
@@ -193,8 +193,6 @@ class Tries:
                 f"undoes refers to {undone!r}, which has no result in this run; "
                 "name a step in the same scope that has already returned"
             )
-        if not run.lease.has_steps_3:
-            return "undoes needs a store of format 6; upgrade all nodes to 0.4.0, and run `leasehold migrate`"
         return None
 
     def _next(self) -> Step | bytes | Need | None:
@@ -239,7 +237,7 @@ class Tries:
         owes_mark |= step.name in run.journal.parked_steps
         self._output = Output(run.journal.label(step.name), owes_mark)
 
-        run.bodies.begin(self._body, asyncio.current_task())
+        run.bodies[self._body] = asyncio.current_task()
         try:
             work = self._call(step, body)
             outcome = await (self._body.outcome(work, limit) if limit or self._is_shielded else work)
@@ -342,10 +340,8 @@ class Tries:
 
         # A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
         pause = entry.members.get("sleep_ms", 0) / 1000
-        # `terms` are the task's time limits. `spare_time` is half of what its timeout leaves, and `hold_max` is the
-        # longest that a park may be delayed.
-        may_stay = run.lease.terms and not run.settings.skips_time
-        is_short = may_stay and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
+        # `spare_time` is half of what the task's timeout leaves, and `hold_max` is the longest delay of a park.
+        is_short = not run.settings.skips_time and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
         # A backoff already counts as a wait, so that its entry and the park share a write.
         need = Need("any", name, [("error", name)], run.loop.time() + hold_max(run.lease) if is_short else 0)
         record = run.journal.records.get(name)

@@ -4,13 +4,13 @@
 //! call. If it crashes before that, the execution is reclaimed as usual, and the next worker repeats both calls with
 //! the same suspension id. It gets the same waitpoints, so links that were sent and votes that were cast stay valid.
 //!
-//! Released workers notify the senders of several waitpoints after releasing the lease, and their programs may rely on
-//! that. So for such a wait, the first call frees the quota slot and pauses the attempt timeout, and the second call
-//! always ends the run.
+//! Notifying the senders of several waitpoints can take long, and may wait for another task with the same quota. So for
+//! such a wait, the first call frees the quota slot and pauses the attempt timeout, and the second call always ends the
+//! run.
 //!
-//! The first call carries `Notification::Started`, and the second `Sent` or `Failed`. A *quota slot* is one unit of
-//! a quota's concurrency. An *abandoned* suspension is closed without an outcome, so that the handler starts its
-//! wait again. A *resume delay* must pass between the end of a wait and the next run.
+//! The first call carries `Notification::Started`, and the second `Sent` or `Failed`. An abandoned suspension is closed
+//! without an outcome, so that the handler starts its wait again. If the wait has a resume delay, that time must pass
+//! before the next run.
 
 use super::{Suspend, details, release_lease};
 use crate::command::leases::fencing::Held;
@@ -127,9 +127,7 @@ fn keep_lease(
 
 /// Marks the senders as notified. The condition and the timeout stay as the first call has set them.
 fn confirm(suspension: &mut Suspension, execution: &Execution) {
-    let mut note = suspension.note();
-    note.notification = None;
-    suspension.continuation_metadata_pointer = note.field().map(Arc::from);
+    Arc::make_mut(&mut suspension.note).notification = None;
     suspension.attempt_index = execution.current_attempt_index();
 }
 

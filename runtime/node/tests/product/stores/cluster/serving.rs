@@ -3,9 +3,7 @@
 use super::{Member, PARTITIONS, balanced, owners, postgres, steer, valkey};
 use crate::stores::{PATIENCE, assert_found};
 use leasehold::{Node, RedisOptions};
-use leasehold_backend::SystemEntropy;
-use leasehold_core::partition::PartitionConfig;
-use leasehold_http::{ConnectionLimits, HttpOptions, router_with, serve_with};
+use leasehold_http::{ConnectionLimits, serve_on};
 use leasehold_services::Authority;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -104,12 +102,13 @@ async fn a_stopped_node_hands_over_and_forwards_while_it_is_not_ready() {
 #[tokio::test]
 async fn an_old_connection_is_closed_and_a_programs_router_keeps_its_probe_paths() {
     let node = Box::pin(Node::builder().memory().open()).await.unwrap();
-    let options = HttpOptions::new(PartitionConfig::default(), Arc::new(SystemEntropy::default()));
-    let router = router_with(Arc::new(node.engine().clone()), options, leasehold::http_extras(&node));
+    let mut options = leasehold::embed::http_defaults(&node);
+    options.readiness = None;
+    let router = leasehold_http::router(Arc::new(node.engine().clone()), options);
     let (listener, mut limits) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), ConnectionLimits::default());
     limits.max_age = Some(Duration::ZERO);
     let mut stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-    tokio::spawn(serve_with(listener, router, limits, std::future::pending()));
+    tokio::spawn(serve_on(listener, None, router, limits, std::future::pending(), None::<std::future::Ready<()>>));
     stream.write_all(b"GET /readyz HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
     let answer = rest(stream).await;
     assert!(answer.starts_with("HTTP/1.1 404") && answer.contains("connection: close"), "{answer}");
@@ -132,7 +131,7 @@ async fn a_member_has_the_series_of_the_alerts_on_a_cluster() {
     let (_server, store) = valkey();
     let (a, b) = (Member::start(&store, "a").await, Member::start(&store, "b").await);
     balanced(&store, 2).await;
-    let text = String::from_utf8(b.client.get("/metrics").await.unwrap().bytes.to_vec()).unwrap();
+    let text = String::from_utf8(b.client.get("/metrics").await.unwrap().bytes.clone()).unwrap();
     let link = format!("link_up{{peer=\"{}\"}} 1", a.address);
     for sample in [&link, "held_callers 0", "takeovers_total{reason=\"given\"} ", "node_lease_left_seconds "] {
         assert!(text.contains(&format!("\nleasehold_{sample}")), "{sample}: {text}");
