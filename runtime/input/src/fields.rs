@@ -54,7 +54,7 @@ pub fn known_fields<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 ) -> Result<Result<T, D::Error>, JsonError> {
     let mut place = None;
     let read = check(deserializer, what, ignored, &mut erased::into(&mut place))?;
-    Ok(read.map(|()| erased::take(&mut place)))
+    Ok(read.map(|()| erased::filled(place)))
 }
 
 /// Does the work of [`known_fields`], with one copy for all types.

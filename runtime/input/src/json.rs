@@ -63,7 +63,7 @@ pub fn from_json<'de, T: Deserialize<'de>>(json: &'de [u8]) -> Result<T, JsonErr
 pub fn from_json_ignoring<'de, T: Deserialize<'de>>(json: &'de [u8], ignored: &[&str]) -> Result<T, JsonError> {
     let mut place = None;
     read(json, ignored, &mut erased::into(&mut place))?;
-    Ok(erased::take(&mut place))
+    Ok(erased::filled(place))
 }
 
 fn read<'de>(json: &'de [u8], ignored: &[&str], reader: &mut Reader<'_, 'de>) -> Result<(), JsonError> {
