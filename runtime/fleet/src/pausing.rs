@@ -15,32 +15,17 @@ use tokio::sync::Notify;
 use tokio::task::Id;
 
 /// The reason why a handler could not suspend its execution.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SuspendError {
     /// The call came from a tokio task other than the handler's own, which the fleet could not stop.
+    #[error("cannot suspend from a spawned Tokio task; do it in the handler itself")]
     OutsideHandler,
     /// The run has suspended its execution already, or is about to.
+    #[error("cannot suspend twice in one run; await one wait at a time")]
     Twice,
     /// The engine rejected the suspension.
+    #[error(transparent)]
     Refused(EngineError),
-}
-
-impl std::fmt::Display for SuspendError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::OutsideHandler => {
-                f.write_str("cannot suspend from a spawned Tokio task; do it in the handler itself")
-            }
-            Self::Twice => f.write_str("cannot suspend twice in one run; await one wait at a time"),
-            Self::Refused(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for SuspendError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        if let Self::Refused(error) = self { std::error::Error::source(error) } else { None }
-    }
 }
 
 /// The suspension state of a run.

@@ -19,12 +19,17 @@ use std::time::Duration;
 /// The longest that a timeout waits for its explanation.
 const EXPLAIN_TIME: Duration = Duration::from_secs(2);
 
+/// Ends the message of an error that a repeated call has returned.
+const REPEAT_NOTE: &str =
+    " (this is the stored error of an earlier call with this idempotency key; use a new key to retry)";
+
 /// The reason why an ask has no result.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AskError {
     /// The method has returned a permanent error, or met a `deadlock`. The state is unchanged.
     #[non_exhaustive]
+    #[error("the actor rejected the message: {reason}{}", if *is_repeat { REPEAT_NOTE } else { "" })]
     Rejected {
         /// The message.
         execution_id: ExecutionId,
@@ -37,6 +42,7 @@ pub enum AskError {
     },
     /// The message has failed otherwise, has expired or was cancelled. The state is unchanged.
     #[non_exhaustive]
+    #[error("{execution_id} ended as {state}: {reason}{}", if *is_repeat { REPEAT_NOTE } else { "" })]
     Failed {
         /// The message.
         execution_id: ExecutionId,
@@ -51,6 +57,7 @@ pub enum AskError {
     },
     /// The message is stored and may still run. A client's `wait` and `cancel` take its id.
     #[non_exhaustive]
+    #[error("timed out waiting for message {execution_id}, which has not been cancelled: {cause}")]
     Timeout {
         /// The message.
         execution_id: ExecutionId,
@@ -58,38 +65,8 @@ pub enum AskError {
         cause: String,
     },
     /// The engine has refused the message, or the result was erased or has another type.
-    Engine(EngineError),
-}
-
-impl From<EngineError> for AskError {
-    fn from(error: EngineError) -> Self {
-        Self::Engine(error)
-    }
-}
-
-impl fmt::Display for AskError {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Rejected { reason, .. } => write!(f, "the actor rejected the message: {reason}"),
-            Self::Failed { execution_id, state, reason, .. } => write!(f, "{execution_id} ended as {state}: {reason}"),
-            Self::Timeout { execution_id, cause } => {
-                write!(f, "timed out waiting for message {execution_id}, which has not been cancelled: {cause}")
-            }
-            Self::Engine(error) => error.fmt(f),
-        }?;
-        if let Self::Rejected { is_repeat: true, .. } | Self::Failed { is_repeat: true, .. } = self {
-            f.write_str(
-                " (this is the stored error of an earlier call with this idempotency key; use a new key to retry)",
-            )?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for AskError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        if let Self::Engine(error) = self { error.source() } else { None }
-    }
+    #[error(transparent)]
+    Engine(#[from] EngineError),
 }
 
 /// The reason and the category of a failure as the engine has them. The reason may be encrypted.

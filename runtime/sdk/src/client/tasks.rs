@@ -131,11 +131,12 @@ async fn wait_for_result(
 /// # Ok(())
 /// # }
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TaskError {
     /// The task failed, expired, was cancelled or was skipped.
     #[non_exhaustive]
+    #[error("task {execution_id} ended as {state}: {reason}")]
     Failed {
         /// The task's execution.
         execution_id: ExecutionId,
@@ -148,6 +149,7 @@ pub enum TaskError {
     },
     /// The wait timed out. The task is still stored and may complete, so wait again instead of submitting it again.
     #[non_exhaustive]
+    #[error("task {execution_id} has no result yet: {cause}")]
     Timeout {
         /// The task's execution.
         execution_id: ExecutionId,
@@ -155,29 +157,6 @@ pub enum TaskError {
         cause: String,
     },
     /// The engine refused the request, or the result was erased or could not be decoded.
-    Engine(EngineError),
-}
-
-impl From<EngineError> for TaskError {
-    fn from(error: EngineError) -> Self {
-        Self::Engine(error)
-    }
-}
-
-impl fmt::Display for TaskError {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Failed { execution_id, state, reason, .. } => {
-                write!(f, "task {execution_id} ended as {state}: {reason}")
-            }
-            Self::Timeout { execution_id, cause } => write!(f, "task {execution_id} has no result yet: {cause}"),
-            Self::Engine(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for TaskError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        if let Self::Engine(error) = self { error.source() } else { None }
-    }
+    #[error(transparent)]
+    Engine(#[from] EngineError),
 }

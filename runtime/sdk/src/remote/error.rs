@@ -2,20 +2,22 @@
 
 use leasehold_client::{Cause, Error};
 use leasehold_contract::EngineError;
-use std::fmt;
 
 /// The code of the error for a server that is of an earlier release than this SDK.
 pub(super) const SERVER_TOO_OLD: &str = "server_too_old";
 
 /// The error of a remote client or worker. [`Self::is_retryable`] says whether a repeat may succeed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RemoteError {
     /// The address, the token or a certificate cannot be used.
+    #[error("{0}")]
     Address(&'static str),
     /// The server did not respond in time, or could not be reached.
+    #[error("the server cannot be reached: {0}")]
     Unreachable(String),
     /// The server refused.
+    #[error("the server returned {status} {code}: {message}")]
     Refused {
         /// The HTTP status.
         status: u16,
@@ -25,8 +27,10 @@ pub enum RemoteError {
         message: String,
     },
     /// The response does not look like that of a Leasehold server.
+    #[error("unexpected response: {0}; check that the address is a Leasehold server")]
     Garbled(String),
     /// The server is of an earlier release than this SDK. The text names both versions.
+    #[error("{0}")]
     ServerTooOld(String),
 }
 
@@ -99,22 +103,6 @@ impl RemoteError {
         }
     }
 }
-
-impl fmt::Display for RemoteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Address(reason) => f.write_str(reason),
-            Self::ServerTooOld(message) => f.write_str(message),
-            Self::Unreachable(reason) => write!(f, "the server cannot be reached: {reason}"),
-            Self::Refused { status, code, message } => write!(f, "the server returned {status} {code}: {message}"),
-            Self::Garbled(reason) => {
-                write!(f, "unexpected response: {reason}; check that the address is a Leasehold server")
-            }
-        }
-    }
-}
-
-impl std::error::Error for RemoteError {}
 
 #[cfg(test)]
 mod tests {

@@ -12,6 +12,7 @@ use super::extract::{Call, DataMap, DataType, FromCall, Origin, unknown_variant}
 use super::middleware::{Middleware, Next};
 use super::options::TaskOptions;
 use super::outcome::{IntoOutcome, in_mailbox, with_clock};
+use super::task_handler::{Extractors, erase};
 use super::{Coded, category};
 use crate::codec::Codec;
 use crate::durable::{Registered, Serving};
@@ -22,7 +23,6 @@ use leasehold_core::backoff::FailureClass;
 use leasehold_core::steps::UNDO_TAG;
 use leasehold_fleet::{HandlerOutcome, panic_message};
 use std::collections::{BTreeMap, HashMap};
-use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -336,40 +336,9 @@ async fn leave_to_newer_code(context: &Coded, reason: &str) {
     }
 }
 
-/// An async function with its arguments' types.
-struct Function<F, Args> {
-    function: F,
-    arguments: PhantomData<fn() -> Args>,
-}
-
 /// Makes a handler of each async function with this number of extractors.
 macro_rules! function_handler {
     ($($argument:ident),*) => {
-        impl<F, Fut, $($argument,)*> KindHandler for Function<F, ($($argument,)*)>
-        where
-            F: Fn($($argument),*) -> Fut + Send + Sync + 'static,
-            Fut: Future + Send + 'static,
-            Fut::Output: IntoOutcome,
-            $($argument: FromCall + 'static,)*
-        {
-            #[allow(unused_variables, non_snake_case, reason = "a function without arguments looks at nothing")]
-            fn call(&self, call: Call) -> BoxFuture<'static, HandlerOutcome> {
-                $(let $argument = match $argument::from_call(&call) {
-                    Ok(argument) => argument,
-                    Err(rejection) => return std::future::ready(HandlerOutcome::from(rejection)).boxed(),
-                };)*
-                (self.function)($($argument),*).map(IntoOutcome::into_outcome).boxed()
-            }
-
-            fn takes_steps(&self) -> bool {
-                [$($argument::TAKES_STEPS),*].contains(&true)
-            }
-
-            fn required_data(&self) -> Vec<DataType> {
-                [None, $($argument::required_data()),*].into_iter().flatten().collect()
-            }
-        }
-
         impl<F, Fut, $($argument,)*> IntoHandler<(Fut, $($argument,)*)> for F
         where
             F: Fn($($argument),*) -> Fut + Send + Sync + 'static,
@@ -377,8 +346,12 @@ macro_rules! function_handler {
             Fut::Output: IntoOutcome,
             $($argument: FromCall + 'static,)*
         {
+            #[allow(non_snake_case, reason = "each value is named after its type")]
             fn into_handler(self) -> Arc<dyn KindHandler> {
-                Arc::new(Function { function: self, arguments: PhantomData::<fn() -> ($($argument,)*)> })
+                erase::<($($argument,)*)>(Box::new(move |call| {
+                    let ($($argument,)*) = <($($argument,)*)>::extract(call)?;
+                    Ok(self($($argument),*).map(IntoOutcome::into_outcome).boxed())
+                }))
             }
         }
     };

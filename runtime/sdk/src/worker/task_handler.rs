@@ -62,18 +62,19 @@ where
             let running = self.start(input, Args::extract(call)?);
             Ok(running.map(|output| output.into_result().map(Json).into_outcome()).boxed())
         };
-        Arc::new(ErasedHandler {
-            start: Box::new(start),
-            takes_steps: Args::takes_steps(),
-            data: Args::required_data(),
-        })
+        erase::<Args>(Box::new(start))
     }
 }
 
 /// Decodes a call's arguments, and starts the function.
 type Start = dyn Fn(&Call) -> Result<BoxFuture<'static, HandlerOutcome>, Rejection> + Send + Sync;
 
-/// A task's handler without its types.
+/// Returns the handler for a function that takes the extractors `Args`.
+pub(super) fn erase<Args: Extractors>(start: Box<Start>) -> Arc<dyn KindHandler> {
+    Arc::new(ErasedHandler { start, takes_steps: Args::takes_steps(), data: Args::required_data() })
+}
+
+/// A handler without its types.
 struct ErasedHandler {
     start: Box<Start>,
     takes_steps: bool,

@@ -8,7 +8,6 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use sqlx::Pool;
-use std::fmt;
 
 /// The time for which the rows of a completed execution still stop a worker that was frozen.
 const KEPT_MS: u64 = 24 * 3_600_000;
@@ -93,35 +92,13 @@ async fn delete<DB: Database>(pool: &Pool<DB>, executions: &[String]) -> sqlx::R
 }
 
 /// The reason why [`prune`] has stopped.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PruneError {
     /// The application's database has failed.
-    Database(sqlx::Error),
+    #[error("could not prune the leasehold_steps and leasehold_fences tables")]
+    Database(#[from] sqlx::Error),
     /// An execution could not be read.
-    Engine(EngineError),
-}
-
-impl From<sqlx::Error> for PruneError {
-    fn from(error: sqlx::Error) -> Self {
-        Self::Database(error)
-    }
-}
-
-impl fmt::Display for PruneError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Database(_) => "could not prune the leasehold_steps and leasehold_fences tables",
-            Self::Engine(_) => "could not look up an execution that is listed in leasehold_fences",
-        })
-    }
-}
-
-impl std::error::Error for PruneError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Database(error) => Some(error),
-            Self::Engine(error) => Some(error),
-        }
-    }
+    #[error("could not look up an execution that is listed in leasehold_fences")]
+    Engine(#[source] EngineError),
 }
