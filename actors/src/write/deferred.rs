@@ -20,10 +20,10 @@ use leasehold_protocol::decode_command;
 use std::sync::Arc;
 
 /// The maximum number of timers that fire concurrently.
-const TIMERS: usize = 128;
+const TIMERS_AT_ONCE: usize = 128;
 
 /// The size of the first page. It is small, because usually only one timer is due and the others may be large.
-const FIRST_TIMERS: usize = 8;
+const FIRST_PAGE_SIZE: usize = 8;
 
 /// The time after which a due timer that did not fire is tried again.
 pub(crate) const RETRY_MS: u64 = 1000;
@@ -64,7 +64,7 @@ pub(crate) async fn deliver(
     for effects in effects.chunk_by(|one, next| is_on_limit(one) && is_on_limit(next)) {
         match effects {
             [Effect::Stop(stop)] => router.submit(StopLease(stop.clone())).await?,
-            [Effect::Command(command)] => _ = run(router, decode_command(command.bytes())?, None).await?,
+            [Effect::Command(command)] => _ = run_command(router, decode_command(command.bytes())?, None).await?,
             _ => router.submit(ApplyEffects { home, effects: effects.to_vec() }).await?,
         }
     }
@@ -78,7 +78,7 @@ pub(crate) async fn deliver(
 }
 
 /// Returns true once the outcome of a command is durable, and false if its timer did not fire.
-async fn run(router: &Router, command: Command, timer: Option<Arc<Timer>>) -> EngineResult<bool> {
+async fn run_command(router: &Router, command: Command, timer: Option<Arc<Timer>>) -> EngineResult<bool> {
     let op = command.name();
     let ran = router.submit(RunDeferred::new(command, timer)).await?;
     if let Some(Err(error)) = ran.as_deref() {
@@ -94,7 +94,7 @@ async fn fire(router: &Router, home: Partition, timer: Arc<Timer>) -> EngineResu
     } else {
         Defer::new(home).send(timer.command.clone()).into_command()
     };
-    run(router, command, Some(timer)).await
+    run_command(router, command, Some(timer)).await
 }
 
 /// Fires the timers that are due by `until`. Returns the time at which to run again, and the last error if any.
@@ -109,7 +109,7 @@ pub(crate) async fn fire_due(
     let mut after = None;
     let mut needs_retry = false;
     let mut failure = None;
-    let mut page_size = FIRST_TIMERS;
+    let mut page_size = FIRST_PAGE_SIZE;
 
     let next_timer_at = loop {
         let page = match env.backend.scan_kept(home, RecordKind::Timer.into(), after.as_ref(), page_size).await {
@@ -125,7 +125,7 @@ pub(crate) async fn fire_due(
             page.iter().filter_map(Record::named::<Timer>).partition(|timer| timer.at <= until);
         // Another page is needed only if this one is full of due timers.
         after = due.get(page_size - 1).map(|last| last.key());
-        page_size = TIMERS;
+        page_size = TIMERS_AT_ONCE;
 
         for fired in join_all(due.into_iter().map(|timer| fire(router, home, timer))).await {
             needs_retry |= fired != Ok(true);

@@ -61,14 +61,14 @@ async fn page(
     Ok(page)
 }
 
-fn malformed() -> EngineError {
+fn malformed_cursor() -> EngineError {
     EngineError::invalid_input("cursor: must be the `next` value of an earlier page")
 }
 
 pub(crate) async fn list_api_keys(engine: &EngineHandle, args: ListApiKeys) -> EngineResult<ApiKeyPage> {
     const OP: &str = "list_api_keys";
     let after = args.cursor.as_deref().map(|name| ApiKeyName::check("cursor", name).map(|()| ApiKeyName::key_of(name)));
-    let after = after.transpose().map_err(|_| malformed())?;
+    let after = after.transpose().map_err(|_| malformed_cursor())?;
     let is_wanted = |record: &Record| {
         record.named::<ApiKeyName>().map(|name| args.namespace.is_none() || name.namespace == args.namespace)
     };
@@ -88,7 +88,7 @@ pub(crate) async fn list_api_keys(engine: &EngineHandle, args: ListApiKeys) -> E
 }
 
 /// Returns the number of the first audit entry at or after a time. The numbers have no gaps, so it bisects them.
-async fn first_from(engine: &EngineHandle, at: TimestampMs) -> EngineResult<u64> {
+async fn first_audit_entry_from(engine: &EngineHandle, at: TimestampMs) -> EngineResult<u64> {
     const OP: &str = "list_audit";
     let range =
         engine.load_named::<AuditRange>(OP, Partition::SYSTEM, AuditRange::only_key()).await?.unwrap_or_default();
@@ -105,20 +105,24 @@ async fn first_from(engine: &EngineHandle, at: TimestampMs) -> EngineResult<u64>
 pub(crate) async fn list_audit(engine: &EngineHandle, args: ListAudit) -> EngineResult<AuditPage> {
     // Entries are stored newest first, so `until` sets the start of the scan, and `since` ends it.
     let after = match (&args.cursor, args.until) {
-        (Some(cursor), _) => Some(cursor.parse().map_err(|_| malformed())?),
-        (None, Some(until)) => Some(first_from(engine, until.0).await?),
+        (Some(cursor), _) => Some(cursor.parse().map_err(|_| malformed_cursor())?),
+        (None, Some(until)) => Some(first_audit_entry_from(engine, until.0).await?),
         (None, None) => None,
     };
     let after = after.map(|number| AuditEntry::key_of(AuditId(number)));
 
     let fits = |wanted: Option<&str>, found: &str| wanted.is_none_or(|wanted| found.eq_ignore_ascii_case(wanted));
     let is_wanted = |record: &Record| {
-        record.named::<AuditEntry>().filter(|entry| args.since.is_none_or(|since| since.0 <= entry.at)).map(|entry| {
-            let target = entry.call.target.as_deref().unwrap_or_default();
-            fits(args.caller.as_deref(), &entry.call.caller)
-                && fits(args.operation.as_deref(), &entry.call.operation)
-                && target.split(' ').chain([target]).any(|part| fits(args.target.as_deref(), part))
-        })
+        let entry = record.named::<AuditEntry>()?;
+        if args.since.is_some_and(|since| entry.at < since.0) {
+            return None;
+        }
+        // A target matches as a whole, or by one of its words.
+        let target = entry.call.target.as_deref().unwrap_or_default();
+        let is_match = fits(args.caller.as_deref(), &entry.call.caller)
+            && fits(args.operation.as_deref(), &entry.call.operation)
+            && target.split(' ').chain([target]).any(|part| fits(args.target.as_deref(), part));
+        Some(is_match)
     };
 
     let Page { wanted, last } =

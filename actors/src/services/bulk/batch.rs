@@ -1,5 +1,7 @@
 //! Finds the targets of a bulk job's next turn, and the order in which to change them.
 //!
+//! A job works in *turns*, each of which changes one batch of executions, its *targets*.
+//!
 //! Targets are changed in numbered *waves*, and each wave finishes before the next starts. When the search meets a
 //! member of a flow, the job takes all matches in that flow, and the flow's dependencies give the waves:
 //!
@@ -95,20 +97,21 @@ impl Batch {
 
     /// Assigns the waves. Each replayed message of a mailbox gets its own, so that a failed write cannot reorder them.
     async fn read_waves(&mut self, engine: &EngineHandle, job: &BulkJob) -> EngineResult<()> {
-        let mut counts = BTreeMap::<MailboxAddress, u32>::new();
+        let mut next_waves = BTreeMap::<MailboxAddress, u32>::new();
         let ids: Vec<_> = self.targets.iter().map(|target| target.execution_id).collect();
         let read = |id: ExecutionId| engine.read_one::<Execution>(OP, id.home(), RecordKey::Execution(id.uuid()));
         for ids in ids.chunks(AT_ONCE) {
             let unplaced = ids.iter().copied().filter(|id| !self.waves.contains_key(id));
             for execution in futures::future::join_all(unplaced.map(read).collect::<Vec<_>>()).await {
+                // An earlier member of the same flow may have given it a wave since the read began.
                 let execution = readable(execution)?.flatten().filter(|found| !self.waves.contains_key(&found.id));
                 let Some(execution) = execution else { continue };
                 if is_replayed_message(job, &execution)
                     && let Some(message) = readable(execution.message())?.flatten()
                 {
-                    let count = counts.entry(message.address).or_default();
-                    self.waves.insert(execution.id, *count);
-                    *count += 1;
+                    let wave = next_waves.entry(message.address).or_default();
+                    self.waves.insert(execution.id, *wave);
+                    *wave += 1;
                 }
 
                 let Some(flow_id) = flow_of(job, &execution) else { continue };
@@ -136,6 +139,7 @@ impl Batch {
             return Ok(batch);
         }
 
+        // The search runs newest first. Forget the flows whose matches it has all passed.
         batch.taken.retain(|_, last| Some(*last) < job.next);
         let limit = job.room().min(TURN as u64) as usize;
         messages.advance(job)?;
@@ -166,9 +170,12 @@ impl Batch {
             if batch.targets.len() >= limit {
                 return Ok(batch);
             }
-            match (flow_id, graphs.next().await.flatten().map(readable).transpose()?.flatten()) {
+            let graph = graphs.next().await.flatten().map(readable).transpose()?.flatten();
+            match (flow_id, graph) {
                 (Some(flow_id), Some(graph)) => batch.take_flow(job, flow_id, &graph, place),
+                // This match was already taken with its flow.
                 (Some(flow_id), None) if batch.taken.contains_key(&flow_id) => {}
+                // It has no flow whose order matters, or the flow is unreadable.
                 _ => batch.targets.push(target),
             }
             batch.next = Some(place);

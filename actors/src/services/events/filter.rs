@@ -19,9 +19,12 @@ pub(super) fn tag(args: &Subscribe) -> EngineResult<Option<(String, String)>> {
 /// Returns false if no event of the partition can match.
 pub(super) fn concerns(args: &Subscribe, partition: Partition) -> bool {
     use EventFamily::{Audit, Completion, Lease, Signal, Tag};
-    args.execution_id.is_none_or(|id| id.home() == partition)
-        && (partition.holds_executions() || !matches!(args.family, Some(Lease | Completion | Signal | Tag)))
-        && (partition == Partition::SYSTEM || args.family != Some(Audit))
+    let has_family = match args.family {
+        Some(Lease | Completion | Signal | Tag) => partition.holds_executions(),
+        Some(Audit) => partition == Partition::SYSTEM,
+        _ => true,
+    };
+    has_family && args.execution_id.is_none_or(|id| id.home() == partition)
 }
 
 /// Returns true if one event (a `Notice`) of a log entry matches all filters.
@@ -33,23 +36,23 @@ pub(super) fn accepts(args: &Subscribe, tag: Option<&(String, String)>, entry: &
     };
     let namespace = labels.map(|labels| &labels.namespace).or(notice.namespace());
     // A subscriber to a tag also receives the event that removes that tag.
-    let has = |tag: &(String, String)| {
+    let has_tag = |tag: &(String, String)| {
         entry.has_tag(&tag.0, &tag.1)
             || matches!(notice, Notice::TagCleared { key, value } if *key == tag.0 && *value == tag.1)
     };
     // Only a subscription that names the audit receives it.
     args.family.map_or(notice.family() != EventFamily::Audit, |family| family == notice.family())
-        && fits(args.execution_id, entry.execution())
-        && fits(args.namespace.as_ref(), namespace)
-        && lists(args.lane_id.as_ref().map(LaneId::as_str), lane.map(LaneId::as_str))
-        && lists(args.kind.as_deref(), labels.map(|labels| &*labels.kind))
-        && tag.is_none_or(has)
+        && is_unset_or_equal(args.execution_id, entry.execution())
+        && is_unset_or_equal(args.namespace.as_ref(), namespace)
+        && is_unset_or_lists(args.lane_id.as_ref().map(LaneId::as_str), lane.map(LaneId::as_str))
+        && is_unset_or_lists(args.kind.as_deref(), labels.map(|labels| &*labels.kind))
+        && tag.is_none_or(has_tag)
 }
 
-fn fits<T: PartialEq>(wanted: Option<T>, found: Option<T>) -> bool {
+fn is_unset_or_equal<T: PartialEq>(wanted: Option<T>, found: Option<T>) -> bool {
     wanted.is_none() || wanted == found
 }
 
-fn lists(wanted: Option<&str>, found: Option<&str>) -> bool {
+fn is_unset_or_lists(wanted: Option<&str>, found: Option<&str>) -> bool {
     wanted.is_none_or(|list| found.is_some_and(|name| is_listed(name, list)))
 }

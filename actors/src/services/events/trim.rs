@@ -60,21 +60,25 @@ impl EngineHandle {
         self.retry_damaged_logs(&mut trimmer, began).await?;
         let logs = self.measure_logs(&mut trimmer, &partitions, began).await?;
 
-        // An entry is removed if it is too old, or if the logs are too long and it is among the oldest. The limit on
-        // the shift only prevents an overflow.
+        // An entry is removed if it is too old, or if the logs are too long and it is among the oldest.
         let total: u64 = logs.iter().map(|(_, extent)| extent.count).sum();
         let excess = max_entries.map_or(0, |max| total.saturating_sub(max));
         let oldest = logs.first().map_or(now, |(_, extent)| extent.oldest_at);
-        let count_cutoff = cutoff(oldest, now, excess.saturating_mul(1 << trimmer.misses.min(40)), total);
-        let aged = max_age_ms.map(|age| now.minus(age));
-        let is_due = move |at: TimestampMs, removed: u64| Some(at) <= aged || (removed < excess && at <= count_cutoff);
+        // Each miss doubles the estimate. The limit on the shift only prevents an overflow.
+        let widened_excess = excess.saturating_mul(1 << trimmer.misses.min(40));
+        let count_cutoff = cutoff(oldest, now, widened_excess, total);
+        let old_up_to = max_age_ms.map(|age| now.minus(age));
+        let is_due =
+            move |at: TimestampMs, removed: u64| Some(at) <= old_up_to || (removed < excess && at <= count_cutoff);
 
         // Read the first pages concurrently, but only about as many entries as the turn may remove.
         let mut asked = 0;
         let logs = futures::stream::iter(logs)
             .map(move |(partition, extent)| {
                 let is_reached = asked < TURN_MAX && is_due(extent.oldest_at, asked);
-                asked += extent.count.min(PAGES[0]) * u64::from(is_reached);
+                if is_reached {
+                    asked += extent.count.min(PAGES[0]);
+                }
                 let page = self.log_page(partition, extent.removed_through, PAGES[0].min(extent.count));
                 async move { (partition, extent, if is_reached { Some(page.await) } else { None }) }
             })
@@ -85,9 +89,9 @@ impl EngineHandle {
         // Find each log's new start.
         let mut removed = 0;
         let mut more = false;
-        let mut cuts = Vec::new();
+        let mut trims = Vec::new();
         let mut is_miscounted = false;
-        for (partition, mut extent, mut ahead) in logs {
+        for (partition, mut extent, mut first_page) in logs {
             if is_miscounted {
                 more = true;
                 break;
@@ -98,7 +102,7 @@ impl EngineHandle {
                 if extent.count == 0 || removed == TURN_MAX || !is_due(extent.oldest_at, removed) {
                     break;
                 }
-                let page = match ahead.take() {
+                let page = match first_page.take() {
                     Some(page) => page,
                     None => self.log_page(partition, extent.removed_through, size.min(extent.count)).await,
                 };
@@ -128,13 +132,14 @@ impl EngineHandle {
             // The new extent is valid only once its trim has committed. Until then it is unknown.
             trimmer.extents.insert(partition, start.is_none().then_some(extent));
             if let Some(start) = start {
-                cuts.push(async move {
+                trims.push(async move {
                     self.router.submit(TrimLog { partition, start }).await.map(|_| (partition, Some(extent)))
                 });
             }
         }
 
-        trimmer.extents.extend(futures::future::try_join_all(cuts).await?);
+        trimmer.extents.extend(futures::future::try_join_all(trims).await?);
+        // A turn is a miss if it has removed all that lies before its cutoff, and the logs are still too long.
         trimmer.misses = if removed < excess { trimmer.misses + u32::from(!more) } else { 0 };
         Ok(LogTrimmed { removed, more: more || removed < excess, damaged: trimmer.damaged.keys().next().copied() })
     }
@@ -171,7 +176,9 @@ impl EngineHandle {
                 let extent = self.log_extent(partition, tip.head, known).await;
                 let Some(extent) = trimmer.unless_corrupt(partition, None, began, extent)? else { continue };
                 trimmer.extents.insert(partition, Some(extent));
-                logs.extend((extent.count > 0).then_some((partition, extent)));
+                if extent.count > 0 {
+                    logs.push((partition, extent));
+                }
             }
         }
 
@@ -185,15 +192,18 @@ impl EngineHandle {
         let all = self.router.routes().partitions();
         let own: BTreeSet<_> = heads.iter().map(|(partition, _)| *partition).collect();
         let swept_in = trimmer.sweeps_in.take();
+        // Without a cluster, or without a limit on the count, each node trims its own logs.
         let Some(max) = max.filter(|_| self.env.cluster.is_some()) else { return (own, max) };
 
-        let epoch = heads.iter().find(|(partition, _)| *partition == Partition::SYSTEM).map(|(_, head)| head.epoch);
-        if epoch.is_none() || epoch != swept_in {
+        // This is `Some` only on the owner of the system partition, which trims all logs. Other nodes trim none.
+        let system_epoch =
+            heads.iter().find(|(partition, _)| *partition == Partition::SYSTEM).map(|(_, head)| head.epoch);
+        if system_epoch.is_none() || system_epoch != swept_in {
             // Another node trims or has trimmed these logs.
             trimmer.extents.extend(all.iter().map(|partition| (*partition, None)));
         }
-        trimmer.sweeps_in = epoch;
-        (if epoch.is_some() { crate::cluster::relay::ask_heads(self).await } else { BTreeSet::new() }, Some(max))
+        trimmer.sweeps_in = system_epoch;
+        (if system_epoch.is_some() { crate::cluster::relay::ask_heads(self).await } else { BTreeSet::new() }, Some(max))
     }
 
     /// Counts the entries that a rule would remove, for a dry run. The flag is true if it stopped reading at
@@ -210,14 +220,14 @@ impl EngineHandle {
         let total: u64 = logs.iter().flatten().map(|(_, extent)| extent.count).sum();
         let excess = keep.max_count.map_or(0, |max| total.saturating_sub(max));
 
-        let aged = keep.max_age_ms.map(|age| self.env.time.now().minus(age));
+        let old_up_to = keep.max_age_ms.map(|age| self.env.time.now().minus(age));
         let mut old = 0;
         for (partition, extent) in logs.into_iter().flatten() {
             let mut after = extent.removed_through;
-            let mut has_more = Some(extent.oldest_at) <= aged;
+            let mut has_more = Some(extent.oldest_at) <= old_up_to;
             while has_more && old < read_max {
                 let page = self.log_page(partition, after, PAGE_MAX as u64).await?;
-                let count = page.iter().take_while(|logged| Some(logged.event.at) <= aged).count();
+                let count = page.iter().take_while(|logged| Some(logged.event.at) <= old_up_to).count();
                 after = page.last().map(|last| last.id);
                 has_more = count == PAGE_MAX;
                 old += count;

@@ -76,7 +76,10 @@ impl EngineHandle {
 
     /// Reads the dependencies of an execution whose state they explain.
     async fn row_of(&self, op: &'static str, execution: &Arc<Execution>) -> EngineResult<Option<MemberRow>> {
-        let Some(flow_id) = execution.flow_id.filter(|_| caused_by(execution).is_some()) else { return Ok(None) };
+        let Some(flow_id) = execution.flow_id else { return Ok(None) };
+        if caused_by(execution).is_none() {
+            return Ok(None);
+        }
         let home = execution.id.home();
         let mut members = self.read_required(op, home, [FlowKey::Member(flow_id, execution.id.uuid())]).await?;
         let edges = self.in_edges(op, home, &members).await?.pop();
@@ -86,7 +89,8 @@ impl EngineHandle {
     /// Returns the reason of each of these members of one flow.
     pub(crate) async fn reasons(&self, op: &'static str, rows: &[MemberRow]) -> EngineResult<Vec<Option<String>>> {
         let Some((first, ..)) = rows.first() else { return Ok(Vec::new()) };
-        let causes: Vec<_> = rows.iter().map(causes).collect();
+        let causes: Vec<_> = rows.iter().map(blocking_upstreams).collect();
+        // Read the names of the upstreams that the reasons will show, all in one call.
         let shown = causes.iter().flatten().flat_map(|(_, ids)| ids.iter().take(NAMES_SHOWN));
         let keys: BTreeSet<_> = shown.map(|id| FlowKey::Member(first.flow_id, id.uuid())).collect();
         let upstreams = self.read_required::<Member>(op, first.execution_id.home(), keys).await?;
@@ -103,7 +107,7 @@ impl EngineHandle {
 }
 
 /// Returns the verb and the upstreams, each once, that explain a member's state.
-fn causes((member, execution, edges): &MemberRow) -> Option<(&'static str, Vec<ExecutionId>)> {
+fn blocking_upstreams((member, execution, edges): &MemberRow) -> Option<(&'static str, Vec<ExecutionId>)> {
     let (verb, state) = caused_by(execution)?;
     let mut seen = BTreeSet::new();
     let edges = (0..).zip(edges).filter(|(slot, _)| member.inbound.slot(*slot) == Some(state));

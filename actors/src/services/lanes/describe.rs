@@ -1,4 +1,4 @@
-//! Implements `describe_lane` and `describe_lane`.
+//! Implements `describe_lane`.
 //!
 //! Ready work is counted in the store's index, up to a limit. The counts of all open work come from the nodes' memory,
 //! and are left out if they are not exact in time.
@@ -69,6 +69,7 @@ pub(crate) async fn describe_lane(engine: &EngineHandle, args: DescribeLane) -> 
 
     // This may wait, so everything else is read after it.
     let open = count_open(engine, &lane, Duration::from_millis(wait_ms)).await?;
+    // The lane's *order* is the stored setting of its state, such as paused, and of its fairness.
     let order = engine.lane_order("describe_lane", &lane).await?;
 
     // One execution beyond the limit shows that there are more.
@@ -129,6 +130,7 @@ async fn ready_in(
         let wanted = PAGE_MAX.min(limit - found.len());
         let page = store.scan_ready(partition, &group, after, wanted).await?;
         found.extend(page.iter().map(|execution| (group.requirements.clone(), execution.last_transition_at)));
+        // After a full page, continue in this group. Otherwise move on to the lane's next group.
         after = page.last().filter(|_| page.len() == wanted).map(|last| (last.rank(), last.id.uuid()));
         if after.is_none() {
             match store.ready_groups(partition, Some(&group), 1).await?.pop() {

@@ -26,6 +26,7 @@ impl EngineHandle {
     /// Returns `None` if order does not matter, because the lane is not fair and no priority is above 0.
     pub(crate) fn urgent_work(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<(i64, Option<Partition>)> {
         let dispatcher = self.node.dispatcher.get();
+        // A lower rank runs first.
         let urgent = rank_below(self.env.time.now(), 1);
         dispatcher.best(lane, offered).filter(|(rank, _)| *rank < urgent || dispatcher.is_fair(lane))
     }
@@ -53,51 +54,55 @@ impl EngineHandle {
             request_id: policy.request_id,
         };
 
-        let task = if let Some(wait_ms) = policy.max_wait_ms.filter(|ms| *ms > 0) {
-            self.poll_tasks(poll(wait_ms)).await?.into_iter().next()
-        } else {
-            // A budget or quota may reject the dispatcher's choice. Keep polling while that brings up different work.
-            let mut tried = None;
-            for _ in 0..URGENT_TRIES {
-                let best = self.urgent_work(lane_id, capabilities);
-                if best.is_none() || std::mem::replace(&mut tried, best) == best {
-                    break;
-                }
-                if let Some(task) = self.poll_tasks(poll(0)).await?.pop() {
-                    return Ok(Some(task.claimed.handle(self.tag())));
-                }
-            }
+        let wait_ms = policy.max_wait_ms.unwrap_or(0);
+        if wait_ms > 0 {
+            let task = self.poll_tasks(poll(wait_ms)).await?.into_iter().next();
+            return Ok(task.map(|task| task.claimed.handle(self.tag())));
+        }
 
-            self.asks_for_work(&policy.worker_instance_id, std::slice::from_ref(lane_id), capabilities);
-            let worker = WorkerSpec {
-                lanes: vec![lane_id.clone()],
-                worker_id: policy.worker_id.clone(),
-                worker_instance_id: policy.worker_instance_id.clone(),
-                holder: Holder::Remote,
-                capabilities: capabilities.clone(),
-                lease_ttl_ms,
-                request_id: policy.request_id,
-            };
-            // A retried request gets the task that it claimed before.
-            if let Some(request_id) = policy.request_id
-                && let Some(task) = self.claimed_before(request_id, &worker, 1).await?.into_iter().next()
-            {
+        // A budget or quota may reject the dispatcher's choice. Keep polling while that brings up different work.
+        let mut tried = None;
+        for _ in 0..URGENT_TRIES {
+            let best = self.urgent_work(lane_id, capabilities);
+            if best.is_none() || best == tried {
+                break;
+            }
+            tried = best;
+            if let Some(task) = self.poll_tasks(poll(0)).await?.pop() {
                 return Ok(Some(task.claimed.handle(self.tag())));
             }
+        }
 
-            let start = rotation::home(&policy.worker_instance_id, self.partition_count());
-            match self.router.claim_one(start, worker.request(None, 1)).await? {
-                None if self.env.cluster.is_some() => {
-                    self.router.admit_claims()?;
-                    Box::pin(remote_claims::claim_elsewhere(
-                        self,
-                        Claim { worker, credits: 1, searches: true, floors: None },
-                    ))
-                    .await
-                    .pop()
-                }
-                task => task,
+        self.asks_for_work(&policy.worker_instance_id, std::slice::from_ref(lane_id), capabilities);
+        let worker = WorkerSpec {
+            lanes: vec![lane_id.clone()],
+            worker_id: policy.worker_id.clone(),
+            worker_instance_id: policy.worker_instance_id.clone(),
+            holder: Holder::Remote,
+            capabilities: capabilities.clone(),
+            lease_ttl_ms,
+            request_id: policy.request_id,
+        };
+        // A retried request gets the task that it claimed before.
+        if let Some(request_id) = policy.request_id
+            && let Some(task) = self.claimed_before(request_id, &worker, 1).await?.into_iter().next()
+        {
+            return Ok(Some(task.claimed.handle(self.tag())));
+        }
+
+        // Ask the local partitions in turn, and then the other nodes.
+        let start = rotation::home(&policy.worker_instance_id, self.partition_count());
+        let task = match self.router.claim_one(start, worker.request(None, 1)).await? {
+            None if self.env.cluster.is_some() => {
+                self.router.admit_claims()?;
+                Box::pin(remote_claims::claim_elsewhere(
+                    self,
+                    Claim { worker, credits: 1, searches: true, floors: None },
+                ))
+                .await
+                .pop()
             }
+            task => task,
         };
         Ok(task.map(|task| task.claimed.handle(self.tag())))
     }

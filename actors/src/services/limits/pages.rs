@@ -38,27 +38,31 @@ pub(crate) struct LimitKind<T> {
 impl<T: Kinded> LimitKind<T> {
     /// Returns a page in the order of partition and id, with the next cursor.
     ///
-    /// A record for which `beyond` returns a name is left out, with all records up to that name.
+    /// If `skip_to` returns a key for a record, that record is left out. If it ends a read, the next read starts after
+    /// that key, which skips a whole range of unwanted records.
     pub async fn page(
         &self,
         engine: &EngineHandle,
         cursor: Option<Uuid>,
         limit: Option<u32>,
-        beyond: fn(&T) -> Option<RecordKey>,
+        skip_to: fn(&T) -> Option<RecordKey>,
     ) -> EngineResult<(Vec<Arc<T>>, Option<Uuid>)> {
         let limit = page_limit(limit)?;
         let config = &engine.env.options.partitions;
+        // Without a cursor, the nil id serves only to find the family of partitions.
         let last = (self.limit)(cursor.unwrap_or_default());
-        let Partition { family, index } = last.home(config);
+        let Partition { family, index: cursor_index } = last.home(config);
+        let first_index = if cursor.is_some() { cursor_index } else { 0 };
         let mut items = Vec::new();
         let mut after = cursor.map(|_| last.key());
-        for index in cursor.map_or(0, |_| index)..config.count(family) {
+        for index in first_index..config.count(family) {
             loop {
                 let home = Partition { family, index };
                 let room = limit as usize - items.len();
                 let page = engine.scan_named::<T>("load", home, T::KEPT.into(), after.as_ref(), room).await?;
-                after = page.get(room - 1).map(|last| beyond(last).unwrap_or_else(|| last.key()));
-                items.extend(page.into_iter().filter(|record| beyond(record).is_none()));
+                // Only a full read has a last key. `None` moves on to the next partition.
+                after = page.get(room - 1).map(|last| skip_to(last).unwrap_or_else(|| last.key()));
+                items.extend(page.into_iter().filter(|record| skip_to(record).is_none()));
                 if let Some(last) = items.get(limit as usize - 1) {
                     let (next, _) = (self.head)(last);
                     return Ok((items, Some(next)));

@@ -18,6 +18,7 @@ pub(super) async fn count(
     args: &SetRetention,
 ) -> EngineResult<RetentionPreview> {
     let mut preview = RetentionPreview::default();
+    // A class is the executions under one rule. Class 0 has the default rule.
     let class = args.lane_id.as_ref().map_or(0, |lane| rules.class_of(lane));
     let keep = if args.events { Some(&rules.events) } else { rules.classes().nth(class) };
     let Some(keep) = keep.filter(|keep| **keep != Keep::FOREVER) else { return Ok(preview) };
@@ -30,17 +31,20 @@ pub(super) async fn count(
     let now = engine.env.time.now();
     let failures = rules.kept_failures()?;
     let mut newer = 0;
-    let aged = keep.max_age_ms.map(|ms| now.minus(ms));
+    let old_up_to = keep.max_age_ms.map(|ms| now.minus(ms));
     // Without a limit by count, the walk can skip the executions that are too young.
-    let mut before = aged.filter(|_| keep.max_count.is_none()).map(|at| SearchCursor::first_at(at.plus(1)));
+    let mut before =
+        if keep.max_count.is_none() { old_up_to.map(|at| SearchCursor::first_at(at.plus(1))) } else { None };
     for _ in 0..READ_MAX / PAGE_MAX {
         let read = engine.env.backend.list_newest(true, before.map(|SearchCursor(at, id)| (at, id)), PAGE_MAX);
         let page = engine.env.search.read(read).await.map_err(engine.store_failed(OP))?;
         let ruled = page.iter().filter(|ended| rules.class_of(&ended.lane_id) == class);
         for ended in ruled.filter(|ended| ended.own_retention_ms().is_none() && !ended.is_being_removed()) {
-            let is_beyond = ended.ended_at() <= aged || keep.max_count.is_some_and(|max| newer >= max);
+            let is_too_old = ended.ended_at() <= old_up_to;
+            let is_over_count = keep.max_count.is_some_and(|max| newer >= max);
+            // The execution's own policy, or the rule for failures, may keep it for longer.
             let is_kept = ended.kept_until().max(failures.until(rules, ended)) > Some(now);
-            preview.executions += u64::from(is_beyond && !is_kept);
+            preview.executions += u64::from((is_too_old || is_over_count) && !is_kept);
             newer += u64::from(ended.replay_count == 0);
         }
         if page.len() < PAGE_MAX {

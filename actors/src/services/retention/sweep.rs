@@ -1,10 +1,13 @@
-//! Runs one bounded turn of the retention sweep. The [parent module](super) explains the terms.
+//! Runs one *turn* of the retention sweep: a bounded piece of its work, such as one page.
+//!
+//! The sweep walks the index of finished executions, whose entries are called *ends*. A *class* is the executions under
+//! one retention rule. [`Plan`] holds the sweep's state between turns.
 //!
 //! The sweep works in *passes*, and each turn does the first of these that applies:
 //!
 //! 1. If no pass is running, it counts the new ends for the rules with a `max_count` (the *tally*). It then begins a
 //!    pass by fixing each class's *cut*, the last end that is due.
-//! 2. It handles the cleanup markers that are due.
+//! 2. It handles the cleanup markers that are due. The store, the commands and the `Plan` call them reminders.
 //! 3. It reads a page of ends for the class that is furthest behind, and deletes the executions up to the cut.
 //! 4. In a store from before format 3, it frees old idempotency keys.
 //! 5. It ends the pass.
@@ -32,7 +35,7 @@ const TURN: usize = PAGE + 3 * PAGE_MAX;
 /// The entries of a turn while the tally is behind. A turn takes a fixed number of commits, whatever its size.
 const LONG_TURN: usize = 3 * TURN;
 
-/// The entries of a turn on a backlog.
+/// The entries of a turn on a backlog, which is whatever was already due when the sweep last read the rules anew.
 pub(super) const PAGE: usize = 512;
 
 /// The wait of a partition's cleanup markers after one of them met a corrupt record.
@@ -53,6 +56,7 @@ pub(super) async fn rules(engine: &EngineHandle, plan: &mut Plan) -> EngineResul
     let shared = &engine.env.retention;
     shared.inform(plan, engine.env.time.now());
     if plan.stored && plan.rules.is_none() {
+        // A plan without cursors is new, so it continues from the stored progress.
         if plan.progress.judged.is_empty() {
             let saved = engine.load_named::<SweepProgress>(OP, Partition::SYSTEM, SweepProgress::record_key()).await?;
             plan.progress = saved.map(Arc::unwrap_or_clone).unwrap_or_default();
@@ -77,35 +81,61 @@ pub(super) async fn turn(
     }
 
     let Some(cuts) = plan.pass.clone() else {
-        count(engine, plan, rules, now, work).await?;
-        save(engine, plan, now).await;
+        count_and_begin_pass(engine, plan, rules, now, work).await?;
+        save_if_due(engine, plan, now).await;
         return Ok(true);
     };
 
-    if plan.reminders.values().any(|at| *at <= cuts.at) {
+    let is_marker_due = plan.reminders.values().any(|at| *at <= cuts.at);
+    if is_marker_due {
         process_markers(engine, plan, &cuts, work).await?;
     } else if let Some(class) = plan.hindmost() {
-        let enough = if plan.backlog { PAGE } else { pace(plan) + PAGE };
-        let (page, last) = page(engine, plan.progress.judged[class], cuts.places[class], enough).await?;
-        let ids: Vec<_> = page.iter().filter(|place| plan.wants(&cuts, **place)).map(|place| place.1).collect();
-        let wanted = ids.len();
-        let before = work.executions;
-        removal::remove_due(engine, &cuts, ids, BTreeSet::new(), work).await?;
-        plan.advance(&cuts, &page, last);
-        // Deleted executions leave the index, so a restart would read only the others again.
-        plan.unsaved += wanted.saturating_sub((work.executions - before) as usize);
+        remove_page(engine, plan, &cuts, class, work).await?;
     } else if idempotency_keys::are_left(engine, plan, rules) {
         let keys = idempotency_keys::free_page(engine, plan, OP, 4 * STEP).await?;
         work.entries += keys;
+        plan.unsaved += keys;
         // Store the end of this repair at once, so that a restart does not repeat it.
-        plan.unsaved += if idempotency_keys::are_left(engine, plan, rules) { keys } else { UNSAVED_MAX };
+        if !idempotency_keys::are_left(engine, plan, rules) {
+            save(engine, plan, now).await;
+        }
     } else {
-        plan.pass = None;
-        plan.backlog &= plan.counting && plan.progress.counted < Some(SweepCursor::behind(plan.since));
+        end_pass(plan);
     }
 
-    save(engine, plan, now).await;
+    save_if_due(engine, plan, now).await;
+    // If the tally is still behind (`counting`), the next pass follows at once.
     Ok(plan.pass.is_some() || plan.counting)
+}
+
+/// Reads a page of ends from the cursor of `class`, and deletes the executions that are due in any class.
+async fn remove_page(
+    engine: &EngineHandle,
+    plan: &mut Plan,
+    cuts: &Arc<Cutoffs>,
+    class: usize,
+    work: &mut Work,
+) -> EngineResult<()> {
+    let enough = if plan.backlog { PAGE } else { pace(plan) + PAGE };
+    let examined_up_to = plan.progress.judged[class];
+    let (ends, is_last_page) = read_ends(engine, examined_up_to, cuts.places[class], enough).await?;
+    let ids: Vec<_> = ends.iter().filter(|place| plan.wants(cuts, **place)).map(|place| place.1).collect();
+
+    let wanted = ids.len();
+    let deleted_before = work.executions;
+    removal::remove_due(engine, cuts, ids, BTreeSet::new(), work).await?;
+    plan.advance(cuts, &ends, is_last_page);
+    // Deleted executions leave the index, so a restart would read only the others again.
+    plan.unsaved += wanted.saturating_sub((work.executions - deleted_before) as usize);
+    Ok(())
+}
+
+/// Ends the pass. That also ends a backlog, unless the tally has yet to count some of the backlog's ends.
+fn end_pass(plan: &mut Plan) {
+    plan.pass = None;
+    let backlog_end = SweepCursor::behind(plan.since);
+    let has_uncounted_backlog = plan.counting && plan.progress.counted < Some(backlog_end);
+    plan.backlog &= has_uncounted_backlog;
 }
 
 /// Returns how many ends one turn should read.
@@ -113,22 +143,26 @@ fn pace(plan: &Plan) -> usize {
     if plan.counting && !plan.backlog { LONG_TURN } else { TURN }
 }
 
-async fn save(engine: &EngineHandle, plan: &mut Plan, now: TimestampMs) {
+async fn save_if_due(engine: &EngineHandle, plan: &mut Plan, now: TimestampMs) {
     if plan.unsaved >= UNSAVED_MAX {
-        plan.unsaved = 0;
-        // Only log a failure, because deletion must continue on a full store.
-        if let Err(error) = engine.router.submit(SaveSweep(plan.to_save(now))).await {
-            tracing::warn!(
-                %error,
-                "could not store the progress of retention; it will scan some records again after a restart"
-            );
-        }
+        save(engine, plan, now).await;
+    }
+}
+
+/// Stores the progress. A failure is only logged, because deletion must continue on a full store.
+async fn save(engine: &EngineHandle, plan: &mut Plan, now: TimestampMs) {
+    plan.unsaved = 0;
+    if let Err(error) = engine.router.submit(SaveSweep(plan.to_save(now))).await {
+        tracing::warn!(
+            %error,
+            "could not store the progress of retention; it will scan some records again after a restart"
+        );
     }
 }
 
 /// Counts one page of new ends, and begins a pass. It does not wait until the tally has caught up, which might never
 /// happen under steady load.
-async fn count(
+async fn count_and_begin_pass(
     engine: &EngineHandle,
     plan: &mut Plan,
     rules: &Arc<RetentionRules>,
@@ -136,8 +170,11 @@ async fn count(
     work: &mut Work,
 ) -> EngineResult<()> {
     let until = Some(SweepCursor::behind(now.minus(COUNT_LAG_MS)));
-    let (page, last) =
-        if rules.counts() { page(engine, plan.progress.counted, until, pace(plan)).await? } else { (Vec::new(), true) };
+    let (page, is_last_page) = if rules.counts() {
+        read_ends(engine, plan.progress.counted, until, pace(plan)).await?
+    } else {
+        (Vec::new(), true)
+    };
     // The youngest ends are left for later, because a commit with an earlier time may still arrive.
     let (countable, young) = page.split_at(page.partition_point(|place| place.0 <= now.minus(COUNT_LAG_MS)));
 
@@ -164,8 +201,12 @@ async fn count(
     }
     plan.unsaved += countable.len();
     work.entries += countable.len();
-    plan.counting = !last && young.is_empty();
-    plan.begin(rules, now, young.first().or(countable.last().filter(|_| !last)).map(|place| place.0));
+
+    // The tally has caught up if it has reached the end of the index, or an end that is too young.
+    plan.counting = !is_last_page && young.is_empty();
+    // The place at which it stopped, if more ends follow, sets the time of the next pass.
+    let stopped_at = if plan.counting { countable.last() } else { young.first() };
+    plan.begin(rules, now, stopped_at.map(|place| place.0));
     Ok(())
 }
 
@@ -180,15 +221,15 @@ async fn process_markers(
         plan.reminders.iter().filter(|(_, at)| **at <= cuts.at).map(|(home, _)| *home).take(8).collect();
     let mut due = Vec::new();
     for partition in homes {
-        let mut reminders =
+        let mut markers =
             engine.scan_named::<CleanupMarker>(OP, partition, RecordKind::Reminder.into(), None, STEP).await?;
-        match reminders.first() {
+        match markers.first() {
             Some(first) => plan.reminders.insert(partition, first.due_at),
             None => plan.reminders.remove(&partition),
         };
-        reminders.retain(|reminder| reminder.due_at <= cuts.at);
-        if !reminders.is_empty() {
-            due.push(DismissReminders { partition, reminders });
+        markers.retain(|marker| marker.due_at <= cuts.at);
+        if !markers.is_empty() {
+            due.push(DismissReminders { partition, reminders: markers });
         }
     }
 
@@ -200,7 +241,7 @@ async fn process_markers(
 }
 
 /// Reads ends until one is beyond `until`, or there are `enough`. The flag is true if the index has no more.
-async fn page(
+async fn read_ends(
     engine: &EngineHandle,
     after: Option<SweepCursor>,
     until: Option<SweepCursor>,

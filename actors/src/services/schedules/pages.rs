@@ -19,7 +19,7 @@ use std::sync::Arc;
 const READERS: u16 = 16;
 
 /// Reads a cursor: the length of the namespace, the namespace and the name.
-fn parse(cursor: &str, partitions: u16) -> Option<Address> {
+fn parse_cursor(cursor: &str, partitions: u16) -> Option<Address> {
     let (length, names) = cursor.split_once(':')?;
     let (namespace, rest) = names.split_at_checked(length.parse().ok()?)?;
     Some(Address::new(partitions, Namespace::try_new(namespace).ok()?, rest.strip_prefix(':')?.to_owned()))
@@ -34,7 +34,8 @@ async fn page(
     let limit = page_limit(args.limit)? as usize;
     let partitions = engine.partition_count();
     let unreadable = || EngineError::invalid_input("cursor: must be the `next` value of an earlier page");
-    let cursor = args.cursor.as_deref().map(|cursor| parse(cursor, partitions).ok_or_else(unreadable)).transpose()?;
+    let cursor =
+        args.cursor.as_deref().map(|cursor| parse_cursor(cursor, partitions).ok_or_else(unreadable)).transpose()?;
 
     // The names of an owner's schedules start with `OWNER:`, so each partition's scan can start at that prefix.
     let prefix = match args.owner {
@@ -54,6 +55,7 @@ async fn page(
         let end = first.saturating_add(readers).min(partitions);
         let room = limit - items.len();
         let scan = async |index: u16| {
+            // Start after the prefix, or after the cursor if that is in this partition and comes later.
             let after = cursor.iter().filter(|last| last.partition == index).chain(&prefix).map(Address::key).max();
             engine
                 .scan_named::<Schedule>(op, Partition::flow(index), RecordKind::Schedule.into(), after.as_ref(), room)
@@ -94,10 +96,10 @@ pub(crate) async fn reconcile_schedules(
     let (schedules, next) = page(engine, "reconcile_schedules", range).await?;
 
     let change = ScheduleChange::Check { mend: !args.dry_run };
-    for some in schedules.chunks(READERS.into()) {
+    for chunk in schedules.chunks(READERS.into()) {
         let check = |one: &Arc<Schedule>| engine.router.submit(ChangeSchedule { address: one.address.clone(), change });
-        for (schedule, checked) in some.iter().zip(join_all(some.iter().map(check)).await) {
-            match checked.map(|kept| kept.outcome) {
+        for (schedule, checked) in chunk.iter().zip(join_all(chunk.iter().map(check)).await) {
+            match checked.map(|changed| changed.outcome) {
                 Ok(ScheduleOutcome::NotFound) => counts.skipped += 1,
                 Ok(outcome) => {
                     counts.processed += 1;

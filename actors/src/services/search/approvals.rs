@@ -26,13 +26,16 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
     let limit = page_length(args.limit)?;
     let cursor = args.cursor.as_deref().map(str::parse::<SearchCursor>).transpose()?;
     let is_wanted = |suspension: &&Suspension| {
-        let waits_for = |key: &str| approval::lacking(suspension).1.iter().any(|bound| *bound.waitpoint_key == *key);
+        let waits_for = |approver: &str| {
+            let (_, open_waitpoints) = approval::lacking(suspension);
+            open_waitpoints.iter().any(|bound| *bound.waitpoint_key == *approver)
+        };
         approval::waits_for_people(&suspension.reason) && args.approver.as_deref().is_none_or(waits_for)
     };
 
-    // `first` keeps the earliest approvals after the cursor. One beyond the limit shows that another page follows.
+    // `earliest` keeps the first approvals after the cursor. One beyond the limit shows that another page follows.
     let mut page = ApprovalPage::default();
-    let mut first = BTreeMap::new();
+    let mut earliest = BTreeMap::new();
     let mut seen = 0;
     for index in 0..engine.partition_count() {
         let partition = Partition::flow(index);
@@ -43,7 +46,8 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
             seen += entries.len();
             page.is_partial = seen > SUSPENDED_MAX;
 
-            let keys = keys(entries);
+            // The records come in pairs: an execution, and then its waits.
+            let keys = record_keys(entries);
             let mut records = engine.env.search.read(engine.read(OP, partition, &keys)).await?.into_iter();
             while let (Some(execution), Some(waits)) = (records.next(), records.next()) {
                 if let Some(execution) = execution.and_then(Execution::of).filter(|one| filter.finds(one))
@@ -52,11 +56,11 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
                 {
                     page.total += 1;
                     let place = approval::place(&execution, suspension);
-                    if Some(place) > cursor {
-                        first.insert(place, (execution, suspension.clone(), waits.signal_count));
+                    if cursor.is_none_or(|cursor| place > cursor) {
+                        earliest.insert(place, (execution, suspension.clone(), waits.signal_count));
                     }
-                    if first.len() > limit + 1 {
-                        first.pop_last();
+                    if earliest.len() > limit + 1 {
+                        earliest.pop_last();
                     }
                 }
             }
@@ -66,9 +70,11 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
         }
     }
 
+    if earliest.len() > limit {
+        page.next = earliest.keys().nth(limit - 1).map(SearchCursor::to_string);
+    }
     // Only the approvals on this page need their votes read.
-    page.next = first.keys().nth(limit - 1).filter(|_| first.len() > limit).map(SearchCursor::to_string);
-    for (execution, suspension, signal_count) in first.into_values().take(limit) {
+    for (execution, suspension, signal_count) in earliest.into_values().take(limit) {
         page.items.push(pending(engine, &execution, &suspension, signal_count > 0).await?);
     }
     Ok(page)
@@ -86,7 +92,7 @@ pub(super) async fn pending(
 }
 
 /// Returns the keys of the execution and of its waits for each entry that waits for people.
-fn keys(entries: Vec<Record>) -> Vec<RecordKey> {
+fn record_keys(entries: Vec<Record>) -> Vec<RecordKey> {
     let wanted = entries.into_iter().filter_map(Suspended::of).filter(|one| approval::waits_for_people(&one.reason));
     let ids = wanted.map(|entry| entry.execution_id.uuid());
     ids.flat_map(|id| [RecordKey::Execution(id), WaitKey::Waits(id).into()]).collect()

@@ -31,7 +31,7 @@ struct List {
     /// The entries that have been read but not merged yet. A stale entry of the tag index has no execution.
     read: VecDeque<(SearchCursor, Option<Arc<Execution>>)>,
     /// The size of the next read, or `None` at the end of the list. `Some(0)` ends this scan, but not the list.
-    chunk: Option<usize>,
+    next_read_size: Option<usize>,
 }
 
 impl List {
@@ -54,7 +54,8 @@ impl List {
         };
 
         self.before = self.read.back().map(|(place, _)| *place);
-        self.chunk = if is_exhausted { Some(0) } else { (self.read.len() >= wanted).then(|| PAGE_MAX.min(wanted * 8)) };
+        self.next_read_size =
+            if is_exhausted { Some(0) } else { (self.read.len() >= wanted).then(|| PAGE_MAX.min(wanted * 8)) };
         Ok(())
     }
 }
@@ -70,12 +71,13 @@ pub(crate) async fn scan<T>(
     limit: usize,
     convert: impl Fn(&Execution) -> Option<T>,
 ) -> EngineResult<Found<T>> {
+    // Start at the cursor or at `until`, whichever is older.
     let before = cursor.into_iter().chain(filter.until.map(SearchCursor::first_at)).min();
     let mut lookup = TagLookup::new(engine, filter, before).await?;
     // The open ones are read first, so one that ends between the first two reads is not missed.
     let mut lists = [false, true].map(|ended| {
-        let chunk = filter.admits(ended).then(|| PAGE_MAX.min(limit + 1));
-        List { ended, before, read: VecDeque::new(), chunk }
+        let next_read_size = filter.admits(ended).then(|| PAGE_MAX.min(limit + 1));
+        List { ended, before, read: VecDeque::new(), next_read_size }
     });
 
     let mut found = Found { items: Vec::new(), next: before, examined: lookup.as_ref().map_or(0, TagLookup::examined) };
@@ -84,8 +86,11 @@ pub(crate) async fn scan<T>(
     loop {
         // The merge needs the next entry of both lists.
         for list in &mut lists {
-            let Some(chunk) = list.chunk.filter(|_| list.read.is_empty()) else { continue };
-            let wanted = chunk.min(examined_max.saturating_sub(found.examined));
+            if !list.read.is_empty() {
+                continue;
+            }
+            let Some(next_read_size) = list.next_read_size else { continue };
+            let wanted = next_read_size.min(examined_max.saturating_sub(found.examined));
             if wanted == 0 || found.items.len() == limit {
                 return Ok(found);
             }
@@ -95,6 +100,7 @@ pub(crate) async fn scan<T>(
 
         let newest = lists.iter_mut().max_by_key(|list| list.read.front().map(|(place, _)| *place));
         let next = newest.and_then(|list| list.read.pop_front());
+        // The scan is complete once both lists are empty, or their newest entry is older than `since`.
         let Some((place, execution)) = next.filter(|(place, _)| filter.since.is_none_or(|since| place.0 >= since))
         else {
             return Ok(Found { next: None, ..found });

@@ -38,6 +38,7 @@ pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecut
     explain(engine, execution, tree).await
 }
 
+/// Gathers the facts about one execution, and explains it. `tree` has its journal and its relatives.
 async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tree) -> EngineResult<Explanation> {
     let id = execution.id;
     let now = engine.env.time.now();
@@ -58,12 +59,13 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
         facts.budgets.extend(engine.load_named::<Budget>(OP, home, limit.key()).await?);
     }
     let budgets = facts.budgets.iter();
-    let mut names: Vec<_> =
+    let mut limit_names: Vec<_> =
         budgets.filter_map(|one| Some((one.id.to_string(), one.extensions.limit_name()?))).collect();
 
+    // Read the quota. If the execution has a quota key, that key's quota applies instead of the policy's own.
     if let Some(policy_id) = execution.quota_policy_id() {
         let policy = quota_record::load(engine, policy_id).await?;
-        names.extend(policy.extensions.limit_name().map(|name| (policy_id.to_string(), name)));
+        limit_names.extend(policy.extensions.limit_name().map(|name| (policy_id.to_string(), name)));
         tree.total = policy.total()?;
         facts.quota_key = execution.quota_key()?;
         facts.quota = Some(match &facts.quota_key {
@@ -81,6 +83,7 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
         let workers = engine.env.search.read(engine.workers_of(OP, &execution.lane_id)).await?;
         facts.workers.extend(workers.into_iter().map(Offer::from));
     }
+    // If no worker of this lane handles the execution's kind, look for other lanes that know the kind.
     let has_kind =
         |worker: &Offer| worker.kinds.is_empty() || worker.kinds.iter().any(|kind| **kind == *execution.spec.kind);
     if facts.needs_claim(&execution) && !facts.workers.iter().any(has_kind) {
@@ -88,7 +91,7 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     }
 
     let mut explanation = explain_in(&execution, &facts, &tree);
-    for (id, name) in &names {
+    for (id, name) in &limit_names {
         name_limit(&mut explanation, id, name);
     }
 
@@ -97,7 +100,8 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     // If both a key and the policy's total are full, the key's blocker comes first, so `full` belongs to `facts.quota`.
     if let Some((blocker, quota)) = full.zip(facts.quota.as_deref().filter(|quota| quota.active >= quota.cap())) {
         let ends = engine.env.search.read(lingering_slots(engine, quota, facts.quota_key.as_ref())).await?;
-        name_lingering(blocker, &ends, (quota.active - quota.cap()).saturating_add(facts.ahead));
+        let over_cap = quota.active - quota.cap();
+        name_lingering(blocker, &ends, over_cap.saturating_add(facts.ahead));
     }
     if let Some(waits) = &facts.waits
         && let Some(open) = waits.open().filter(|open| waits_for_people(&open.reason))
@@ -134,7 +138,9 @@ async fn lingering_slots(
     for slots in page.iter().filter_map(Record::named::<Slots>) {
         holders.extend(slots.held.keys().copied());
     }
-    if let Some(key) = key.filter(|_| !quota.is_of_key()) {
+    if let Some(key) = key
+        && !quota.is_of_key()
+    {
         let policy = quota_record::load(engine, key.policy_id).await?;
         for page in quota_record::pooled(engine, &policy).await? {
             holders.extend(page.of(quota.id).iter().map(|held| held.execution_id));

@@ -33,22 +33,25 @@ pub(crate) async fn search_executions(engine: &EngineHandle, args: SearchExecuti
     if args.held && filter.states.is_empty() {
         filter.states = vec![PublicState::Waiting, PublicState::WaitingChildren];
     }
-    let unknown = || {
+    let unknown_cause = || {
         EngineError::invalid_input(
             "waits_for: must be a cause that `explain` reports, such as sleeping or waits_for_message",
         )
     };
-    let cause = args.waits_for.as_deref().map(|code| Cause::parse(code).ok_or_else(unknown)).transpose()?;
+    let cause = args.waits_for.as_deref().map(|code| Cause::parse(code).ok_or_else(unknown_cause)).transpose()?;
     if cause.is_some() && filter.states.is_empty() {
         filter.states = Filter::parse_states("open")?;
     }
 
+    // Applies the conditions that `filter` does not cover, and returns `None` for an execution that fails one.
     let convert = |execution: &Execution| {
-        let member = match execution.vector().eligibility_state() {
-            _ if !args.held => None,
-            _ if Cause::of(execution) == Some(Cause::Held) => None,
-            EligibilityState::BlockedByDependencies => Some(FlowKey::Member(execution.flow_id?, execution.id.uuid())),
-            _ => return None,
+        let member = if !args.held || Cause::of(execution) == Some(Cause::Held) {
+            None
+        } else if matches!(execution.vector().eligibility_state(), EligibilityState::BlockedByDependencies) {
+            // Only its member record can tell whether it is held. `held_members` reads that below.
+            Some(FlowKey::Member(execution.flow_id?, execution.id.uuid()))
+        } else {
+            return None;
         };
         let fits = args.budget.is_none_or(|id| execution.budget_ids().contains(&id))
             && args.quota.is_none_or(|id| execution.quota_policy_id() == Some(id))
@@ -95,15 +98,18 @@ async fn holders(
     for page in engine.env.search.read(quota_record::pooled(engine, &policy)).await? {
         homes.insert(page.partition, page.held.iter().map(|held| held.execution_id).collect());
     }
+    // Each scan is a range and the key to start after: one for the policy's own records, and one for its keys'.
     let mut scans = vec![(kind.under(quota.as_uuid()), None), (kind.into(), Some(of_keys.start(kind)))];
     while let Some((range, after)) = scans.pop() {
         let page = engine.env.search.read(engine.env.backend.scan_kept(home, range, after.as_ref(), PAGE_MAX)).await;
         let page = page.map_err(engine.store_failed(OP))?;
+        // The scan for the keys has no upper bound, so it can run into the records of other policies.
         let is_own = |slots: &Arc<Slots>| range != RecordRange::from(kind) || of_keys.contains(slots.quota_id);
         let page: Vec<_> = page.iter().filter_map(Record::named::<Slots>).filter(is_own).collect();
         for slots in &page {
             homes.entry(slots.partition).or_default().extend(slots.held.keys());
         }
+        // After a full page, the same scan continues.
         scans.extend(page.get(PAGE_MAX - 1).map(|last| (range, Some(last.key()))));
     }
 
@@ -133,9 +139,9 @@ async fn held_members(engine: &EngineHandle, candidates: &[Candidate]) -> Engine
         let records = engine.env.search.read(engine.read(OP, home, &keys)).await?;
         for ((id, key), record) in ids.into_iter().zip(&keys).zip(records) {
             let member = typed::<Member>(key, record)?;
-            held.extend(
-                member.is_some_and(|member| member.beneath.as_ref().is_some_and(Beneath::is_hold)).then_some(id),
-            );
+            if member.is_some_and(|member| member.beneath.as_ref().is_some_and(Beneath::is_hold)) {
+                held.insert(id);
+            }
         }
     }
     Ok(held)

@@ -31,6 +31,7 @@ pub(crate) async fn list_execution_events(
     let home = args.execution_id.home();
     let cursor = args.cursor.as_deref().map(|cursor| {
         let key = cursor.trim().parse::<EventKey>().ok().filter(|key| key.partition == home);
+        // Reject an id that does not fit a signed 64-bit integer.
         let key = key.filter(|key| i64::try_from(key.entry.epoch.max(key.entry.number)).is_ok());
         key.ok_or_else(|| EngineError::invalid_input("cursor: must be the `next` value of an earlier page"))
     });
@@ -38,7 +39,7 @@ pub(crate) async fn list_execution_events(
     let execution = engine.get(OP, id).await?;
 
     let created_at = execution.spec.created_at;
-    let last_at = last_change(engine, &execution).await?;
+    let last_change_at = last_change(engine, &execution).await?;
     let mut after = match cursor {
         Some(key) => key.entry,
         None => seek(engine, home, created_at).await?,
@@ -56,7 +57,8 @@ pub(crate) async fn list_execution_events(
             page.items.extend(notices.into_iter().enumerate().map(view));
         }
 
-        let last = entries.get(PAGE - 1).filter(|last| last_at.is_none_or(|at| last.event.at <= at));
+        // More events can follow only after a full page that has not passed the execution's last change.
+        let last = entries.get(PAGE - 1).filter(|last| last_change_at.is_none_or(|at| last.event.at <= at));
         page.next = last.map(|last| EventKey::new(home, last.id, 0, 1).to_string());
         match last {
             Some(last) if page.items.len() < ITEMS_MAX => after = last.id,
@@ -73,18 +75,19 @@ pub(crate) async fn list_execution_events(
 /// Returns the time after which an execution has no event, if that is known.
 async fn last_change(engine: &EngineHandle, execution: &Execution) -> EngineResult<Option<TimestampMs>> {
     let id = execution.id;
-    let last_at = execution.last_mutation_at;
+    let last_change_at = execution.last_mutation_at;
     if execution.waits.is_none() {
-        return Ok(Some(last_at));
+        return Ok(Some(last_change_at));
     }
     // A signal that resumes nothing, a refused token and a new waitpoint may leave the execution's record as it is.
     let waits = engine.read_wait::<Waits>(OP, id.home(), WaitKey::Waits(id.uuid())).await?;
     let signals = engine.env.backend.scan_kept(id.home(), RecordKind::Signal.under(id.uuid()), None, PAGE);
     let signals = engine.env.search.read(signals).await.map_err(engine.store_failed(OP))?;
+    // The time is unknown if there may be more signals than were read, or if the execution is running.
     let is_known = signals.len() < PAGE && execution.vector().public_state() != PublicState::Active;
     let accepted = signals.into_iter().filter_map(Signal::of).map(|signal| signal.accepted_at);
     let times = accepted.chain(waits.and_then(|waits| waits.token_refused_at));
-    Ok(is_known.then(|| times.fold(last_at, Ord::max)))
+    Ok(is_known.then(|| times.fold(last_change_at, Ord::max)))
 }
 
 async fn read(engine: &EngineHandle, home: Partition, after: EventId, limit: usize) -> EngineResult<Vec<LoggedEvent>> {
@@ -95,6 +98,7 @@ async fn read(engine: &EngineHandle, home: Partition, after: EventId, limit: usi
 /// Returns a place shortly before the first entry of a time. It bisects the epochs, and then the pages of one.
 pub(crate) async fn seek(engine: &EngineHandle, home: Partition, time: TimestampMs) -> EngineResult<EventId> {
     let mut found = EventId { epoch: 0, number: 0 };
+    // The first round finds the epoch, and the second finds the page within that epoch.
     for is_epoch in [true, false] {
         let place = |n: u64| {
             if is_epoch { EventId { epoch: n, ..found } } else { EventId { number: n * PAGE as u64, ..found } }

@@ -56,9 +56,9 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
     // Each policy may also have a total across its keys, and pooled slots that belong to its keys.
     let mut blocked = 0;
     let mut pools = BTreeMap::new();
-    let mut totals = BTreeMap::new();
+    let mut total_rooms = BTreeMap::new();
     for (id, quota) in &quotas {
-        totals.extend(quota.total()?.map(|total| (LimitId::Quota(*id), total.load.room(now))));
+        total_rooms.extend(quota.total()?.map(|total| (LimitId::Quota(*id), total.load.room(now))));
         pools.insert(*id, quota_record::pooled(engine, quota).await?);
     }
 
@@ -66,6 +66,7 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
     let stored = |id| quotas.get(&id).map_or_else(|| Quota::unused(id), |quota| Quota::clone(quota));
     for (mut limits, count) in limited {
         let policy = limits.iter().copied().find(|limit| matches!(limit, LimitId::Quota(_)));
+        // Work out the room of the group's quota, which is last in its list.
         if let Some(&LimitId::Quota(id)) = limits.last() {
             let mut quota = stored(id);
             // With a key, the policy's terms apply to the key's quota, so the policy itself is not a limit.
@@ -73,13 +74,15 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
                 quota = quota_record::of_key(quota, &stored(policy), pools.get(&policy).map_or(&[], Vec::as_slice))?;
                 limits.remove(limits.len() - 2);
             }
+            // A quota that was never created limits nothing.
             if quota.head.created_at.is_some() {
                 rooms.entry(LimitId::Quota(id)).or_insert_with(|| quota.room(now));
             }
         }
 
+        // Take the smallest room, and then deduct it from the policy's total and from the last limit.
         let mut admitted = limits.iter().filter_map(|limit| rooms.get(limit).copied()).fold(count, u64::min);
-        if let Some(room) = policy.and_then(|policy| totals.get_mut(&policy)) {
+        if let Some(room) = policy.and_then(|policy| total_rooms.get_mut(&policy)) {
             admitted = admitted.min(*room);
             *room -= admitted;
         }

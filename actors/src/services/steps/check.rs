@@ -32,10 +32,11 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
     let mut after = cursor.map(|last| last.uuid());
     let mut entries = 0;
     for index in cursor.map_or(0, |last| last.partition())..engine.partition_count() {
+        // The cursor applies only to the first partition, so `take` clears it.
         let page = engine.env.backend.list_executions(Partition::flow(index), after.take(), left).await;
         for execution in page.map_err(engine.store_failed(OP))? {
-            let has_none = matches!((execution.journal(), execution.parent()), (Ok(None), Ok(None)));
-            if !has_none && !execution.is_being_removed() {
+            let is_plain_task = matches!((execution.journal(), execution.parent()), (Ok(None), Ok(None)));
+            if !is_plain_task && !execution.is_being_removed() {
                 outcome.processed += 1;
                 if let Some(flaw) = confirmed_flaw(engine, &execution, &mut entries).await? {
                     tracing::warn!(
@@ -49,8 +50,9 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
             }
 
             // If a mailbox's record is lost, `check_mailboxes` cannot find its messages, but this walk does.
+            // The second read confirms that the execution has not changed meanwhile.
             if is_unlisted(engine, &execution).await?
-                && stored(engine, execution.id).await?.as_ref() == Some(&execution)
+                && read_execution(engine, execution.id).await?.as_ref() == Some(&execution)
             {
                 let place = "the mailbox, which does not list".to_owned();
                 outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, Some(execution.id), false));
@@ -72,22 +74,22 @@ async fn confirmed_flaw(
     execution: &Arc<Execution>,
     entries: &mut usize,
 ) -> EngineResult<Option<String>> {
-    let flaw = match flaw(engine, execution, entries).await {
+    let flaw = match first_flaw(engine, execution, entries).await {
         Ok(None) => return Ok(None),
         Ok(flaw) => flaw,
         Err(error) if error.code() == "corruption" => Some(error.to_string()),
         Err(error) => return Err(error),
     };
-    let is_unchanged = stored(engine, execution.id).await?.is_some_and(|later| later == *execution);
-    Ok(flaw.filter(|_| is_unchanged))
+    let is_unchanged = read_execution(engine, execution.id).await?.is_some_and(|later| later == *execution);
+    Ok(if is_unchanged { flaw } else { None })
 }
 
 /// Returns the first inconsistency, and adds the number of journal entries that it has read to `entries`.
-async fn flaw(engine: &EngineHandle, execution: &Execution, entries: &mut usize) -> EngineResult<Option<String>> {
+async fn first_flaw(engine: &EngineHandle, execution: &Execution, entries: &mut usize) -> EngineResult<Option<String>> {
     let id = execution.id;
     let home = execution.id.home();
     if let Some(link) = execution.parent()?
-        && let Err(violation) = check_child(execution, stored(engine, link.id).await?.as_deref())
+        && let Err(violation) = check_child(execution, read_execution(engine, link.id).await?.as_deref())
     {
         return Ok(Some(violation.to_string()));
     }
@@ -116,6 +118,6 @@ async fn flaw(engine: &EngineHandle, execution: &Execution, entries: &mut usize)
 }
 
 /// Reads an execution, also one that is being removed.
-async fn stored(engine: &EngineHandle, id: ExecutionId) -> EngineResult<Option<Arc<Execution>>> {
+async fn read_execution(engine: &EngineHandle, id: ExecutionId) -> EngineResult<Option<Arc<Execution>>> {
     engine.read_one(OP, id.home(), RecordKey::Execution(id.uuid())).await
 }

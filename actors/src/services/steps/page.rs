@@ -34,7 +34,7 @@ pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> Engine
         // A missing record is corruption only if no restart, erasure or removal explains it. Otherwise read again.
         let later = engine.get(OP, args.execution_id).await?;
         let is_same = later.spec.created_at == execution.spec.created_at && later.is_erased() == execution.is_erased();
-        if is_same && bounds(&later)?.0 == bounds(&execution)?.0 {
+        if is_same && floor_of(&later)? == floor_of(&execution)? {
             return Err(error);
         }
         execution = later;
@@ -46,7 +46,11 @@ fn bounds(execution: &Execution) -> EngineResult<(u64, u64)> {
     Ok(execution.journal()?.map_or((1, 0), |journal| (journal.floor, journal.length)))
 }
 
-/// Fails with `corruption` if a record is missing.
+fn floor_of(execution: &Execution) -> EngineResult<u64> {
+    bounds(execution).map(|(floor, _)| floor)
+}
+
+/// Reads up to `limit` entries that follow `after`. Fails with `corruption` if a record is missing.
 async fn read(engine: &EngineHandle, execution: &Execution, after: u64, limit: u32) -> EngineResult<StepPage> {
     let id = execution.id;
     let (floor, length) = bounds(execution)?;
@@ -62,6 +66,7 @@ async fn read(engine: &EngineHandle, execution: &Execution, after: u64, limit: u
         for (key, record) in keys.iter().zip(engine.read(OP, id.home(), &keys).await?) {
             let step = record.and_then(|record| record.named::<StoredStep>()).ok_or_else(|| missing(key))?;
             bytes += step.size();
+            // A page takes its first entry whatever the size, so that the caller always advances.
             if bytes > PAGE_BYTES && !page.items.is_empty() {
                 break 'page;
             }

@@ -1,7 +1,8 @@
 //! Lists the executions with one tag, from the tag index of all partitions.
 //!
 //! The order is the same as in a scan of all executions, so a search can switch between the two with the same cursor.
-//! Like that scan, the index has two lists, one of open executions and one of finished ones.
+//! Like that scan, the index has two lists, one of open executions and one of finished ones. A *place*
+//! is an execution's position in that order, a [`SearchCursor`].
 
 use super::build;
 use super::messages::{self, Messages};
@@ -81,6 +82,7 @@ impl<'a> TagLookup<'a> {
         let loaded = self.engine.env.search.read(self.load(&unread)).await.map_err(self.engine.store_failed(OP))?;
 
         let records = loaded.iter().flat_map(|loaded| loaded.records.iter().flatten());
+        // An execution belongs to the list only if it is still open, or still finished, as its entry says.
         let is_listed = |one: &&Arc<Execution>| one.vector().is_terminal() == ended;
         let executions: BTreeMap<_, _> = records
             .filter_map(Record::as_execution)
@@ -143,6 +145,7 @@ impl<'a> TagLookup<'a> {
         let mut partitions: Vec<_> = env.options.partitions.flows().collect();
         let mut share = 0;
         while !partitions.is_empty() && share < limit {
+            // Ask for twice an even share, and at least twice as many as in the previous round.
             share = (2 * limit).div_ceil(partitions.len()).max(2 * share).min(limit);
             let read = env.backend.scan_kept_many(&partitions, list.range(), after.as_ref(), share);
             let records = env.search.read(read).await.map_err(self.engine.store_failed(OP))?;
@@ -164,6 +167,7 @@ impl<'a> TagLookup<'a> {
         Ok(newest)
     }
 
+    /// Loads the executions at these places, in one call if the store can read several partitions together.
     async fn load(&self, places: &[SearchCursor]) -> StoreResult<Vec<Loaded>> {
         let mut keys = BTreeMap::<_, Vec<_>>::new();
         for SearchCursor(_, id) in places {

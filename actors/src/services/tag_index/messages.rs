@@ -37,12 +37,12 @@ pub(super) async fn read(
     address: &str,
     cursor: Option<SearchCursor>,
 ) -> EngineResult<Option<Messages>> {
-    let parts = filter.namespace.clone().zip(address.split_once('/'));
-    let Some(Ok(address)) = parts.map(|(namespace, (name, key))| MailboxAddress::new(namespace, name, key)) else {
-        return Ok(None);
-    };
+    let Some(namespace) = filter.namespace.clone() else { return Ok(None) };
+    let Some((name, key)) = address.split_once('/') else { return Ok(None) };
+    let Ok(address) = MailboxAddress::new(namespace, name, key) else { return Ok(None) };
     let home = address.subject().partition(&engine.env.options.partitions);
     // A cursor at an execution elsewhere comes from a scan, so an earlier page has already given up on the partition.
+    // A cursor from `first_at` is only a time, and names no execution.
     if cursor.is_some_and(|place| place.1.home() != home && place != SearchCursor::first_at(place.0)) {
         return Ok(None);
     }
@@ -61,6 +61,7 @@ pub(super) async fn read(
             list.insert(SearchCursor::of(execution), execution.clone());
         }
 
+        // A page that is not full is the end of the partition.
         match page.get(PAGE_MAX - 1) {
             Some(last) => after = Some(last.id.uuid()),
             None => return Ok(Some(messages)),

@@ -16,7 +16,7 @@ use std::sync::Arc;
 const LIMIT_MAX: u32 = 256;
 
 /// The declarations in one read of the store. Each may hold a large schema.
-const READ_MAX: usize = 64;
+const READ_SIZE: usize = 64;
 
 /// The most reads for one page. They cover a full namespace.
 const READS_MAX: usize = 65;
@@ -44,17 +44,19 @@ pub(crate) async fn list_tasks(engine: &EngineHandle, args: ListTasks) -> Engine
     }
     let malformed =
         || EngineError::invalid_input("cursor: must be a cursor that an earlier page of this list returned");
-    let cursor = args.cursor.as_deref().map(|text| parse(text).ok_or_else(malformed)).transpose()?;
+    let cursor = args.cursor.as_deref().map(|text| parse_cursor(text).ok_or_else(malformed)).transpose()?;
 
     let namespace = args.namespace.as_ref();
     let kind = args.execution_kind.as_deref();
+    // Tasks are stored by namespace, kind and lane. Start at the cursor or at the wanted namespace and kind, whichever
+    // comes later.
     let mut after = cursor.max(namespace.map(|name| DeclaredTask::key_of(name.as_str(), kind.unwrap_or_default(), "")));
     let has_kind = |one: &DeclaredTask| kind.is_none_or(|kind| kind == one.task.execution_kind);
 
     let workers = registry::living(engine, OP).await?;
     let mut page = TaskPage::default();
     for _ in 0..READS_MAX {
-        let mut read = scan(engine, OP, after.as_ref(), READ_MAX).await?;
+        let mut read = scan(engine, OP, after.as_ref(), READ_SIZE).await?;
         // Within a namespace the tasks of a kind are adjacent, so the first other one ends the list.
         read.retain(|one| namespace.is_none_or(|name| *name == one.namespace && has_kind(one)));
         for one in &read {
@@ -67,7 +69,8 @@ pub(crate) async fn list_tasks(engine: &EngineHandle, args: ListTasks) -> Engine
             }
             page.next = Some(cursor_of(one));
         }
-        after = read.get(READ_MAX - 1).map(|last| last.key());
+        // A read that is short, or that `retain` has shortened, ends the list.
+        after = read.get(READ_SIZE - 1).map(|last| last.key());
         if after.is_none() {
             page.next = None;
             break;
@@ -121,7 +124,8 @@ fn cursor_of(DeclaredTask { namespace, task, .. }: &DeclaredTask) -> String {
     format!("{}:{namespace}{}:{kind}{}", namespace.as_str().len(), kind.len(), task.lane_id)
 }
 
-fn parse(cursor: &str) -> Option<RecordKey> {
+/// Reads what [`cursor_of`] has written.
+fn parse_cursor(cursor: &str) -> Option<RecordKey> {
     fn part(text: &str) -> Option<(&str, &str)> {
         let (length, rest) = text.split_once(':')?;
         rest.split_at_checked(length.parse().ok()?)

@@ -18,11 +18,18 @@ impl RunState {
     /// Returns the bugs of bodies, except those that an earlier run has caught and followed with another step.
     pub fn uncatchable_bugs(&self) -> BTreeSet<String> {
         let journal = &self.journal;
-        let is_of_body =
+        let is_bug_of_body =
             |name: &str| journal.bugs.contains(name) && matches!(journal.stored(name), Some(Stored::Failed(_)));
         let seq = |name: &str| journal.record(name).map_or(0, |record| record.seq);
-        let followed = journal.last_step_among(|name| !is_of_body(name) && self.fallbacks.is_inherited(seq(name)));
-        journal.bugs.names().filter(|name| is_of_body(name) && seq(name) > followed).map(str::to_owned).collect()
+        // The position of the last step that an earlier run has stored, other than such a bug.
+        let last_other_step =
+            journal.last_step_among(|name| !is_bug_of_body(name) && self.fallbacks.is_inherited(seq(name)));
+        journal
+            .bugs
+            .names()
+            .filter(|name| is_bug_of_body(name) && seq(name) > last_other_step)
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns true if the failure of this step, which the handler has returned, is a bug that it has not handled.
@@ -45,8 +52,8 @@ impl RunState {
     /// Returns the entries that forget the bugs of bodies, and those among `failed` and among the steps that the
     /// handler has dropped. Other failures stay, and so does the timeout of a `receive`.
     pub fn forget_bugs(&self, failed: Vec<String>) -> Vec<NewEntry> {
-        let undelivered = self.abandoned.steps().map(|step| step.name.to_string());
-        let bugs = failed.into_iter().chain(undelivered).filter(|name| self.journal.bugs.contains(name));
+        let dropped = self.abandoned.steps().map(|step| step.name.to_string());
+        let bugs = failed.into_iter().chain(dropped).filter(|name| self.journal.bugs.contains(name));
         let mut bugs = without_handled(&self.journal, &self.names, bugs.collect());
         bugs.extend(self.uncatchable_bugs());
         forget_entries(bugs)

@@ -41,11 +41,13 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
     let may_park = run.on_bug == OnBug::Park && has_steps;
     let is_final = |category: &str| !is_retried(&run.context, &run.task, category);
     // The failure of a child would start its parent's undos, so it need not have steps of its own.
-    let is_child = run.on_bug == OnBug::Park && run.context.terms().is_some_and(|terms| terms.is_child);
+    let may_park_as_child = run.on_bug == OnBug::Park && run.context.terms().is_some_and(|terms| terms.is_child);
     // A method whose changes cannot be stored has made none. Parking it would block its actor.
-    let is_method = run.context.actor().is_some_and(|actor| !actor.ordered);
+    let is_actor_method = run.context.actor().is_some_and(|actor| !actor.ordered);
     let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));
 
+    // The first arms find the programming errors that park the execution. A failure that the engine will retry is
+    // not `is_final`, and some arms leave it to that retry.
     let stop = match ended {
         Ok(HandlerOutcome::Fail { reason, category, .. }) if is_bad_deployment(&state, &category) => Stop::Misuse(
             format!("the handler's arguments no longer match this execution: {reason}; deploy compatible code"),
@@ -54,19 +56,23 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
             reason: format!("a step needs a code fix: {reason}; {FAIL_ON_PURPOSE}"),
             failed: state.failures.seen().to_vec(),
         },
+        // An error whose class the handler has not chosen: `?` has converted it, or it stems from a panic.
         Ok(HandlerOutcome::Fail { reason, category, .. })
-            if (may_park || is_child && category == category::HANDLER_PANIC)
+            if (may_park || may_park_as_child && category == category::HANDLER_PANIC)
                 && raised.is_converted()
                 && is_final(&category) =>
         {
             bug(&reason)
         }
+        // A child whose arguments could not be built. Empty `names` mean that this run has called no step.
         Ok(HandlerOutcome::Fail { reason, category, .. })
-            if is_child && cannot_start(&category) && state.names.is_empty() && is_final(&category) =>
+            if may_park_as_child && cannot_start(&category) && state.names.is_empty() && is_final(&category) =>
         {
             Stop::Misuse(format!("the handler cannot start: {reason}; deploy a fix or cancel the execution"))
         }
-        Err(panic) if (may_park || is_child) && is_final(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
+        Err(panic) if (may_park || may_park_as_child) && is_final(category::HANDLER_PANIC) => {
+            bug(&panic_message(&*panic))
+        }
         Ok(HandlerOutcome::Suspend(_)) => {
             Stop::Misuse("a handler that takes Steps cannot return Suspend; use Steps::wait".to_owned())
         }
@@ -76,8 +82,8 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
         }
         // The work is done, and a failure would undo it. Without steps, another run would also repeat it.
         Ok(outcome) => match unstorable_result(&outcome, &run.context.codec).filter(|_| raised.steps.is_empty()) {
-            Some(reason) if is_child && state.names.is_empty() => Stop::Unstored(unstored_child(&reason)),
-            Some(reason) if may_park && (is_child || !is_method) => bug(&reason),
+            Some(reason) if may_park_as_child && state.names.is_empty() => Stop::Unstored(unstored_child(&reason)),
+            Some(reason) if may_park && (may_park_as_child || !is_actor_method) => bug(&reason),
             _ => Stop::Report(outcome),
         },
         Err(panic) => Stop::Panic(panic),
@@ -150,8 +156,8 @@ pub(super) fn unless_effect_is_left(state: &RunState, stop: Stop) -> Stop {
     let has_effect = |record: &Record| {
         journal.undoable.contains(&record.seq) && !matches!(record.stored, Stored::Child { end: Some((_, Err(_))), .. })
     };
-    let left = dropped.filter(|name| journal.record(name).is_some_and(has_effect));
-    left.min().map_or(stop, |name| {
+    let unreversed = dropped.filter(|name| journal.record(name).is_some_and(has_effect));
+    unreversed.min().map_or(stop, |name| {
         Stop::Misuse(format!(
             "step {name:?} took effect after the handler stopped waiting for it; reverse it in a step with undoes, \
              or cancel the execution to run its undos"

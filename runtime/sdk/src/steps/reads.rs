@@ -1,4 +1,10 @@
 //! Reads journals and times from the engine. Of a journal it reads only the entries that the worker lacks.
+//!
+//! A run first calls [`load`]. While it waits and cannot park, it polls with [`event`] for *news*: the entries that can
+//! arrive while a worker runs, namely a message, the end of a child or the end of a sleep.
+//!
+//! Entries are numbered from 1 by their `seq`. A workflow that restarts deletes its older entries, and the journal's
+//! *floor* is the lowest `seq` that still counts.
 
 use super::cache::{Cache, Key};
 use super::journal::Journal;
@@ -22,6 +28,7 @@ const HANDOVER_MAX: Duration = Duration::from_secs(1);
 pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResult<Journal> {
     let steps = context.steps().ok_or_else(|| EngineError::invalid_input("the task came without its journal"))?;
     let items = steps.items.as_deref().unwrap_or_default();
+    // The previous run may still be parking on this worker. Wait for it to put its journal into the cache.
     if let Some(parking) = cache.announced(key) {
         parking.run_until_cancelled(context.engine().clock().sleep(HANDOVER_MAX)).await;
     }
@@ -29,9 +36,9 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
     // A cached journal counts only if the engine still has its last entry.
     let mut journal = Journal::from_floor(steps.floor);
     if let Some(cached) = cache.take(key).filter(|cached| (steps.floor..=steps.length).contains(&cached.length)) {
-        let overlaps = items.iter().any(|entry| entry.seq == cached.length);
-        let read = if overlaps {
-            since(context, items, cached.length).await?
+        let claim_has_last_entry = items.iter().any(|entry| entry.seq == cached.length);
+        let read = if claim_has_last_entry {
+            claimed_from(context, items, cached.length).await?
         } else {
             read_entries(context, cached.length - 1).await?
         };
@@ -43,7 +50,7 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
     }
 
     // The claim brings the newest entries, and reads fill any gap before them.
-    let items = &since(context, items, journal.length + 1).await?;
+    let items = &claimed_from(context, items, journal.length + 1).await?;
     journal.extend(items);
     while journal.length < steps.length {
         journal.extend(&next_page(context, journal.length).await?);
@@ -58,7 +65,7 @@ pub(super) async fn load(context: &Coded, cache: &Cache, key: Key) -> EngineResu
 }
 
 /// Returns the entries of a claim from `seq` on. Only those pass through the codec, because each may be a large value.
-async fn since(context: &Coded, items: &[StepEntry], seq: u64) -> EngineResult<Vec<StepEntry>> {
+async fn claimed_from(context: &Coded, items: &[StepEntry], seq: u64) -> EngineResult<Vec<StepEntry>> {
     let mut items = items[items.partition_point(|entry| entry.seq < seq)..].to_vec();
     context.while_leased(|| context.codec.open_entries(&mut items)).await?;
     Ok(items)
@@ -69,8 +76,14 @@ async fn read_entries(context: &Coded, after: u64) -> EngineResult<Vec<StepEntry
     let items = context.list_steps(after).await?.items;
     // A restart after the claim was written by another worker. The steps after it derive their idempotency keys from a
     // seed that this lease does not have, so stop there.
-    let claimed = context.steps().map_or(0, |steps| steps.length);
-    Ok(items.into_iter().take_while(|entry| entry.seq <= claimed || entry.floor.is_none()).collect())
+    let length_at_claim = context.steps().map_or(0, |steps| steps.length);
+    let is_later_restart = |entry: &StepEntry| is_restart(entry) && entry.seq > length_at_claim;
+    Ok(items.into_iter().take_while(|entry| !is_later_restart(entry)).collect())
+}
+
+/// Returns true if the entry restarts the workflow. Only such an entry sets a new floor.
+const fn is_restart(entry: &StepEntry) -> bool {
+    entry.floor.is_some()
 }
 
 /// Reads entries that are known to follow `after`.
@@ -120,8 +133,9 @@ pub(super) enum Event {
 pub(super) async fn event(context: &Coded, after: u64, wake_at: Option<TimestampMs>) -> EngineResult<Event> {
     let host = context.engine();
     // This worker's clock only chooses the moment to ask.
-    let left = wake_at.map(|at| Duration::from_millis(u64::try_from(at.0.saturating_sub(host.now().0)).unwrap_or(0)));
-    host.clock().sleep(left.map_or(NEWS_PAUSE_MAX, |left| left.clamp(NEWS_PAUSE_MIN, NEWS_PAUSE_MAX))).await;
+    let left = wake_at.map_or(NEWS_PAUSE_MAX, |at| Duration::from_millis(at.since(host.now())));
+    host.clock().sleep(left.clamp(NEWS_PAUSE_MIN, NEWS_PAUSE_MAX)).await;
+
     if let Some(wake_at) = wake_at
         && context.repeat(|| host.engine().server_time_ms()).await? >= wake_at
     {
@@ -135,9 +149,10 @@ pub(super) fn engine_time(context: &Coded, task: &Task) -> TimestampMs {
     context.lease_expires_at().minus(task.claimed.lease_ttl_ms)
 }
 
-/// Returns the time at which a run that starts now has used half of its attempt timeout.
+/// Returns the time at which a run that starts now has used half of its attempt timeout, on the monotonic
+/// clock. Without a timeout, that is `Duration::MAX`.
 pub(super) fn half_time(context: &Coded, task: &Task) -> Duration {
-    context.terms().and_then(|terms| terms.attempt_timeout_at).map_or(Duration::MAX, |end| {
-        context.engine().clock().monotonic() + Duration::from_millis(end.since(engine_time(context, task)) / 2)
-    })
+    let Some(end) = context.terms().and_then(|terms| terms.attempt_timeout_at) else { return Duration::MAX };
+    let left_ms = end.since(engine_time(context, task));
+    context.engine().clock().monotonic() + Duration::from_millis(left_ms / 2)
 }

@@ -2,6 +2,9 @@
 //!
 //! Each round asks the journal what to do ([`Site::next_try`]), and then runs [one try](super::one_try). A try only
 //! queues its entry. The handler gets the outcome from the journal, so the first run sees the same as all later runs.
+//!
+//! A [`Site`] is one call of a step in the handler. Before a step returns or starts its body, it normally waits for its
+//! [turn](super::order), which keeps the order of parallel steps the same on every run.
 
 use super::api::{Steps, encode};
 use super::bodies::BodyKind;
@@ -178,14 +181,21 @@ impl<'a, T: Serialize + DeserializeOwned + Send + 'a> Future for Run<'a, T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some((site, body)) = self.call.take() {
-            // A value that does not decode takes the slow path below, which reports the misuse.
+            // The fast path returns a result that an earlier run has stored. A value that does not decode takes the
+            // slow path below, which reports the misuse.
             if let Some(Ok(value)) = site.result_without_turn().map(|json| serde_json::from_slice(&json)) {
                 return Poll::Ready(Ok(value));
             }
 
             let options = std::mem::take(&mut self.options);
             let undo = self.undo.take();
-            self.running = async move { site.awaiting().await?.end(run(&site, body, &options, undo).await) }.boxed();
+            self.running = async move {
+                // If the handler drops this future before `end`, the guard notes that the step was abandoned.
+                let guard = site.awaiting().await?;
+                let outcome = run(&site, body, &options, undo).await;
+                guard.end(outcome)
+            }
+            .boxed();
         }
         self.running.as_mut().poll(cx)
     }
@@ -206,9 +216,12 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
 ) -> Result<T, StepFailed> {
     let RunOptions { tries, kind, undoes } = options;
     if !undoes.is_empty() {
+        // A step that failed between a reversed step and this one may rely on the reversed work. Note the reversal, so
+        // that such a step is not run again.
         site.run.state().fallbacks.note_reversal(&site.name, undoes);
     }
 
+    // Describes the entry that this run's last try has queued. It is `None` until the body has run.
     let mut queued = None;
     loop {
         let step = match site.next_try(queued, *kind).await? {
@@ -224,13 +237,11 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
         };
 
         if !undoes.is_empty() {
-            if undo.is_some() {
-                let mistake = "a step cannot have both undo and undoes; use only one";
-                Box::pin(site.until::<()>(|_| Err(Blocked::Misuse(mistake.to_owned())))).await?;
-            }
-            Box::pin(site.check_undoes(undoes)).await?;
+            let has_undo = undo.is_some();
+            Box::pin(site.check_undoes(undoes, has_undo)).await?;
         }
 
+        // One try: call the body, and build the journal entry for its result and its undo.
         let tried = async {
             let value = body(step.clone()).await?;
             let codec = &site.run.context.codec;
@@ -307,9 +318,13 @@ impl Site {
     }
 
     /// Stops the run as a misuse unless each step in `undoes` has a result. The body would otherwise reverse work
-    /// that was never done.
-    async fn check_undoes(&self, undoes: &[String]) -> Result<(), StepFailed> {
+    /// that was never done. It is also a misuse if this step has an undo of its own.
+    async fn check_undoes(&self, undoes: &[String], has_undo: bool) -> Result<(), StepFailed> {
         self.until(|state| {
+            if has_undo {
+                return Err(Blocked::Misuse("a step cannot have both undo and undoes; use only one".to_owned()));
+            }
+
             let is_done = |name: &str| {
                 let stored = state.journal.stored(name);
                 state.names.contains(name)
@@ -348,6 +363,7 @@ impl Site {
                     return Ok(Next::Return(value.clone()));
                 }
                 Some(Record { stored: Stored::Backoff(timer), errors, .. }) => {
+                    // Wait until the backoff is over. Each stored error has used one try.
                     timer.ended_by.map(|_| *errors).ok_or_else(backoff)?
                 }
                 Some(Record { stored: Stored::Failed(failure), .. }) if self.must_park(state) => {

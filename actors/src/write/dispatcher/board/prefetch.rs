@@ -62,12 +62,13 @@ impl Board {
     fn prefetch_band(&self, worker: &Worker) -> Option<i64> {
         let lanes = &worker.spec.lanes;
         let offered = &worker.spec.capabilities;
-        let home = self.summaries.prefetch_band(lanes, offered, self.prefetch_allows(worker))?;
+        let local_band = self.summaries.prefetch_band(lanes, offered, self.prefetch_allows(worker))?;
         let elsewhere = self.remote_work.as_ref().and_then(|remote_work| remote_work.rank(lanes, offered, None));
-        elsewhere.is_none_or(|rank| band(rank) == home).then_some(home)
+        elsewhere.is_none_or(|rank| band(rank) == local_band).then_some(local_band)
     }
 
-    /// Returns true if no less urgent work follows closely behind the next work of this band.
+    /// Returns true if no less urgent work follows closely behind the next work of the band `best`. See
+    /// [`PRIORITY_TAIL`].
     fn is_clear_of_tail(&self, worker: &Worker, best: i64) -> bool {
         let lanes = &worker.spec.lanes;
         let offered = &worker.spec.capabilities;
@@ -90,7 +91,10 @@ impl Board {
     /// Makes one claim for a worker's prefetch queue, if its next work may be prefetched.
     fn prefetch(&mut self, key: WorkerKey, claim_batch: u32) -> Option<Vec<Match>> {
         let worker = self.workers.get(&key).filter(|worker| worker.credits > 0 && worker.free_slots() == 0)?;
-        self.prefetching.get(&key).filter(|room| !room.is_closed() && self.has_room())?;
+        let room = self.prefetching.get(&key)?;
+        if room.is_closed() || !self.has_room() {
+            return None;
+        }
         if !self.prefetch_band(worker).is_some_and(|best| self.is_clear_of_tail(worker, best)) {
             self.prefetching.remove(&key);
             return None;

@@ -25,7 +25,8 @@ use uuid::Uuid;
 
 /// The result of claiming one candidate.
 enum CandidateOutcome {
-    /// The claim is decided. The task, if there is one, must wait for this commit.
+    /// The claim is decided. The task, if there is one, must wait for the commit with this number. 0 means
+    /// that there is nothing to wait for.
     Decided(Option<Box<Task>>, u64),
     /// Records were missing and have been asked for.
     Missing,
@@ -58,10 +59,10 @@ impl State {
             return;
         }
 
-        let parked = self.parked.len();
+        let parked_before = self.parked.len();
         self.claim_candidates(request, sink, candidates);
         // Record whether the claim had to wait for the store.
-        self.env.read_order.count_claim(self.parked.len() > parked);
+        self.env.read_order.count_claim(self.parked.len() > parked_before);
     }
 
     /// Replies with the executions that a request has claimed and still holds. Waits until the leases are loaded.
@@ -94,6 +95,7 @@ impl State {
 
         // The claim also waits while the next commit is at its size limit.
         let mut missing = self.want_lanes(&request) || self.generation.full_commit.is_some();
+        // Each `want_` call starts the load of any missing records, so it must be made for every candidate.
         for id in &candidates {
             missing |= self.want_candidate(*id);
         }
@@ -118,25 +120,25 @@ impl State {
         self.generation.ready.unreserve(&candidates, &self.generation.cache);
         let mut tasks = Vec::with_capacity(candidates.len());
         let mut commit = 0;
-        let mut later = Vec::new();
+        let mut not_loaded = Vec::new();
         for &id in &candidates {
             match self.claim_one(id, &request) {
                 CandidateOutcome::Decided(task, waits_for) => {
                     commit = commit.max(waits_for);
                     tasks.extend(task.map(|task| *task));
                 }
-                CandidateOutcome::Missing => later.push(id),
+                CandidateOutcome::Missing => not_loaded.push(id),
             }
         }
 
-        if tasks.is_empty() && !later.is_empty() {
-            self.generation.ready.reserve(&later, &self.generation.cache);
-            self.parked.push_back(Parked::Claim(request, sink, later));
+        if tasks.is_empty() && !not_loaded.is_empty() {
+            self.generation.ready.reserve(&not_loaded, &self.generation.cache);
+            self.parked.push_back(Parked::Claim(request, sink, not_loaded));
             return;
         }
 
         // The missing records of the other candidates are being loaded. Offer them again for the next claim.
-        self.generation.ready.mark_dirty(&later, &self.generation.cache);
+        self.generation.ready.mark_dirty(&not_loaded, &self.generation.cache);
         self.read_ahead(&candidates);
         self.env.note_claims(tasks.len());
         self.hand_out(request, sink, tasks, commit);
@@ -199,7 +201,7 @@ impl State {
 
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
                     let suspension =
-                        has_waited.then(|| last_suspension::cached(&self.generation.cache, execution)).flatten();
+                        if has_waited { last_suspension::cached(&self.generation.cache, execution) } else { None };
                     let steps = of_task(&request.capabilities, execution, Some(&self.generation.cache));
                     let task = task(execution, *claimed, payload);
                     Some(Box::new(Task {

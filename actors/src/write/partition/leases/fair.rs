@@ -48,7 +48,9 @@ pub(crate) async fn read_current_rounds(
             // A failed read is not fatal, because the queue's round is also learned at its first claim.
             let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "could not read a fair queue"));
             let Some(first) = page.ok().and_then(|mut page| page.pop()) else { break };
-            if let Some(round) = first.round().filter(|_| !first.is_aged()) {
+            if let Some(round) = first.round()
+                && !first.is_aged()
+            {
                 dispatcher.rounds(partition, |rounds| rounds.inherit(&first, round));
             }
             // Priorities are read from the highest down, so 0 is the last. An aged execution sorts ahead of all
@@ -65,9 +67,9 @@ pub(crate) async fn read_current_rounds(
 /// Returns the round of an execution that waits for a worker or a limit. Limits wake their waiters by rank.
 fn waiting_round(execution: &Execution) -> Option<FairRound> {
     let vector = execution.vector();
-    execution
-        .round()
-        .filter(|_| vector.is_eligible() || vector.is_runnable() && execution.admission().waits_for.is_some())
+    let round = execution.round()?;
+    let is_waiting = vector.is_eligible() || (vector.is_runnable() && execution.admission().waits_for.is_some());
+    is_waiting.then_some(round)
 }
 
 /// Returns true if these events give the execution's task back, so that it counts as never claimed.
@@ -151,10 +153,11 @@ impl State {
         let has_woken = old.is_some_and(|old| old.admission().waits_for.is_some());
         let is_late = has_woken && previous.is_some_and(|round| rounds.has_passed(new, round));
 
-        previous.filter(|_| !is_late).unwrap_or_else(|| {
-            let round = FairRound { number: 0, priority: new.priority, epoch: self.commit.loaded_epoch, is_late };
-            FairRound { number: rounds.take(new, round, now), ..round }
-        })
+        if !is_late && let Some(round) = previous {
+            return round;
+        }
+        let unnumbered = FairRound { number: 0, priority: new.priority, epoch: self.commit.loaded_epoch, is_late };
+        FairRound { number: rounds.take(new, unnumbered, now), ..unnumbered }
     }
 
     /// Updates the node's counts of waiting executions. They include only rounds that were assigned since the partition

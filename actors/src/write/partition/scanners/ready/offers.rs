@@ -31,18 +31,19 @@ impl Ready {
     /// A partition that does not serve has no summaries.
     pub fn changed_summaries(&mut self, serves: bool) -> (Vec<(ReadyGroup, Option<QueueSummary>)>, bool) {
         let mut summaries = Vec::new();
-        let mut more = false;
+        let mut has_more_work = false;
         for group in std::mem::take(&mut self.dirty) {
             let window = self.windows.get(&group);
             let is_empty = window.is_none_or(|window| window.holds_all() && window.len() == 0);
             // Lift a prefetch restriction once the last execution that needed it has left the queue.
             for last_keys in [&mut self.needing_slots, &mut self.with_timeout] {
-                if is_empty || window.and_then(|window| window.keys().first()) > last_keys.get(&group) {
+                let has_passed = window.and_then(|window| window.keys().first()) > last_keys.get(&group);
+                if is_empty || has_passed {
                     last_keys.remove(&group);
                 }
             }
 
-            let summary = serves.then(|| self.summary(&group)).flatten();
+            let summary = if serves { self.summary(&group) } else { None };
             if is_empty && !self.reclaimable.contains_key(&group) {
                 self.with_limit.remove(&group);
             }
@@ -51,7 +52,7 @@ impl Ready {
             if offered == summary.as_ref() {
                 continue;
             }
-            more |= summary.as_ref().map_or(0, QueueSummary::count) > offered.map_or(0, QueueSummary::count);
+            has_more_work |= summary.as_ref().map_or(0, QueueSummary::count) > offered.map_or(0, QueueSummary::count);
 
             match &summary {
                 Some(offered) => {
@@ -66,7 +67,7 @@ impl Ready {
             }
             summaries.push((group, summary));
         }
-        (summaries, more)
+        (summaries, has_more_work)
     }
 
     /// Returns all summaries that the dispatcher should have.
@@ -112,10 +113,10 @@ impl Ready {
 
         // A window full of work that waits for a limit is not refilled, so its unread part must not block other work.
         let may_not_refill = summary.has_limit && !self.reserved.is_empty();
-        summary.unread = window.and_then(Window::unread_from).filter(|_| !may_not_refill).map(|(rank, _)| rank);
+        summary.unread = if may_not_refill { None } else { window.and_then(Window::unread_from).map(|(rank, _)| rank) };
         // If more work is stored, keep some executions from being prefetched, so that the window does not run empty
         // during its refill. The next scan begins at a quarter of the capacity, and this is half of that.
-        summary.kept_for_slots = summary.unread.map_or(0, |_| self.capacity / 8);
+        summary.kept_for_slots = if summary.unread.is_some() { self.capacity / 8 } else { 0 };
         Some(summary).filter(|summary| !summary.is_empty())
     }
 
