@@ -68,11 +68,11 @@ struct Round {
 
 /// Records whether a batch has already advanced the committer's sequence number.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Count {
+enum SeqState {
     /// It has, because the store reported outcomes for other parts of the batch.
-    Done,
+    Advanced,
     /// It has not. The number advances only if the batch turns out to have been applied.
-    Open,
+    Pending,
 }
 
 /// One partition's part of a batch.
@@ -152,23 +152,24 @@ impl Committer {
                         PartOutcome::Failed(error @ StoreError::Busy { .. }) => Some(error.clone()),
                         _ => None,
                     });
-                    let (busy, unknown) = self.tell(jobs, outcomes, batch.seq);
+                    let (busy, unknown) = self.report_outcomes(jobs, outcomes, batch.seq);
                     if !unknown.is_empty() {
-                        self.resolve(&unknown, batch.seq, Count::Done).await;
+                        self.resolve(&unknown, batch.seq, SeqState::Advanced).await;
                     }
                     if let Some(cause) = cause {
-                        stack.extend(self.pause(Round { jobs: busy, tries }, &cause, give_up_at).await);
+                        stack.extend(self.back_off(Round { jobs: busy, tries }, &cause, give_up_at).await);
                     }
                 }
                 Err(cause @ StoreError::Busy { .. }) => {
                     // Do not retry an oversized batch. Its partitions stage smaller ones, without the stale claims.
                     let is_too_large = is_timeout(&cause, took) && size > self.env.commit_allowance.size();
+                    // Counting this as the last try makes `back_off` fail the jobs.
                     let tries = if is_too_large { BUSY_TRIES } else { tries };
-                    stack.extend(self.pause(Round { jobs, tries }, &cause, give_up_at).await);
+                    stack.extend(self.back_off(Round { jobs, tries }, &cause, give_up_at).await);
                 }
                 Err(error @ StoreError::Unknown { .. }) => {
                     self.env.store_health.note(&error);
-                    self.resolve(&jobs, batch.seq, Count::Open).await;
+                    self.resolve(&jobs, batch.seq, SeqState::Pending).await;
                 }
                 Err(StoreError::Full { message }) if jobs.len() > 1 && jobs.iter().any(|job| job.part.grows()) => {
                     let (growing, others): (Vec<_>, Vec<_>) = jobs.into_iter().partition(|job| job.part.grows());
@@ -197,7 +198,7 @@ impl Committer {
 
     /// Reports final outcomes to the partitions. Returns the jobs that found the store busy, and the jobs whose outcome
     /// is unknown.
-    fn tell(&self, jobs: Vec<Job>, outcomes: Vec<PartOutcome>, seq: u64) -> (Vec<Job>, Vec<Job>) {
+    fn report_outcomes(&self, jobs: Vec<Job>, outcomes: Vec<PartOutcome>, seq: u64) -> (Vec<Job>, Vec<Job>) {
         let mut busy = Vec::new();
         let mut unknown = Vec::new();
         for (job, outcome) in jobs.into_iter().zip(outcomes) {
@@ -228,7 +229,7 @@ impl Committer {
     }
 
     /// Backs off and returns the round to retry. Once attempts or time run out, fails its jobs and returns `None`.
-    async fn pause(&self, round: Round, cause: &StoreError, give_up_at: Duration) -> Option<Round> {
+    async fn back_off(&self, round: Round, cause: &StoreError, give_up_at: Duration) -> Option<Round> {
         let Round { jobs, tries } = round;
         tracing::debug!(%cause, tries, "the store is busy");
         if tries == BUSY_TRIES || self.env.clock.monotonic() >= give_up_at {
@@ -257,13 +258,13 @@ impl Committer {
     /// Finds out which parts of batch `seq` were applied, after an unknown outcome.
     ///
     /// The batch may still be in transit. Taking a new epoch first fences it out, so that the result stays true.
-    async fn resolve(&mut self, jobs: &[Job], seq: u64, count: Count) {
+    async fn resolve(&mut self, jobs: &[Job], seq: u64, state: SeqState) {
         let batch = Batch { node: self.node, seq, parts: jobs.iter().map(|job| job.part.clone()).collect() };
         let partitions: Vec<_> = jobs.iter().map(|job| job.partition).collect();
         // The new epoch is at least the current time in milliseconds.
         let floor = u64::try_from(self.env.time.now().0).unwrap_or(0);
 
-        for earlier in 0..BUSY_TRIES {
+        for earlier_tries in 0..BUSY_TRIES {
             let taken = self.env.backend.take_partitions(self.node, self.nonce, &partitions, floor).await;
             let answer = match taken {
                 Ok(taken) => self.env.backend.landed_as(self.index, &batch).await.map(|landed| (taken, landed)),
@@ -272,7 +273,7 @@ impl Committer {
 
             match answer {
                 Ok((taken, landed)) => {
-                    if count == Count::Open && landed.iter().any(|landed| *landed) {
+                    if state == SeqState::Pending && landed.iter().any(|landed| *landed) {
                         self.seq += 1;
                     }
                     let epochs: BTreeMap<_, _> = taken.iter().map(|taken| (taken.partition, taken.epoch)).collect();
@@ -299,7 +300,7 @@ impl Committer {
                 }
                 Err(error) => {
                     self.env.store_health.note(&error);
-                    self.env.clock.sleep(BUSY_PAUSES.pause(earlier)).await;
+                    self.env.clock.sleep(BUSY_PAUSES.pause(earlier_tries)).await;
                 }
             }
         }

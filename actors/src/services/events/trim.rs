@@ -67,9 +67,9 @@ impl EngineHandle {
         // Each miss doubles the estimate. The limit on the shift only prevents an overflow.
         let widened_excess = excess.saturating_mul(1 << trimmer.misses.min(40));
         let count_cutoff = cutoff(oldest, now, widened_excess, total);
-        let old_up_to = max_age_ms.map(|age| now.minus(age));
+        let age_cutoff = max_age_ms.map(|age| now.minus(age));
         let is_due =
-            move |at: TimestampMs, removed: u64| Some(at) <= old_up_to || (removed < excess && at <= count_cutoff);
+            move |at: TimestampMs, removed: u64| Some(at) <= age_cutoff || (removed < excess && at <= count_cutoff);
 
         // Read the first pages concurrently, but only about as many entries as the turn may remove.
         let mut asked = 0;
@@ -176,9 +176,7 @@ impl EngineHandle {
                 let extent = self.log_extent(partition, tip.head, known).await;
                 let Some(extent) = trimmer.unless_corrupt(partition, None, began, extent)? else { continue };
                 trimmer.extents.insert(partition, Some(extent));
-                if extent.count > 0 {
-                    logs.push((partition, extent));
-                }
+                logs.extend((extent.count > 0).then_some((partition, extent)));
             }
         }
 
@@ -195,15 +193,14 @@ impl EngineHandle {
         // Without a cluster, or without a limit on the count, each node trims its own logs.
         let Some(max) = max.filter(|_| self.env.cluster.is_some()) else { return (own, max) };
 
-        // This is `Some` only on the owner of the system partition, which trims all logs. Other nodes trim none.
-        let system_epoch =
-            heads.iter().find(|(partition, _)| *partition == Partition::SYSTEM).map(|(_, head)| head.epoch);
-        if system_epoch.is_none() || system_epoch != swept_in {
+        // Only the owner of the system partition has an epoch for it, and trims all logs. Other nodes trim none.
+        let epoch = heads.iter().find(|(partition, _)| *partition == Partition::SYSTEM).map(|(_, head)| head.epoch);
+        if epoch.is_none() || epoch != swept_in {
             // Another node trims or has trimmed these logs.
             trimmer.extents.extend(all.iter().map(|partition| (*partition, None)));
         }
-        trimmer.sweeps_in = system_epoch;
-        (if system_epoch.is_some() { crate::cluster::relay::ask_heads(self).await } else { BTreeSet::new() }, Some(max))
+        trimmer.sweeps_in = epoch;
+        (if epoch.is_some() { crate::cluster::relay::ask_heads(self).await } else { BTreeSet::new() }, Some(max))
     }
 
     /// Counts the entries that a rule would remove, for a dry run. The flag is true if it stopped reading at
@@ -220,14 +217,14 @@ impl EngineHandle {
         let total: u64 = logs.iter().flatten().map(|(_, extent)| extent.count).sum();
         let excess = keep.max_count.map_or(0, |max| total.saturating_sub(max));
 
-        let old_up_to = keep.max_age_ms.map(|age| self.env.time.now().minus(age));
+        let age_cutoff = keep.max_age_ms.map(|age| self.env.time.now().minus(age));
         let mut old = 0;
         for (partition, extent) in logs.into_iter().flatten() {
             let mut after = extent.removed_through;
-            let mut has_more = Some(extent.oldest_at) <= old_up_to;
+            let mut has_more = Some(extent.oldest_at) <= age_cutoff;
             while has_more && old < read_max {
                 let page = self.log_page(partition, after, PAGE_MAX as u64).await?;
-                let count = page.iter().take_while(|logged| Some(logged.event.at) <= old_up_to).count();
+                let count = page.iter().take_while(|logged| Some(logged.event.at) <= age_cutoff).count();
                 after = page.last().map(|last| last.id);
                 has_more = count == PAGE_MAX;
                 old += count;

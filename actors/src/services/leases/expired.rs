@@ -1,9 +1,7 @@
 //! Implements `list_expired_leases`, which lists active executions whose lease has expired.
 //!
-//! Renewals are answered before they are stored, so a lease may outlast its stored expiry. An entry not yet
-//! marked as lapsed is listed only if the expiry promised by its owner has also passed.
-//!
-//! A lease whose stored record already marks it as expired is called lapsed.
+//! Renewals are answered before they are stored, so a lease may outlast its stored expiry. Unless its record
+//! already marks it as expired, a lease is listed only if the expiry promised by the partition's owner has also passed.
 
 use crate::engine::EngineHandle;
 use futures::{StreamExt, TryStreamExt};
@@ -44,7 +42,7 @@ enum LeaseStatus {
         promised_until_at_most: TimestampMs,
     },
     /// The lease has ended in another way or been replaced, or belongs to another namespace.
-    Out,
+    Excluded,
 }
 
 impl EngineHandle {
@@ -57,19 +55,19 @@ impl EngineHandle {
         let as_of = args.as_of.unwrap_or_else(|| self.router.partition_time());
         let mut after = args.after.map(|(expires_at, execution_id)| ExpiredLeaseCursor { expires_at, execution_id });
         let mut entries = Vec::new();
-        let mut ended = false;
+        let mut is_exhausted = false;
         for _ in 0..FETCHES_MAX {
             let fetch = (limit + 1 - entries.len()).clamp(FETCH_MIN, PAGE_MAX);
             let listed = self.env.backend.list_expired_leases(as_of, after.as_ref(), fetch).await;
             let listed = listed.map_err(self.store_failed("list_expired_leases"))?;
-            ended = listed.len() < fetch;
+            is_exhausted = listed.len() < fetch;
             after = listed.last().map(cursor).or(after);
             self.keep_expired(listed, as_of, args.namespace.as_ref(), &mut entries).await?;
-            if ended || entries.len() > limit {
+            if is_exhausted || entries.len() > limit {
                 break;
             }
         }
-        Ok(cut(entries, limit, after.filter(|_| !ended)))
+        Ok(into_page(entries, limit, after.filter(|_| !is_exhausted)))
     }
 
     /// Appends the listed leases that have really expired and belong to the namespace, in their order.
@@ -84,10 +82,10 @@ impl EngineHandle {
         for lease in listed {
             let lease_status = executions
                 .get(&lease.execution_id)
-                .map_or(LeaseStatus::Out, |execution| lease_status(execution, &lease, namespace));
+                .map_or(LeaseStatus::Excluded, |execution| lease_status(execution, &lease, namespace));
             let expired = match lease_status {
                 LeaseStatus::Marked => true,
-                LeaseStatus::Out => false,
+                LeaseStatus::Excluded => false,
                 LeaseStatus::AskOwner { promised_until_at_most } => {
                     match self.router.lease_expires_at(lease.execution_id).await {
                         Ok(promised) => promised.is_none_or(|until| until <= as_of),
@@ -120,10 +118,10 @@ impl EngineHandle {
 
 fn lease_status(execution: &Execution, listed: &ExpiredLease, namespace: Option<&Namespace>) -> LeaseStatus {
     if namespace.is_some_and(|namespace| *namespace != execution.spec.namespace) {
-        return LeaseStatus::Out;
+        return LeaseStatus::Excluded;
     }
     let Some(lease) = execution.lease.as_ref().filter(|lease| lease.lease_epoch == listed.lease_epoch) else {
-        return LeaseStatus::Out;
+        return LeaseStatus::Excluded;
     };
     status_by_ownership(execution.vector().ownership_state(), lease)
 }
@@ -134,12 +132,16 @@ fn status_by_ownership(ownership: OwnershipState, lease: &Lease) -> LeaseStatus 
         // A renewal is answered for at most one time to live beyond what is stored.
         OwnershipState::Leased => LeaseStatus::AskOwner { promised_until_at_most: lease.expires_at.plus(lease.ttl_ms) },
         // A revoked lease was taken away; it did not run out.
-        OwnershipState::LeaseRevoked | OwnershipState::Unowned => LeaseStatus::Out,
+        OwnershipState::LeaseRevoked | OwnershipState::Unowned => LeaseStatus::Excluded,
     }
 }
 
 /// Truncates the entries to a page. If they all fit, the cursor is `read_up_to`, where the scan of the store stopped.
-fn cut(mut entries: Vec<ExpiredLeaseEntry>, limit: usize, read_up_to: Option<ExpiredLeaseCursor>) -> ExpiredLeasesPage {
+fn into_page(
+    mut entries: Vec<ExpiredLeaseEntry>,
+    limit: usize,
+    read_up_to: Option<ExpiredLeaseCursor>,
+) -> ExpiredLeasesPage {
     let next = if entries.len() > limit {
         entries.truncate(limit);
         entries.last().map(|last| (last.expires_at, last.execution_id))
@@ -189,18 +191,18 @@ mod tests {
         let asked = LeaseStatus::AskOwner { promised_until_at_most: TimestampMs(62_000) };
         assert_eq!(lease_status(&execution, &lease, None), asked);
         assert_eq!(lease_status(&execution, &lease, Some(&Namespace::new("tenant"))), asked);
-        assert_eq!(lease_status(&execution, &lease, Some(&Namespace::new("other"))), LeaseStatus::Out);
+        assert_eq!(lease_status(&execution, &lease, Some(&Namespace::new("other"))), LeaseStatus::Excluded);
         let replaced = ExpiredLease { lease_epoch: LeaseEpoch(9), ..lease.clone() };
-        assert_eq!(lease_status(&execution, &replaced, None), LeaseStatus::Out);
-        assert_eq!(lease_status(&fixture::created(), &lease, None), LeaseStatus::Out);
+        assert_eq!(lease_status(&execution, &replaced, None), LeaseStatus::Excluded);
+        assert_eq!(lease_status(&fixture::created(), &lease, None), LeaseStatus::Excluded);
     }
 
     #[test]
     fn a_marked_lease_counts_and_a_revoked_one_does_not() {
         let lease = fixture::claimed().lease.clone().unwrap();
         assert_eq!(status_by_ownership(OwnershipState::LeaseExpiredReclaimable, &lease), LeaseStatus::Marked);
-        assert_eq!(status_by_ownership(OwnershipState::LeaseRevoked, &lease), LeaseStatus::Out);
-        assert_eq!(status_by_ownership(OwnershipState::Unowned, &lease), LeaseStatus::Out);
+        assert_eq!(status_by_ownership(OwnershipState::LeaseRevoked, &lease), LeaseStatus::Excluded);
+        assert_eq!(status_by_ownership(OwnershipState::Unowned, &lease), LeaseStatus::Excluded);
     }
 
     #[test]
@@ -216,7 +218,7 @@ mod tests {
             (&[1], 2, Some(read_up_to), 1, Some(9)),
             (&[], 2, None, 0, None),
         ] {
-            let page = cut(entries(times), limit, read_up_to);
+            let page = into_page(entries(times), limit, read_up_to);
             assert_eq!((page.entries.len(), page.next.map(|(at, _)| at.0)), (listed, next), "{times:?}");
         }
     }

@@ -31,16 +31,16 @@ pub(super) async fn count(
     let now = engine.env.time.now();
     let failures = rules.kept_failures()?;
     let mut newer = 0;
-    let old_up_to = keep.max_age_ms.map(|ms| now.minus(ms));
+    let age_cutoff = keep.max_age_ms.map(|ms| now.minus(ms));
     // Without a limit by count, the walk can skip the executions that are too young.
     let mut before =
-        if keep.max_count.is_none() { old_up_to.map(|at| SearchCursor::first_at(at.plus(1))) } else { None };
+        if keep.max_count.is_none() { age_cutoff.map(|at| SearchCursor::first_at(at.plus(1))) } else { None };
     for _ in 0..READ_MAX / PAGE_MAX {
         let read = engine.env.backend.list_newest(true, before.map(|SearchCursor(at, id)| (at, id)), PAGE_MAX);
         let page = engine.env.search.read(read).await.map_err(engine.store_failed(OP))?;
         let ruled = page.iter().filter(|ended| rules.class_of(&ended.lane_id) == class);
         for ended in ruled.filter(|ended| ended.own_retention_ms().is_none() && !ended.is_being_removed()) {
-            let is_too_old = ended.ended_at() <= old_up_to;
+            let is_too_old = ended.ended_at() <= age_cutoff;
             let is_over_count = keep.max_count.is_some_and(|max| newer >= max);
             // The execution's own policy, or the rule for failures, may keep it for longer.
             let is_kept = ended.kept_until().max(failures.until(rules, ended)) > Some(now);

@@ -86,11 +86,20 @@ pub(super) async fn turn(
         return Ok(true);
     };
 
-    let is_marker_due = plan.reminders.values().any(|at| *at <= cuts.at);
-    if is_marker_due {
+    if plan.reminders.values().any(|at| *at <= cuts.at) {
         process_markers(engine, plan, &cuts, work).await?;
     } else if let Some(class) = plan.hindmost() {
-        remove_page(engine, plan, &cuts, class, work).await?;
+        // `judged` is the class's cursor: its ends up to there have been examined.
+        let enough = if plan.backlog { PAGE } else { pace(plan) + PAGE };
+        let (ends, is_last) = read_ends(engine, plan.progress.judged[class], cuts.places[class], enough).await?;
+        let ids: Vec<_> = ends.iter().filter(|place| plan.wants(&cuts, **place)).map(|place| place.1).collect();
+
+        let wanted = ids.len();
+        let deleted_before = work.executions;
+        removal::remove_due(engine, &cuts, ids, BTreeSet::new(), work).await?;
+        plan.advance(&cuts, &ends, is_last);
+        // Deleted executions leave the index, so a restart would read only the others again.
+        plan.unsaved += wanted.saturating_sub((work.executions - deleted_before) as usize);
     } else if idempotency_keys::are_left(engine, plan, rules) {
         let keys = idempotency_keys::free_page(engine, plan, OP, 4 * STEP).await?;
         work.entries += keys;
@@ -100,42 +109,16 @@ pub(super) async fn turn(
             save(engine, plan, now).await;
         }
     } else {
-        end_pass(plan);
+        plan.pass = None;
+        // The end of a pass also ends a backlog, unless the tally is behind (`counting`) and has yet to count some of
+        // the ends up to `since`, which belong to that backlog.
+        let has_uncounted_backlog = plan.counting && plan.progress.counted < Some(SweepCursor::behind(plan.since));
+        plan.backlog &= has_uncounted_backlog;
     }
 
     save_if_due(engine, plan, now).await;
-    // If the tally is still behind (`counting`), the next pass follows at once.
+    // If the tally is still behind, the next pass follows at once.
     Ok(plan.pass.is_some() || plan.counting)
-}
-
-/// Reads a page of ends from the cursor of `class`, and deletes the executions that are due in any class.
-async fn remove_page(
-    engine: &EngineHandle,
-    plan: &mut Plan,
-    cuts: &Arc<Cutoffs>,
-    class: usize,
-    work: &mut Work,
-) -> EngineResult<()> {
-    let enough = if plan.backlog { PAGE } else { pace(plan) + PAGE };
-    let examined_up_to = plan.progress.judged[class];
-    let (ends, is_last_page) = read_ends(engine, examined_up_to, cuts.places[class], enough).await?;
-    let ids: Vec<_> = ends.iter().filter(|place| plan.wants(cuts, **place)).map(|place| place.1).collect();
-
-    let wanted = ids.len();
-    let deleted_before = work.executions;
-    removal::remove_due(engine, cuts, ids, BTreeSet::new(), work).await?;
-    plan.advance(cuts, &ends, is_last_page);
-    // Deleted executions leave the index, so a restart would read only the others again.
-    plan.unsaved += wanted.saturating_sub((work.executions - deleted_before) as usize);
-    Ok(())
-}
-
-/// Ends the pass. That also ends a backlog, unless the tally has yet to count some of the backlog's ends.
-fn end_pass(plan: &mut Plan) {
-    plan.pass = None;
-    let backlog_end = SweepCursor::behind(plan.since);
-    let has_uncounted_backlog = plan.counting && plan.progress.counted < Some(backlog_end);
-    plan.backlog &= has_uncounted_backlog;
 }
 
 /// Returns how many ends one turn should read.
@@ -170,11 +153,9 @@ async fn count_and_begin_pass(
     work: &mut Work,
 ) -> EngineResult<()> {
     let until = Some(SweepCursor::behind(now.minus(COUNT_LAG_MS)));
-    let (page, is_last_page) = if rules.counts() {
-        read_ends(engine, plan.progress.counted, until, pace(plan)).await?
-    } else {
-        (Vec::new(), true)
-    };
+    let from = plan.progress.counted;
+    let (page, is_last) =
+        if rules.counts() { read_ends(engine, from, until, pace(plan)).await? } else { (Vec::new(), true) };
     // The youngest ends are left for later, because a commit with an earlier time may still arrive.
     let (countable, young) = page.split_at(page.partition_point(|place| place.0 <= now.minus(COUNT_LAG_MS)));
 
@@ -203,7 +184,7 @@ async fn count_and_begin_pass(
     work.entries += countable.len();
 
     // The tally has caught up if it has reached the end of the index, or an end that is too young.
-    plan.counting = !is_last_page && young.is_empty();
+    plan.counting = !is_last && young.is_empty();
     // The place at which it stopped, if more ends follow, sets the time of the next pass.
     let stopped_at = if plan.counting { countable.last() } else { young.first() };
     plan.begin(rules, now, stopped_at.map(|place| place.0));

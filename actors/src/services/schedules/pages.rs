@@ -35,7 +35,7 @@ async fn page(
     let partitions = engine.partition_count();
     let unreadable = || EngineError::invalid_input("cursor: must be the `next` value of an earlier page");
     let cursor =
-        args.cursor.as_deref().map(|cursor| parse_cursor(cursor, partitions).ok_or_else(unreadable)).transpose()?;
+        args.cursor.as_deref().map(|text| parse_cursor(text, partitions).ok_or_else(unreadable)).transpose()?;
 
     // The names of an owner's schedules start with `OWNER:`, so each partition's scan can start at that prefix.
     let prefix = match args.owner {

@@ -26,10 +26,8 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
     let limit = page_length(args.limit)?;
     let cursor = args.cursor.as_deref().map(str::parse::<SearchCursor>).transpose()?;
     let is_wanted = |suspension: &&Suspension| {
-        let waits_for = |approver: &str| {
-            let (_, open_waitpoints) = approval::lacking(suspension);
-            open_waitpoints.iter().any(|bound| *bound.waitpoint_key == *approver)
-        };
+        // `lacking` also returns the waitpoints at which a signal would still count. An approver is a waitpoint's key.
+        let waits_for = |key: &str| approval::lacking(suspension).1.iter().any(|bound| *bound.waitpoint_key == *key);
         approval::waits_for_people(&suspension.reason) && args.approver.as_deref().is_none_or(waits_for)
     };
 

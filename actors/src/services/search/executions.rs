@@ -31,7 +31,7 @@ struct List {
     /// The entries that have been read but not merged yet. A stale entry of the tag index has no execution.
     read: VecDeque<(SearchCursor, Option<Arc<Execution>>)>,
     /// The size of the next read, or `None` at the end of the list. `Some(0)` ends this scan, but not the list.
-    next_read_size: Option<usize>,
+    read_size: Option<usize>,
 }
 
 impl List {
@@ -54,7 +54,7 @@ impl List {
         };
 
         self.before = self.read.back().map(|(place, _)| *place);
-        self.next_read_size =
+        self.read_size =
             if is_exhausted { Some(0) } else { (self.read.len() >= wanted).then(|| PAGE_MAX.min(wanted * 8)) };
         Ok(())
     }
@@ -76,8 +76,8 @@ pub(crate) async fn scan<T>(
     let mut lookup = TagLookup::new(engine, filter, before).await?;
     // The open ones are read first, so one that ends between the first two reads is not missed.
     let mut lists = [false, true].map(|ended| {
-        let next_read_size = filter.admits(ended).then(|| PAGE_MAX.min(limit + 1));
-        List { ended, before, read: VecDeque::new(), next_read_size }
+        let read_size = filter.admits(ended).then(|| PAGE_MAX.min(limit + 1));
+        List { ended, before, read: VecDeque::new(), read_size }
     });
 
     let mut found = Found { items: Vec::new(), next: before, examined: lookup.as_ref().map_or(0, TagLookup::examined) };
@@ -89,8 +89,8 @@ pub(crate) async fn scan<T>(
             if !list.read.is_empty() {
                 continue;
             }
-            let Some(next_read_size) = list.next_read_size else { continue };
-            let wanted = next_read_size.min(examined_max.saturating_sub(found.examined));
+            let Some(read_size) = list.read_size else { continue };
+            let wanted = read_size.min(examined_max.saturating_sub(found.examined));
             if wanted == 0 || found.items.len() == limit {
                 return Ok(found);
             }

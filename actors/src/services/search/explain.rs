@@ -100,8 +100,7 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     // If both a key and the policy's total are full, the key's blocker comes first, so `full` belongs to `facts.quota`.
     if let Some((blocker, quota)) = full.zip(facts.quota.as_deref().filter(|quota| quota.active >= quota.cap())) {
         let ends = engine.env.search.read(lingering_slots(engine, quota, facts.quota_key.as_ref())).await?;
-        let over_cap = quota.active - quota.cap();
-        name_lingering(blocker, &ends, over_cap.saturating_add(facts.ahead));
+        name_lingering(blocker, &ends, (quota.active - quota.cap()).saturating_add(facts.ahead));
     }
     if let Some(waits) = &facts.waits
         && let Some(open) = waits.open().filter(|open| waits_for_people(&open.reason))
@@ -138,9 +137,7 @@ async fn lingering_slots(
     for slots in page.iter().filter_map(Record::named::<Slots>) {
         holders.extend(slots.held.keys().copied());
     }
-    if let Some(key) = key
-        && !quota.is_of_key()
-    {
+    if let Some(key) = key.filter(|_| !quota.is_of_key()) {
         let policy = quota_record::load(engine, key.policy_id).await?;
         for page in quota_record::pooled(engine, &policy).await? {
             holders.extend(page.of(quota.id).iter().map(|held| held.execution_id));

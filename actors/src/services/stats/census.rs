@@ -168,10 +168,11 @@ impl Census {
         self.count(&walking, unreversed, CensusCursor::Unreversed).await?;
 
         // If every inventory has counted the ends since its takeover, skip those.
-        let live: Option<Vec<_>> = walking.values().map(|tally| tally.lock().inventory.live_after).collect();
-        let mut edge = live.into_iter().flatten().max().map_or(CensusCursor::Unreversed, |time| {
+        let live_after: Option<Vec<_>> = walking.values().map(|tally| tally.lock().inventory.live_after).collect();
+        let mut edge = live_after.into_iter().flatten().max().map_or(CensusCursor::Unreversed, |time| {
             CensusCursor::Ended(Reverse((time.plus(1), ExecutionId::from_parts(0, Uuid::nil()))))
         });
+        // `allowance` is the number of executions that the walk may still read without a use for them.
         let (goal, mut allowance) =
             if is_wanted { (CensusCursor::End, saved) } else { (CensusCursor::AllEnded, UNASKED_MAX) };
 
@@ -179,6 +180,8 @@ impl Census {
             let has_ended = edge < CensusCursor::AllEnded;
             let before = if let CensusCursor::Ended(at) | CensusCursor::Open(at) = edge { Some(at.0) } else { None };
             let page = self.read(&walking, env.backend.list_newest(has_ended, before, PAGE)).await?;
+            // A full page moves the edge to its last entry. A short page ends its list, and the list of ends also stops
+            // at the earliest time up to which counts are stored.
             edge = match page.get(PAGE - 1).map(|last| newest_place(last)) {
                 Some(last) if has_ended && last.0 > oldest => CensusCursor::Ended(Reverse(last)),
                 _ if has_ended => CensusCursor::AllEnded,
@@ -197,11 +200,11 @@ impl Census {
     async fn walk_by_id(&mut self, partition: Partition, tally: &SharedTally) -> EngineResult<()> {
         let env = self.engine.env.clone();
         let walking = Tallies::from([(partition, tally.clone())]);
-        let mut last = None;
+        let mut previous_edge = None;
         while !tally.lock().inventory.is_exact() {
             let handle = self.engine.router.handle(partition)?;
             let edge = tally.lock().inventory.edge;
-            if last.replace(edge) == Some(edge) {
+            if previous_edge.replace(edge) == Some(edge) {
                 // The edge has not moved, so a new actor with its own tally has taken over the partition.
                 return Err(handle.unavailable());
             }

@@ -26,10 +26,11 @@ pub(crate) async fn read_throughput(engine: &EngineHandle, args: ReadThroughput)
     let first = (engine.env.time.now().since(TimestampMs(0)) / MINUTE_MS).saturating_sub(minutes - 1);
     let start_at = Rfc3339(TimestampMs(0).plus(first * MINUTE_MS));
     let asked = Asked { args, start_at, minutes: minutes as usize, lanes: limit + 1 };
-    let gathered = remote_calls::gather::<ThroughputSeries>(engine, remote_calls::READ_THROUGHPUT, &asked).await;
+    let (others, missing) =
+        remote_calls::gather::<ThroughputSeries>(engine, remote_calls::READ_THROUGHPUT, &asked).await;
     let mut sum = throughput_here(engine, &asked);
-    sum.missing_nodes = gathered.1;
-    for other in gathered.0 {
+    sum.missing_nodes = missing;
+    for other in others {
         // A node that has started later had nothing to count before.
         sum.known_since_at.0 = sum.known_since_at.0.min(other.known_since_at.0);
         sum.is_partial |= other.is_partial;
@@ -64,9 +65,9 @@ pub(crate) fn throughput_here(engine: &EngineHandle, asked: &Asked) -> Throughpu
     let kept = env.meters.drained().minutes();
     // Minutes are counted on the monotonic clock. Convert the requested start to it, allowing for any clock jump since
     // the node started, and round to the nearest minute.
-    let step_ms = env.time.now().0 - env.meters.steady(env.clock.monotonic()).0;
-    let first = (start_at.0.0 - step_ms + MINUTE_MS as i64 / 2).div_euclid(MINUTE_MS as i64).max(0) as u64;
-    let place = |minute: u64| ((minute - first) as usize).min(minutes.saturating_sub(1));
+    let offset_ms = env.time.now().0 - env.meters.steady(env.clock.monotonic()).0;
+    let first = (start_at.0.0 - offset_ms + MINUTE_MS as i64 / 2).div_euclid(MINUTE_MS as i64).max(0) as u64;
+    let index_of = |minute: u64| ((minute - first) as usize).min(minutes.saturating_sub(1));
 
     // First sum the total and choose the lanes for this page, and then build the series of only those lanes.
     let mut series = ThroughputSeries::new(*start_at, known_since(engine), (*minutes).max(1));
@@ -74,7 +75,8 @@ pub(crate) fn throughput_here(engine: &EngineHandle, asked: &Asked) -> Throughpu
     for (minute, by_lane) in kept.range(first..) {
         series.is_partial |= by_lane.contains_key(&None);
         for (lane, counts) in by_lane.iter().filter(|(lane, _)| is_wanted(lane.as_ref())) {
-            series.total[place(*minute)] += *counts;
+            series.total[index_of(*minute)] += *counts;
+            // Keep the first `lanes` lanes after the cursor that have had any traffic.
             if *lane > args.cursor && *counts != Throughput::default() && listed.insert(lane) && listed.len() > *lanes {
                 listed.pop_last();
             }
@@ -84,7 +86,7 @@ pub(crate) fn throughput_here(engine: &EngineHandle, asked: &Asked) -> Throughpu
     for lane in listed {
         let mut own = vec![Throughput::default(); series.total.len()];
         for (minute, by_lane) in kept.range(first..) {
-            own[place(*minute)] += by_lane.get(lane).copied().unwrap_or_default();
+            own[index_of(*minute)] += by_lane.get(lane).copied().unwrap_or_default();
         }
         series.items.extend(lane.clone().map(|lane| LaneSeries::new(lane, own)));
     }

@@ -34,7 +34,8 @@ pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> Engine
         // A missing record is corruption only if no restart, erasure or removal explains it. Otherwise read again.
         let later = engine.get(OP, args.execution_id).await?;
         let is_same = later.spec.created_at == execution.spec.created_at && later.is_erased() == execution.is_erased();
-        if is_same && floor_of(&later)? == floor_of(&execution)? {
+        // A restart shows as a new floor, which is the first of the bounds.
+        if is_same && bounds(&later)?.0 == bounds(&execution)?.0 {
             return Err(error);
         }
         execution = later;
@@ -44,10 +45,6 @@ pub(crate) async fn list_steps(engine: &EngineHandle, args: ListSteps) -> Engine
 /// Returns the journal's *floor*, the first entry that counts after a restart, and its length.
 fn bounds(execution: &Execution) -> EngineResult<(u64, u64)> {
     Ok(execution.journal()?.map_or((1, 0), |journal| (journal.floor, journal.length)))
-}
-
-fn floor_of(execution: &Execution) -> EngineResult<u64> {
-    bounds(execution).map(|(floor, _)| floor)
 }
 
 /// Reads up to `limit` entries that follow `after`. Fails with `corruption` if a record is missing.

@@ -1,7 +1,8 @@
 //! Finds and frees workflows that wait for a post which a Valkey Cluster has lost in a failover.
 //!
-//! A posted child is created by a post from its parent, and returns its outcome (its end) in another. The spawn
-//! is the parent's journal entry for that child. Either post can be lost:
+//! A *post* is a stored message between partitions. A posted child is created by a post from its parent, and returns
+//! its outcome (its *end*) in another. The *spawn* is the parent's journal entry for that child. Either post can be
+//! lost:
 //!
 //! * A lost end is sent again.
 //! * A parent that is already unwinding stops waiting for a lost child. A lost undo counts as a failed undo.
@@ -81,6 +82,7 @@ async fn sweep(engine: &EngineHandle) -> EngineResult<bool> {
 
     let mut stranded = Vec::new();
     for (spawn, status) in std::mem::take(&mut sweep.suspects) {
+        // `Some(false)` leaves the parent to the operator. `None` is a failure, which makes the sweep incomplete.
         if sweep.unless_failed(recover(engine, spawn, status).await) == Some(false) {
             stranded.push((spawn.parent, spawn.seq));
         }
@@ -158,6 +160,7 @@ impl Sweep<'_> {
         for partition in partitions {
             let posts = undelivered(self.engine, partition).await;
             let posts = self.unless_failed(posts);
+            // If the posts could not be read, drop this partition's suspects too, because nothing is known of them.
             self.suspects.retain(|(spawn, _)| {
                 let (sender, recipient) = route(*spawn);
                 sender.home() != partition

@@ -2,7 +2,7 @@
 //!
 //! Waiters are the executions that a limit has refused. A pass runs when one of the limit's stored [alarms](super) is
 //! due. It reads the limit from the store, sends commands to the partitions of the executions, and then stores its
-//! results with one `TendLimit` command, called `step` here.
+//! results with one `TendLimit` command.
 //!
 //! A quota's slot leaks if its claim never happens, so an *audit* asks the execution's partition whether the slot is in
 //! use. Slots are stored in pages, one for each partition of executions. If a policy has a quota for each key, such as
@@ -115,14 +115,14 @@ impl LimitMaintenance<'_> {
     /// Wakes the waiters for which a limit has capacity, and audits its slots if that is due by `until`.
     pub async fn maintain(&self, limit: LimitId, until: TimestampMs) -> EngineResult<()> {
         let (budget, quota) = self.load(limit).await?;
-        let audited = quota.as_ref().filter(|quota| quota.audit_at.is_some_and(|at| at <= until));
+        let due_for_audit = quota.as_ref().filter(|quota| quota.audit_at.is_some_and(|at| at <= until));
 
         // Errors in `result` are returned only after the rest of the pass has been stored.
         let mut result = Ok(());
         if let Some(policy) = quota.as_ref().filter(|quota| quota.stores_total()) {
             match Box::pin(self.tend_total(policy)).await {
                 // The total had work and has stored its own pass, so only an audit that is due is a reason to continue.
-                Ok(true) if audited.is_none() => return Ok(()),
+                Ok(true) if due_for_audit.is_none() => return Ok(()),
                 tended => result = tended.map(drop),
             }
         }
@@ -138,22 +138,22 @@ impl LimitMaintenance<'_> {
             _ => return Ok(()),
         };
 
-        let mut step = TendLimit { absent, ..TendLimit::new(self.home, limit) };
-        result = self.wake(&mut step, head.version, max_wakes, false).await?.and(result);
-        if let Some(quota) = audited {
+        let mut tend = TendLimit { absent, ..TendLimit::new(self.home, limit) };
+        result = self.wake(&mut tend, head.version, max_wakes, false).await?.and(result);
+        if let Some(quota) = due_for_audit {
             // `doubts` counts audit requests. Passing it on lets the rule detect one that arrived during this audit.
-            step.audited = Some((quota.doubts, self.audit(quota, now, &mut step.effects).await?));
+            tend.audited = Some((quota.doubts, self.audit(quota, now, &mut tend.effects).await?));
         }
-        self.router.submit(step).await.and(result)
+        self.router.submit(tend).await.and(result)
     }
 
-    /// Wakes the first `max_wakes` waiters of a limit that was read at `version`, and records them in `step`.
+    /// Wakes the first `max_wakes` waiters of a limit that was read at `version`, and records them in `tend`.
     ///
     /// With `first_is_aged`, the first waiter may overtake work of a higher priority. The outer error is a failed read.
-    /// The inner error means that one partition failed: the others have woken their waiters, so `step` is still valid.
+    /// The inner error means that one partition failed: the others have woken their waiters, so `tend` is still valid.
     pub(super) async fn wake(
         &self,
-        step: &mut TendLimit,
+        tend: &mut TendLimit,
         version: u64,
         max_wakes: u64,
         first_is_aged: bool,
@@ -163,17 +163,17 @@ impl LimitMaintenance<'_> {
             return Ok(result);
         }
 
-        let limit = step.limit;
+        let limit = tend.limit;
         let now = self.env.time.now();
         let range = RecordKind::LimitWaiter.under(limit.uuid());
         let mut waiters = self.scan::<Waiter>(range, None, max_wakes as usize).await?;
         // A short page means that no other waiter existed at this version of the limit.
-        step.emptied = (waiters.len() < max_wakes as usize).then_some(version);
+        tend.emptied = (waiters.len() < max_wakes as usize).then_some(version);
 
         // To prevent starvation, a long-waiting execution of a lower priority sometimes replaces the last waiter. A
         // budget does not need this, because it eventually wakes all waiters. Nor does a page that empties the queue.
         let mut aged = waiters.first().filter(|_| first_is_aged).map(|first| first.execution_id);
-        let can_starve = matches!(limit, LimitId::Quota(_)) && step.emptied.is_none();
+        let can_starve = matches!(limit, LimitId::Quota(_)) && tend.emptied.is_none();
         // Both calls on `shares` update it. `earn` counts these wake-ups, and after enough of them returns the rank at
         // which a lower priority starts. `serve` records whose turn it was, and checks that it has waited long enough.
         if can_starve
@@ -198,12 +198,12 @@ impl LimitMaintenance<'_> {
         for (waiters, answer) in homes.into_values().zip(answers) {
             match answer {
                 Ok(woken) => {
-                    step.woken += woken;
-                    step.effects.extend(waiters.into_iter().map(Effect::Leave));
+                    tend.woken += woken;
+                    tend.effects.extend(waiters.into_iter().map(Effect::Leave));
                 }
                 Err(error) => {
                     result = Err(error);
-                    step.emptied = None;
+                    tend.emptied = None;
                 }
             }
         }
@@ -236,7 +236,7 @@ impl LimitMaintenance<'_> {
             }
         }
 
-        // Pooled slots are audited under the policy's id, but each must be freed under the id of its key.
+        // Pooled slots are due_for_audit under the policy's id, but each must be freed under the id of its key.
         let for_key = |mut effect: Effect| {
             if let Effect::Revoke(owner, execution_id, slot, _) = &mut effect {
                 *owner = keys.get(&(*execution_id, slot.at)).copied().unwrap_or(id);

@@ -18,18 +18,12 @@ impl RunState {
     /// Returns the bugs of bodies, except those that an earlier run has caught and followed with another step.
     pub fn uncatchable_bugs(&self) -> BTreeSet<String> {
         let journal = &self.journal;
-        let is_bug_of_body =
+        let is_body_bug =
             |name: &str| journal.bugs.contains(name) && matches!(journal.stored(name), Some(Stored::Failed(_)));
         let seq = |name: &str| journal.record(name).map_or(0, |record| record.seq);
         // The position of the last step that an earlier run has stored, other than such a bug.
-        let last_other_step =
-            journal.last_step_among(|name| !is_bug_of_body(name) && self.fallbacks.is_inherited(seq(name)));
-        journal
-            .bugs
-            .names()
-            .filter(|name| is_bug_of_body(name) && seq(name) > last_other_step)
-            .map(str::to_owned)
-            .collect()
+        let last_step = journal.last_step_among(|name| !is_body_bug(name) && self.fallbacks.is_inherited(seq(name)));
+        journal.bugs.names().filter(|name| is_body_bug(name) && seq(name) > last_step).map(str::to_owned).collect()
     }
 
     /// Returns true if the failure of this step, which the handler has returned, is a bug that it has not handled.

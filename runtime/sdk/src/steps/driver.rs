@@ -5,6 +5,9 @@
 //!
 //! The run parks once it can only wait, and further polls of the handler move nothing. After a mistake in the handler's
 //! use of steps (a misuse), it parks until a fix is deployed.
+//!
+//! A run is *idle* if its steps can only wait, and *quiet* if polling the handler again has also moved nothing. While
+//! it waits and cannot park, it polls the engine for [news](super::reads), such as a message.
 
 use super::cache::{Cache, Handover, Key};
 use super::current::RUN;
@@ -176,7 +179,7 @@ impl Driver<'_> {
         // The pending read for news. It outlives each round of the loop, because a body that wakes often would
         // otherwise restart its pause, and so postpone it for ever.
         let mut event: Option<BoxFuture<'_, EngineResult<Event>>> = None;
-        let mut silent_until = None;
+        let mut warn_at = None;
         let mut has_read_wait = false;
 
         loop {
@@ -207,7 +210,7 @@ impl Driver<'_> {
                 Move::End(stop) => Break(stop),
                 Move::Write(write) => {
                     event = None;
-                    silent_until = None;
+                    warn_at = None;
                     self.write(write).await
                 }
                 // The handler may have become quiet with its last poll.
@@ -220,8 +223,9 @@ impl Driver<'_> {
                         }
                         state.bodies.is_empty() && !state.is_waiting() && state.holds.is_empty()
                     };
-                    silent_until = is_silent.then(|| silent_until.unwrap_or_else(|| run.now() + SILENCE));
-                    let Some(heard) = self.rest(event.as_mut(), silent_until).await else { continue };
+                    // Keep the time of the warning while the silence lasts, and clear it when the silence ends.
+                    warn_at = is_silent.then(|| warn_at.unwrap_or_else(|| run.now() + SILENCE));
+                    let Some(heard) = self.rest(event.as_mut(), warn_at).await else { continue };
                     event = None;
                     self.apply_news(heard)
                 }
@@ -233,9 +237,9 @@ impl Driver<'_> {
     }
 
     /// Waits for a move of the handler, for news, or for the end of the lease.
-    async fn rest<T>(&mut self, event: Option<&mut BoxFuture<'_, T>>, silent_until: Option<Duration>) -> Option<T> {
+    async fn rest<T>(&mut self, event: Option<&mut BoxFuture<'_, T>>, warn_at: Option<Duration>) -> Option<T> {
         let context = &self.run.context;
-        let silence = silent_until.filter(|_| !self.was_silent).map(|at| context.engine().clock().sleep_until(at));
+        let silence = warn_at.filter(|_| !self.was_silent).map(|at| context.engine().clock().sleep_until(at));
         tokio::select! {
             biased;
             heard = self.poller.rest(event) => return heard,
@@ -260,6 +264,7 @@ impl Driver<'_> {
             return false;
         }
         let has_stalled = self.run.state().bodies.has_stalled();
+        // The delay counts from the first time that a body was seen stalled.
         self.stalled = has_stalled.then(|| self.stalled.unwrap_or_else(|| Hold::Until(self.run.patience())));
         !self.run.is_held(self.stalled, self.poller.other_awaits())
     }
@@ -378,6 +383,7 @@ impl Driver<'_> {
             "retention_limit_exceeded" => {
                 HandlerError::permanent(format!("the journal is full; shorten it with Steps::restart: {error}"))
             }
+            // `refuse` returns true if it has dealt with the rejected entries, so that the run can continue.
             _ if self.run.state().refuse(write.entries, &error.to_string()) => return Continue(()),
             _ => HandlerError::transient(format!("the engine rejected a write to the journal: {error}")),
         };
@@ -406,7 +412,8 @@ impl Drop for Driver<'_> {
 async fn send(run: &Shared, write: &Write) -> EngineResult<StepsWritten> {
     let context = &run.context;
     let seen = run.state().journal.length;
-    let is_wanted = || !context.token().is_cancelled() || context.is_lease_presumed_lost();
+    // Stop retrying once the handler is cancelled, unless the lease is only presumed lost.
+    let may_retry = || !context.token().is_cancelled() || context.is_lease_presumed_lost();
     let mut entries = write.entries.as_slice().into();
     loop {
         let answer = match reads::date_delays(context, &mut entries).await {
@@ -414,10 +421,10 @@ async fn send(run: &Shared, write: &Write) -> EngineResult<StepsWritten> {
             Err(error) => Err(error),
         };
         match answer {
-            Err(EngineError::ResourceExhausted { pool: "store", .. }) if is_wanted() => {
+            Err(EngineError::ResourceExhausted { pool: "store", .. }) if may_retry() => {
                 context.engine().clock().sleep(STORE_PAUSE).await;
             }
-            Err(error) if is_breakdown(&error) && is_wanted() => {
+            Err(error) if is_breakdown(&error) && may_retry() => {
                 tracing::warn!(execution = %context.execution_id(), %error, "retrying a write to the journal");
                 context.engine().clock().sleep(STORE_PAUSE).await;
             }

@@ -41,7 +41,7 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
     let may_park = run.on_bug == OnBug::Park && has_steps;
     let is_final = |category: &str| !is_retried(&run.context, &run.task, category);
     // The failure of a child would start its parent's undos, so it need not have steps of its own.
-    let may_park_as_child = run.on_bug == OnBug::Park && run.context.terms().is_some_and(|terms| terms.is_child);
+    let child_may_park = run.on_bug == OnBug::Park && run.context.terms().is_some_and(|terms| terms.is_child);
     // A method whose changes cannot be stored has made none. Parking it would block its actor.
     let is_actor_method = run.context.actor().is_some_and(|actor| !actor.ordered);
     let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));
@@ -58,7 +58,7 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
         },
         // An error whose class the handler has not chosen: `?` has converted it, or it stems from a panic.
         Ok(HandlerOutcome::Fail { reason, category, .. })
-            if (may_park || may_park_as_child && category == category::HANDLER_PANIC)
+            if (may_park || child_may_park && category == category::HANDLER_PANIC)
                 && raised.is_converted()
                 && is_final(&category) =>
         {
@@ -66,13 +66,11 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
         }
         // A child whose arguments could not be built. Empty `names` mean that this run has called no step.
         Ok(HandlerOutcome::Fail { reason, category, .. })
-            if may_park_as_child && cannot_start(&category) && state.names.is_empty() && is_final(&category) =>
+            if child_may_park && cannot_start(&category) && state.names.is_empty() && is_final(&category) =>
         {
             Stop::Misuse(format!("the handler cannot start: {reason}; deploy a fix or cancel the execution"))
         }
-        Err(panic) if (may_park || may_park_as_child) && is_final(category::HANDLER_PANIC) => {
-            bug(&panic_message(&*panic))
-        }
+        Err(panic) if (may_park || child_may_park) && is_final(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
         Ok(HandlerOutcome::Suspend(_)) => {
             Stop::Misuse("a handler that takes Steps cannot return Suspend; use Steps::wait".to_owned())
         }
@@ -82,8 +80,8 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
         }
         // The work is done, and a failure would undo it. Without steps, another run would also repeat it.
         Ok(outcome) => match unstorable_result(&outcome, &run.context.codec).filter(|_| raised.steps.is_empty()) {
-            Some(reason) if may_park_as_child && state.names.is_empty() => Stop::Unstored(unstored_child(&reason)),
-            Some(reason) if may_park && (may_park_as_child || !is_actor_method) => bug(&reason),
+            Some(reason) if child_may_park && state.names.is_empty() => Stop::Unstored(unstored_child(&reason)),
+            Some(reason) if may_park && (child_may_park || !is_actor_method) => bug(&reason),
             _ => Stop::Report(outcome),
         },
         Err(panic) => Stop::Panic(panic),

@@ -77,13 +77,9 @@ async fn read_entries(context: &Coded, after: u64) -> EngineResult<Vec<StepEntry
     // A restart after the claim was written by another worker. The steps after it derive their idempotency keys from a
     // seed that this lease does not have, so stop there.
     let length_at_claim = context.steps().map_or(0, |steps| steps.length);
-    let is_later_restart = |entry: &StepEntry| is_restart(entry) && entry.seq > length_at_claim;
+    // Only a restart sets a new floor.
+    let is_later_restart = |entry: &StepEntry| entry.floor.is_some() && entry.seq > length_at_claim;
     Ok(items.into_iter().take_while(|entry| !is_later_restart(entry)).collect())
-}
-
-/// Returns true if the entry restarts the workflow. Only such an entry sets a new floor.
-const fn is_restart(entry: &StepEntry) -> bool {
-    entry.floor.is_some()
 }
 
 /// Reads entries that are known to follow `after`.

@@ -77,6 +77,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             Some(last) => Ok(Some(last.clone())),
             None => site.as_body(BodyKind::Plain, calls().read_suspension()).await,
         };
+        // A suspension of this step that is still open is continued instead of being begun again.
         let is_interrupted =
             |last: &&SuspensionView| last.closed.is_none() && last.continuation_metadata_pointer == Some(step.key());
         let interrupted = last.iter().flatten().find(is_interrupted).map(|last| last.suspension_id);
@@ -90,12 +91,13 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
                 site.run.state().writes.extend(saved);
                 resumed(Some(last), &step).map(Ok)
             }
+            // If the last suspension could not be read, that error is the outcome of this try.
             (_, last) => last.err().map(Err),
         };
         // A suspension ends the lease, so wait until the driver has seen that nothing else is running or waiting.
         if known.is_none() {
-            let alone = || Blocked::Need(Need::Suspension(site.name.clone()));
-            site.until(|state| state.waiters.take_suspension().then_some(()).ok_or_else(alone)).await?;
+            let not_alone_yet = || Blocked::Need(Need::Suspension(site.name.clone()));
+            site.until(|state| state.waiters.take_suspension().then_some(()).ok_or_else(not_alone_yet)).await?;
         }
 
         let tried = async {

@@ -96,7 +96,8 @@ impl PendingMetrics {
     /// Counts a response once `commit` is durable, or immediately if there is no commit.
     pub fn answer(&mut self, submit: &Submit, outcome: Result<&Reply, &EngineError>, commit: Option<u64>) {
         let answer = Entry::Answer { operation: submit.command.name(), deadline: submit.deadline };
-        let entries = note(&submit.command, outcome).map(Entry::Note).into_iter().chain(fired(outcome)).chain([answer]);
+        let entries =
+            counter_of(&submit.command, outcome).map(Entry::Note).into_iter().chain(fired(outcome)).chain([answer]);
         match commit {
             Some(commit) => self.staged.extend(entries.map(|entry| (commit, entry))),
             None => count(&self.env, &mut self.tally.lock(), entries),
@@ -207,12 +208,13 @@ fn timed_out(old: &Waits, new: &Waits) -> Option<&'static str> {
     use CloseReason::{TimedOutAutoResume, TimedOutCancel, TimedOutExpire, TimedOutFail};
     let before = old.open().filter(|open| open.timeout.is_some())?;
     let after = new.current.as_ref()?;
-    let reached = after.closed.as_ref().map_or(after.timeout.is_none(), |closed| {
+    // An escalation leaves the suspension open, and removes its timeout.
+    let has_timed_out = after.closed.as_ref().map_or(after.timeout.is_none(), |closed| {
         matches!(closed.reason, TimedOutAutoResume | TimedOutCancel | TimedOutExpire | TimedOutFail)
     });
     // The metric's label is the blocking reason, so build the state of an execution with such a suspension.
     let suspended = StateVector::created(Park::Eligible).leased().suspended(before.reason.suspended_for());
-    reached.then_some(suspended.blocking_reason().as_str())
+    has_timed_out.then_some(suspended.blocking_reason().as_str())
 }
 
 /// Returns the entry of a schedule whose timer has fired.
@@ -223,7 +225,7 @@ fn fired(outcome: Result<&Reply, &EngineError>) -> Option<Entry> {
 }
 
 /// Returns the counter to increment for a signal delivery, or for a call that was rejected because its lease had ended.
-fn note(command: &Command, outcome: Result<&Reply, &EngineError>) -> Option<Note> {
+fn counter_of(command: &Command, outcome: Result<&Reply, &EngineError>) -> Option<Note> {
     match outcome.map_err(EngineError::code) {
         Ok(Reply::DeliverSignal(outcome) | Reply::DeliverApprovalSignal(outcome)) => Some(match outcome {
             SignalOutcome::Accepted { effect, .. } => (Metric::Signals, effect.as_str()),

@@ -48,9 +48,7 @@ pub(crate) async fn read_current_rounds(
             // A failed read is not fatal, because the queue's round is also learned at its first claim.
             let page = page.inspect_err(|error| tracing::debug!(%partition, %error, "could not read a fair queue"));
             let Some(first) = page.ok().and_then(|mut page| page.pop()) else { break };
-            if let Some(round) = first.round()
-                && !first.is_aged()
-            {
+            if let Some(round) = first.round().filter(|_| !first.is_aged()) {
                 dispatcher.rounds(partition, |rounds| rounds.inherit(&first, round));
             }
             // Priorities are read from the highest down, so 0 is the last. An aged execution sorts ahead of all

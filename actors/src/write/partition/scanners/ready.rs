@@ -207,8 +207,8 @@ impl Ready {
     /// Adds an execution to `reclaimable`, or removes it if `present` is false. Ignores an execution whose lease is not
     /// lost, or that a grant or a limit keeps from being claimed.
     fn follow_reclaimable(&mut self, execution: &Execution, present: bool) {
-        let free = execution.vector().is_reclaimable() && execution.grant.is_none();
-        if !self.offers_reclaims || !free || execution.admission().waits_for.is_some() {
+        let is_reclaimable = execution.vector().is_reclaimable() && execution.grant.is_none();
+        if !self.offers_reclaims || !is_reclaimable || execution.admission().waits_for.is_some() {
             return;
         }
 
@@ -381,6 +381,7 @@ impl Ready {
             keys.extend(waiting.iter().filter(|(_, id)| !self.reserved.contains(id)).take(max).copied());
         }
 
+        // Lower is more urgent. The request accepts bands up to its `floor`, and ranks up to its `horizon`.
         keys.retain(|(rank, _)| band(*rank) <= request.floor && *rank <= request.horizon);
         keys.sort_unstable();
         keys.truncate(max);
