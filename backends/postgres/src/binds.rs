@@ -89,13 +89,12 @@ impl Binds {
     {
         if self.is_one {
             let mut values = values;
-            let one = values.next();
-            return match one.filter(|_| values.next().is_none()) {
-                Some(value) => {
+            return match (values.next(), values.next()) {
+                (Some(value), None) => {
                     let bytes = bytes(&value);
                     self.add(value, bytes);
                 }
-                None => self.failed = true,
+                _ => self.failed = true,
             };
         }
         let values: Vec<T> = values.collect();

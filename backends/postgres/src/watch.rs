@@ -17,7 +17,7 @@
 //! # Failures
 //!
 //! Notifications can be lost, so the node also polls the inbox. A lost connection is reopened immediately, and then
-//! with a backoff of up to [`BACKOFF_MAX`]. Each new connection gives a hint, for anything that was missed. A silent
+//! with the backoff [`RECONNECT`]. Each new connection gives a hint, for anything that was missed. A silent
 //! connection is probed every [`PROBE_EVERY`], in case it has died. Behind a pooler the store does not listen, because
 //! transaction mode has no lasting session.
 

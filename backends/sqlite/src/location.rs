@@ -53,7 +53,7 @@ pub(crate) fn warnings(path: &Path) -> Vec<Obstacle> {
     FileSystem::of(path).risk(path).into_iter().chain(linked).collect()
 }
 
-/// The surroundings of a store's file.
+/// The findings about the folder, permissions, file system and disk of a store's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocationReport {
     /// Conditions under which a store cannot open or cannot write.
@@ -64,7 +64,7 @@ pub struct LocationReport {
     pub free_bytes: Option<u64>,
 }
 
-/// Looks at the surroundings of a store's file without changing anything.
+/// Checks the location of a store's file without changing anything.
 pub fn inspect_location(path: &Path) -> LocationReport {
     let path = resolved(path).unwrap_or_else(|_| path.to_owned());
     let free_bytes = disk_space::free_bytes(folder_of(&path));
@@ -88,12 +88,12 @@ pub(crate) fn replaced(path: &Path) -> Option<Obstacle> {
     let path = &resolved(path).ok()?;
     // An unreadable lock file is ignored here, because `inspect` reports it.
     let owner = Owner::of(path).ok()??;
-    let same = path.metadata().is_ok_and(|found| owner.inode.is_none_or(|inode| inode == found.ino()));
+    let is_same_file = path.metadata().is_ok_and(|found| owner.inode.is_none_or(|inode| inode == found.ino()));
     let what =
         format!("{} was deleted, moved or replaced while a server was using it ({})", path.display(), owner.text);
-    let mend =
+    let remedy =
         "Save the data with `leasehold backup FILE` before you stop that server, then restart it with the backup";
-    (!same).then(|| Obstacle::new(what, mend))
+    (!is_same_file).then(|| Obstacle::new(what, remedy))
 }
 
 #[cfg(test)]

@@ -38,17 +38,18 @@ impl Shapes {
         if used.contains(&wanted) {
             return wanted;
         }
-        let Some(&last) = used.last().filter(|_| used.len() >= OWN_MAX) else {
+        if used.len() < OWN_MAX {
             used.push(wanted);
             return wanted;
-        };
+        }
 
         // Use the smallest known shape that covers this one. If there is none, widen the latest.
         let wider = used.iter().copied().filter(|shape| shape.with(wanted) == *shape);
         let narrowest = wider.min_by_key(|shape| shape.number().count_ones());
         narrowest.unwrap_or_else(|| {
-            used.push(last.with(wanted));
-            last.with(wanted)
+            let widened = used[used.len() - 1].with(wanted);
+            used.push(widened);
+            widened
         })
     }
 }

@@ -29,9 +29,10 @@ pub(super) struct Shape(u32);
 const SMALL: u32 = 1 << 31;
 
 /// The bit offset of the row counts. Each is [`COUNT_BITS`] wide, and holds the number of rows minus one.
-const COUNTS: usize = 23;
+const COUNTS_OFFSET: usize = 23;
 const COUNT_BITS: usize = 2;
-const _: () = assert!(SECTIONS.len() <= COUNTS && FEW == 1 << COUNT_BITS, "each section has a bit below the numbers");
+const _: () =
+    assert!(SECTIONS.len() <= COUNTS_OFFSET && FEW == 1 << COUNT_BITS, "each section has a bit below the numbers");
 
 /// The index key of a set of requirements. Only long sets use the function, because a call costs more than
 /// the rest of the column.
@@ -65,26 +66,27 @@ impl Shape {
     pub(super) fn of(rows: &Rows) -> Self {
         let section = |(at, section): (usize, &Section)| u32::from((section.count)(rows) > 0) << at;
         let check = |check: &DuplicateCheck| if check.count(rows) > 0 { check.bit } else { 0 };
-        let used: u32 = SECTIONS.iter().enumerate().map(section).sum();
-        let new: u32 = DUPLICATE_CHECKS.iter().map(check).sum();
+        let section_bits: u32 = SECTIONS.iter().enumerate().map(section).sum();
+        let check_bits: u32 = DUPLICATE_CHECKS.iter().map(check).sum();
 
-        let small = SECTIONS.iter().all(|section| (section.count)(rows) <= section.few)
+        let is_small = SECTIONS.iter().all(|section| (section.count)(rows) <= section.few)
             && DUPLICATE_CHECKS.iter().all(|check| check.count(rows) <= 1);
-        if !small {
-            return Self(used | new);
+        if !is_small {
+            return Self(section_bits | check_bits);
         }
 
         let count = |(position, section): (usize, &Section)| {
-            ((section.count)(rows).saturating_sub(1) as u32) << (COUNTS + position * COUNT_BITS)
+            ((section.count)(rows).saturating_sub(1) as u32) << (COUNTS_OFFSET + position * COUNT_BITS)
         };
         let counts: u32 = SECTIONS.iter().filter(|section| section.few > 1).enumerate().map(count).sum();
-        Self(used | new | counts | SMALL)
+        Self(section_bits | check_bits | counts | SMALL)
     }
 
     /// Returns the shape that takes the rows of both, as arrays.
     pub(super) fn with(self, other: Self) -> Self {
         let duplicate_checks: u32 = DUPLICATE_CHECKS.iter().map(|check| check.bit).sum();
-        Self((self.0 | other.0) & (((1 << COUNTS) - 1) | duplicate_checks))
+        // Keep the bits of the sections and the checks. Drop `SMALL` and the row counts.
+        Self((self.0 | other.0) & (((1 << COUNTS_OFFSET) - 1) | duplicate_checks))
     }
 
     /// Returns the shape as a number, under which its text is cached.
@@ -107,13 +109,13 @@ impl Shape {
     /// Returns the `WITH` queries with their names: one for each section, or one for each row in a small batch.
     fn changes(self) -> impl Iterator<Item = (String, &'static Section)> {
         let several = SECTIONS.iter().filter(|section| section.few > 1);
-        let counts: Vec<_> = several.enumerate().map(|(position, section)| (section.name, position)).collect();
+        let positions: Vec<_> = several.enumerate().map(|(position, section)| (section.name, position)).collect();
         self.sections().flat_map(move |section| {
-            let position = counts.iter().find(|(name, _)| *name == section.name).map(|(_, position)| *position);
+            let position = positions.iter().find(|(name, _)| *name == section.name).map(|(_, position)| *position);
             // The rows beyond the first, which the shape stores in this section's two bits.
-            let more = |position| self.0 >> (COUNTS + position * COUNT_BITS) & (FEW as u32 - 1);
-            let more = if self.has(SMALL) { position.map_or(0, more) } else { 0 };
-            (0..=more).map(move |row| (format!("{}_{row}", section.name), section))
+            let stored_count = |position| self.0 >> (COUNTS_OFFSET + position * COUNT_BITS) & (FEW as u32 - 1);
+            let extra_rows = if self.has(SMALL) { position.map_or(0, stored_count) } else { 0 };
+            (0..=extra_rows).map(move |row| (format!("{}_{row}", section.name), section))
         })
     }
 
@@ -139,7 +141,7 @@ impl Shape {
 
     /// Returns the checks that follow the head. Each is true or fails the statement.
     fn checks(self) -> impl Iterator<Item = String> {
-        let found = move |(name, section): (String, &'static Section)| {
+        let finds_all_rows = move |(name, section): (String, &'static Section)| {
             let table = section.finds?;
             Some(match self.form() {
                 Form::One => format!("(EXISTS (SELECT FROM {name}) OR @damaged('{table}', 0, 1))"),
@@ -149,12 +151,12 @@ impl Shape {
                 ),
             })
         };
-        let new = move |DuplicateCheck { table, other, .. }: &DuplicateCheck| {
+        let has_no_duplicates = move |DuplicateCheck { table, other, .. }: &DuplicateCheck| {
             let rows = self.form().rows(KEYS);
             let exists = row_of!("{table}", "true", "x.partition", "x.id").replace("{table}", other);
             format!("(SELECT count(*) = 0 OR @exists_already('{table}', count(*)) FROM {rows} WHERE {exists})")
         };
-        self.changes().filter_map(found).chain(self.duplicate_checks().map(new))
+        self.changes().filter_map(finds_all_rows).chain(self.duplicate_checks().map(has_no_duplicates))
     }
 
     /// Binds the values in the order of the template: the head, the sections, their expected row counts and the new
@@ -166,9 +168,9 @@ impl Shape {
         for section in self.sections() {
             let count = (section.count)(rows);
             // A small batch has one query for each row. Otherwise one query takes all rows.
-            let (changes, each) = if form == Form::One { (count, 1) } else { (1, count) };
-            for from in 0..changes {
-                form.bind(binds, |binds| (section.bind)(rows, from..from + each, binds));
+            let (queries, rows_each) = if form == Form::One { (count, 1) } else { (1, count) };
+            for from in 0..queries {
+                form.bind(binds, |binds| (section.bind)(rows, from..from + rows_each, binds));
             }
         }
 

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-/// One incarnation of a server.
+/// One lifetime of a server's process.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
     id: String,
@@ -24,7 +24,7 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// Reads two sections of `INFO`.
+    /// Reads the sections `server` and `replication` of `INFO`.
     pub(crate) fn read(server: &str, replication: &str) -> Option<Self> {
         // `master_replid2` is all zeros until a server is promoted.
         let was_promoted = field(replication, "master_replid2").is_some_and(|id| id.bytes().any(|digit| digit != b'0'));

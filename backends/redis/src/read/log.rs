@@ -37,6 +37,8 @@ pub(super) async fn entries(
 
     let names = [Kind::Head, Kind::Event, Kind::Blanked].map(|kind| store.keys.of(partition, kind));
     let mut command = Function::Events.call(&[&names[0], &names[1], &names[2]]);
+    // The arguments are the start in the stream, the limit and the start in the sorted set. In a range, `(` excludes
+    // the bound and `-` is the very beginning.
     match after {
         Some(after) => {
             command.arg(format!("({}-{}", after.epoch, after.number)).arg(limit).arg(keys::behind_blanked(after))
@@ -50,10 +52,10 @@ pub(super) async fn entries(
     let mut lists = origin.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
     let mut found = Vec::new();
     for member in origin.bytes_list(lists.pop().unwrap_or(Value::Nil))? {
-        found.push(of_set(&origin, member)?);
+        found.push(parse_blanked_entry(&origin, member)?);
     }
     for entry in origin.list(lists.pop().unwrap_or(Value::Nil))? {
-        found.push(of_stream(&origin, entry)?);
+        found.push(parse_stream_entry(&origin, entry)?);
     }
     found.sort_by_key(|entry| entry.last);
     Ok(found)
@@ -67,18 +69,18 @@ pub(super) async fn last_before(
     epoch: u64,
 ) -> StoreResult<Option<EventId>> {
     let Some(highest) = epoch.checked_sub(1) else { return Ok(None) };
-    let mut of_events = redis::cmd("XREVRANGE");
-    of_events.arg(store.keys.of(partition, Kind::Event)).arg(highest).arg("-").arg("COUNT").arg(1);
-    let mut of_blanked = redis::cmd("ZREVRANGEBYLEX");
+    let mut last_in_stream = redis::cmd("XREVRANGE");
+    last_in_stream.arg(store.keys.of(partition, Kind::Event)).arg(highest).arg("-").arg("COUNT").arg(1);
+    let mut last_in_blanked = redis::cmd("ZREVRANGEBYLEX");
     let bound = keys::behind_blanked(EventId { epoch: highest, number: u64::MAX });
-    of_blanked.arg(store.keys.of(partition, Kind::Blanked)).arg(bound).arg("-").arg("LIMIT").arg(0).arg(1);
+    last_in_blanked.arg(store.keys.of(partition, Kind::Blanked)).arg(bound).arg("-").arg("LIMIT").arg(0).arg(1);
 
-    let entry = guarded(store, partition, of_events).await?;
-    let member = guarded(store, partition, of_blanked).await?;
+    let entry = guarded(store, partition, last_in_stream).await?;
+    let member = guarded(store, partition, last_in_blanked).await?;
 
     let origin = Origin::new("event", &partition);
-    let entry = origin.list(entry)?.pop().map(|entry| of_stream(&origin, entry)).transpose()?;
-    let member = origin.bytes_list(member)?.pop().map(|member| of_set(&origin, member)).transpose()?;
+    let entry = origin.list(entry)?.pop().map(|entry| parse_stream_entry(&origin, entry)).transpose()?;
+    let member = origin.bytes_list(member)?.pop().map(|member| parse_blanked_entry(&origin, member)).transpose()?;
     Ok(entry.into_iter().chain(member).map(|entry| entry.last).max())
 }
 
@@ -106,31 +108,32 @@ pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: 
 }
 
 /// Parses an event id of the form `epoch-number`.
-fn id_of(origin: &Origin<'_>, name: &[u8]) -> StoreResult<EventId> {
+fn parse_event_id(origin: &Origin<'_>, name: &[u8]) -> StoreResult<EventId> {
     let numbers = str::from_utf8(name).ok().and_then(|name| name.split_once('-'));
     let id =
         numbers.and_then(|(epoch, number)| Some(EventId { epoch: epoch.parse().ok()?, number: number.parse().ok()? }));
     id.ok_or_else(|| origin.corrupt("id", name.escape_ascii()))
 }
 
-/// Reads a member: the id of its last event, a colon, and its events as the SQL stores pack them.
-fn of_set(origin: &Origin<'_>, member: Vec<u8>) -> StoreResult<Entry> {
+/// Parses a member of the sorted set: the id of its last event, a colon, and its events as the SQL stores pack them.
+fn parse_blanked_entry(origin: &Origin<'_>, member: Vec<u8>) -> StoreResult<Entry> {
     let mut parts = member.splitn(2, |byte| *byte == b':');
-    let last = id_of(origin, parts.next().unwrap_or_default())?;
+    let last = parse_event_id(origin, parts.next().unwrap_or_default())?;
     let events = log::numbered(last, parts.next().unwrap_or_default());
     let events = events.map_err(|error| origin.corrupt("record", error))?.collect();
     Ok(Entry { last, events, member })
 }
 
-/// Reads an entry of the stream: the id of its last event, and pairs of a field name, which is ignored, and an event.
-fn of_stream(origin: &Origin<'_>, entry: Value) -> StoreResult<Entry> {
+/// Parses an entry of the stream: the id of its last event, and pairs of a field name, which is ignored, and an event.
+fn parse_stream_entry(origin: &Origin<'_>, entry: Value) -> StoreResult<Entry> {
     let mut parts = origin.list(entry)?.into_iter();
     let (Some(id), Some(fields)) = (parts.next(), parts.next()) else {
         return Err(origin.corrupt("entry", "without id or content"));
     };
-    let last = id_of(origin, &origin.bytes(id)?)?;
+    let last = parse_event_id(origin, &origin.bytes(id)?)?;
     let fields = origin.list(fields)?;
 
+    // The events are numbered consecutively, so count back from the last one.
     let count = fields.len() as u64 / 2;
     let first = count.checked_sub(1).and_then(|others| last.number.checked_sub(others));
     let name = || format!("{}-{}", last.epoch, last.number);
