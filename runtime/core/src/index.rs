@@ -145,7 +145,7 @@ pub fn queue(execution: &Execution) -> Queue {
 /// A claimed execution has none, which saves a write on each claim and completion. A partition's new owner loads all
 /// claimed executions anyway, and finds their timers then.
 pub fn stored_due(execution: &Execution) -> Option<TimestampMs> {
-    next_due(execution).filter(|_| !execution.vector().is_active()).map(|(at, _)| at)
+    if execution.vector().is_active() { None } else { next_due(execution).map(|(at, _)| at) }
 }
 
 /// The earliest timer of an execution, other than its lease's.
@@ -155,12 +155,12 @@ pub fn next_due(execution: &Execution) -> Option<(TimestampMs, DueKind)> {
         return None;
     }
 
-    let delay = (vector.eligibility_state() == EligibilityState::NotEligibleUntilTime)
-        .then_some(execution.delay_until)
-        .flatten()
-        // A retry waits until the timed-out handler has stopped. If that time is unreadable, the timer's command
-        // reports it.
-        .map(|at| (execution.lingers_until().ok().flatten().map_or(at, |until| until.max(at)), DueKind::Delay));
+    let is_delayed = vector.eligibility_state() == EligibilityState::NotEligibleUntilTime;
+    let delay_until = if is_delayed { execution.delay_until } else { None };
+    // A retry waits until the timed-out handler has stopped. If that time is unreadable, the timer's command reports
+    // it.
+    let wake_at = delay_until.map(|at| execution.lingers_until().ok().flatten().map_or(at, |until| until.max(at)));
+    let delay = wake_at.map(|at| (at, DueKind::Delay));
     // Some attempt timeouts take effect at the worker's next renewal instead, and so need no timer.
     let timeout_at = execution.attempt_timeout_at().filter(|_| execution.timeout_on_call().is_none());
     let attempt = timeout_at.map(|at| (at, DueKind::AttemptTimeout));

@@ -43,7 +43,7 @@ impl SearchCursor {
         Self(execution.ended_at().unwrap_or(execution.spec.created_at), execution.id)
     }
 
-    /// Returns the lowest place of an instant.
+    /// Returns the position before all executions with the time `at`.
     pub const fn first_at(at: TimestampMs) -> Self {
         Self(at, ExecutionId::from_parts(0, Uuid::nil()))
     }
@@ -81,7 +81,7 @@ pub const ANY_KEY: &str = "*";
 /// Conditions that all have to hold. An absent one holds for every execution.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Filter {
-    /// The states, of which it has one.
+    /// The execution must be in one of these states. An empty list allows all.
     pub states: Vec<PublicState>,
     /// The lane.
     pub lane_id: Option<LaneId>,
@@ -96,9 +96,9 @@ pub struct Filter {
     /// A part of its [error](shown_error) or of that error's category. It may start with [`IGNORE_CASE`] or
     /// [`IN_GROUP`].
     pub error: Option<String>,
-    /// The earliest time of its place.
+    /// The earliest time at which it finished, or was created if it has not finished.
     pub since: Option<TimestampMs>,
-    /// The time before which its place lies.
+    /// The exclusive upper bound of the same time.
     pub until: Option<TimestampMs>,
 }
 
@@ -134,6 +134,7 @@ impl Filter {
         text::optional(text::name, "error", self.error_parts().map(|(part, _)| part))?;
         text::optional(text::reason, "tag", self.tag.as_deref())?;
 
+        // `*=value` has no key to check.
         let keyed = self.tag_parts().filter(|parts| !matches!(parts, (ANY_KEY, Some(_))));
         keyed.map(|(key, _)| validate_tag_key(key)).transpose()?;
         if self.group().is_some_and(|id| id.len() != 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit())) {
@@ -164,6 +165,17 @@ impl Filter {
         self.error.as_deref()?.strip_prefix(IN_GROUP)
     }
 
+    /// Returns true if the execution meets the `tag` filter, or if there is none.
+    fn matches_tag(&self, execution: &Execution) -> bool {
+        let Some((key, wanted)) = self.tag_parts() else { return true };
+        let is_wanted = |value: &String| wanted.is_none_or(|wanted| wanted == value);
+        if key == ANY_KEY {
+            execution.tags.values().any(is_wanted)
+        } else {
+            execution.tags.get(key).is_some_and(is_wanted)
+        }
+    }
+
     /// Returns true if the execution meets the `error` filter, or if there is none.
     fn matches_error(&self, execution: &Execution) -> bool {
         if let Some(id) = self.group() {
@@ -171,8 +183,8 @@ impl Filter {
             return has_failure(execution) && Group::new(execution, category, reason).id().eq_ignore_ascii_case(id);
         }
         let Some((part, ignores_case)) = self.error_parts() else { return true };
-        let has_failed = has_failure(execution).then_some(execution.attempt.as_ref()).flatten();
-        let category = has_failed.and_then(|attempt| attempt.failure_category.as_deref());
+        let failed_attempt = if has_failure(execution) { execution.attempt.as_ref() } else { None };
+        let category = failed_attempt.and_then(|attempt| attempt.failure_category.as_deref());
         // Compare in upper case, because some letters have two forms in lower case, such as the Greek sigma.
         let has_part = |all: &str| {
             if ignores_case { all.to_uppercase().contains(&part.to_uppercase()) } else { all.contains(part) }
@@ -205,14 +217,7 @@ impl Filter {
             && self.lane_id.as_ref().is_none_or(|lane| fits(execution.lane_id.as_str(), lane.as_str()))
             && self.kind.as_deref().is_none_or(|kind| fits(&execution.spec.kind, kind))
             && self.namespace.as_ref().is_none_or(|namespace| execution.spec.namespace == *namespace)
-            && self.tag_parts().is_none_or(|(key, wanted)| {
-                let is_wanted = |value: &String| wanted.is_none_or(|wanted| wanted == value);
-                if key == ANY_KEY {
-                    execution.tags.values().any(is_wanted)
-                } else {
-                    execution.tags.get(key).is_some_and(is_wanted)
-                }
-            })
+            && self.matches_tag(execution)
             && self.flow_id.is_none_or(|flow| execution.flow_id == Some(flow))
             && self.matches_error(execution)
             && self.since.is_none_or(|since| at >= since)

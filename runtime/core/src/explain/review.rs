@@ -149,6 +149,7 @@ impl Review {
             (EntryKind::GaveUp, Some(name), _) => drop(self.given_up.insert(entry.seq, name.clone())),
             (EntryKind::Message, ..) => self.untaken.extend(entry.topic.clone().map(|topic| (entry.seq, topic))),
             (EntryKind::Ended, ..) => self.end(entry),
+            // A new floor, the first entry that still counts, discards all steps before it.
             (EntryKind::Forget, ..) if entry.floor.is_some() => self.restart(),
             (EntryKind::Forget, ..) => self.apply_forget(entry),
             _ => {}
@@ -212,6 +213,7 @@ impl Review {
         if is_result {
             self.failures.remove(name);
         } else if entry.kind == EntryKind::Error && entry.wake_at.is_none() {
+            // An error without a time for the next try is final.
             self.note_failure(name, entry.seq);
         }
 
@@ -311,9 +313,9 @@ impl Review {
     /// Returns the steps with side effects that a replay does not repeat, by their entries. A resumed child counts if
     /// it keeps such a step.
     fn kept(&self) -> BTreeMap<u64, &str> {
-        let is_stored = |seq: u64| self.steps.get(&seq).is_some_and(|step| !step.is_undone);
+        let still_stands = |seq: u64| self.steps.get(&seq).is_some_and(|step| !step.is_undone);
         // A step that is named after the key of an undone step gets a new name, so a replay never uses its result.
-        let is_kept = |step: &Step| step.has_acted && !step.is_undone && step.named_after.is_none_or(is_stored);
+        let is_kept = |step: &Step| step.has_acted && !step.is_undone && step.named_after.is_none_or(still_stands);
         let own = self.steps.iter().filter(|(_, step)| is_kept(step));
         let keeps = |child: &Resumed| child.review.as_ref().is_some_and(|review| !review.kept().is_empty());
         let children = self.resumed.iter().filter(|(_, child)| keeps(child)).map(|(name, child)| (child.seq, &**name));
@@ -359,8 +361,8 @@ impl Review {
     /// Returns the step from which all of that work runs again, and a clause that names it.
     fn stale(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
         match (self.undone_before_kept(from), self.reversed_after_failure(from)) {
-            (Some((undone, first)), Some((reversed, second))) => {
-                Some((min_by_key(undone, reversed, |from| from.seq), format!("{first}, and {second}")))
+            (Some((undone, undone_clause)), Some((reversed, reversed_clause))) => {
+                Some((min_by_key(undone, reversed, |from| from.seq), format!("{undone_clause}, and {reversed_clause}")))
             }
             (undone, reversed) => undone.or(reversed).or_else(|| self.forgotten_reversal(from?)),
         }
@@ -373,10 +375,10 @@ impl Review {
         let steps = || self.steps.iter().filter(|(_, step)| !given_up.contains(&*step.name));
         let mut kept = self.kept();
         kept.retain(|seq, name| *seq < end && !given_up.contains(name));
-        let last = *kept.last_key_value()?.0;
+        let last_kept = *kept.last_key_value()?.0;
 
-        let is_before = |step: &&Step| step.is_undone && step.reversible_at.is_some_and(|seq| seq < last);
-        let undone: Vec<_> = steps().map(|(_, step)| step).filter(is_before).collect();
+        let is_undone_earlier = |step: &&Step| step.is_undone && step.reversible_at.is_some_and(|seq| seq < last_kept);
+        let undone: Vec<_> = steps().map(|(_, step)| step).filter(is_undone_earlier).collect();
         let first = undone.iter().min_by_key(|step| step.first_seq)?;
 
         let later: Vec<_> = kept.range(first.first_seq..).map(|(_, name)| *name).collect();

@@ -3,7 +3,7 @@
 //! The replay starts at one named member, or at all members whose failure has failed the flow (`graph.rs` calls them
 //! missing). It then spreads to the members that depend on those and need the new results.
 //!
-//! [`crate::flow`] explains joins and lost members.
+//! A member is *lost* if it has finished without success. [`crate::flow`] explains joins.
 
 use super::EdgeGroupPolicy;
 use super::graph::{Graph, Node, name_list};
@@ -37,18 +37,18 @@ impl Graph {
         for index in self.order.iter().copied() {
             let node = &self.nodes[index];
             let join = &node.member.inbound;
-            let follows =
-                node.upstreams.iter().any(|up| reached[*up] && follows(node, &self.nodes[*up], from.is_some()));
+            let follows_upstream =
+                node.upstreams.iter().any(|up| reached[*up] && must_follow(node, &self.nodes[*up], from.is_some()));
             // Without `from`, every lost member that the flow needs is a start. Any other lost member need not run
             // again.
             let unwanted = from.is_none() && node.is_lost();
-            if !starts[index] && (!follows || unwanted) {
+            if !starts[index] && (!follows_upstream || unwanted) {
                 continue;
             }
             reached[index] = true;
 
             // The join is evaluated again, and must be satisfiable with the upstreams that keep their outcome.
-            let resets_join = follows || join.applied > 0 && !node.is_satisfied();
+            let resets_join = follows_upstream || (join.applied > 0 && !node.is_satisfied());
             let kept = || node.upstreams.iter().filter(|up| !replayed[**up]).map(|up| &self.nodes[*up]);
             if resets_join && let Err(refusal) = check_join(node, kept()) {
                 if starts[index] {
@@ -72,17 +72,17 @@ impl Graph {
     /// Marks the member with this name or id.
     fn named(&self, name: &str) -> Result<Vec<bool>, EngineError> {
         let id = ExecutionId::parse(name).ok();
-        let is_it = |node: &Node| node.member.name.as_deref() == Some(name) || Some(node.execution.id) == id;
-        if !self.nodes.iter().any(is_it) {
+        let is_named = |node: &Node| node.member.name.as_deref() == Some(name) || Some(node.execution.id) == id;
+        if !self.nodes.iter().any(is_named) {
             let known = name_list(self.nodes.iter().map(|node| node.member.label()), self.nodes.len());
             return Err(EngineError::invalid_input(format!("from: the flow has no member {name:?}; it has {known}")));
         }
-        Ok(self.nodes.iter().map(is_it).collect())
+        Ok(self.nodes.iter().map(is_named).collect())
     }
 }
 
 /// Returns true if a new run of `upstream` requires a new run of `node`. `by_name` is true for a replay with `from`.
-fn follows(node: &Node, upstream: &Node, by_name: bool) -> bool {
+fn must_follow(node: &Node, upstream: &Node, by_name: bool) -> bool {
     // These joins run again even if they were satisfied without this upstream.
     let regardless = match node.member.inbound.policy() {
         EdgeGroupPolicy::Always => true,

@@ -47,7 +47,7 @@ pub fn check_changes(set: &ChangeSet) -> Result<(), Violation> {
             None => ensure(new, facts.is_empty() && new.attempt.is_none(), "a creation tells nothing")?,
             Some(Record::Execution(old)) => {
                 check_change(old, new, facts)?;
-                check_followed(old, new, &attempts(set, new))?;
+                check_previous_attempt(old, new, &attempts(set, new))?;
             }
             Some(_) => ensure(new, false, "a record keeps its kind")?,
         }
@@ -123,9 +123,9 @@ fn attempts(set: &ChangeSet, execution: &Execution) -> Vec<Arc<Attempt>> {
 }
 
 /// Checks that a new attempt moves the previous one, finished, into a separate record.
-fn check_followed(old: &Execution, new: &Execution, written: &[Arc<Attempt>]) -> Result<(), Violation> {
-    let followed = old.attempt.as_ref().filter(|_| new.total_attempt_count > old.total_attempt_count);
-    let holds = match (followed, written) {
+fn check_previous_attempt(old: &Execution, new: &Execution, written: &[Arc<Attempt>]) -> Result<(), Violation> {
+    let previous = old.attempt.as_ref().filter(|_| new.total_attempt_count > old.total_attempt_count);
+    let holds = match (previous, written) {
         (None, []) => true,
         (Some(before), [after]) if before.lifecycle.is_terminal() => **after == *before,
         (Some(before), [after]) => {
@@ -190,25 +190,25 @@ fn lease(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
         "a lease that is given back says so once",
     )?;
 
-    if let (Some(first), Some(second)) = (&old.lease, &new.lease)
+    if let (Some(old_lease), Some(new_lease)) = (&old.lease, &new.lease)
         && before == after
     {
         // A step of the clock moves all times of a lease by the same amount.
         let age = |lease: &Lease| (lease.last_renewed_at.0 - lease.acquired_at.0, lease.ttl_ms);
-        let unrenewed = age(first) == age(second);
+        let unrenewed = age(old_lease) == age(new_lease);
         rule(
-            first.fence() == second.fence()
-                && first.worker_instance_id == second.worker_instance_id
-                && (first.acquired_at == second.acquired_at || unrenewed),
+            old_lease.fence() == new_lease.fence()
+                && old_lease.worker_instance_id == new_lease.worker_instance_id
+                && (old_lease.acquired_at == new_lease.acquired_at || unrenewed),
             "a lease keeps its fence and its holder",
         )?;
         rule(was_live || (old.vector() == new.vector() && unrenewed), "a lost lease is never revived")?;
     }
 
-    let lapses = lease_facts(facts, |what| *what == LeaseFact::Expired).0;
-    let lapsed = was_live && new.vector().ownership_state() == OwnershipState::LeaseExpiredReclaimable;
+    let expiries_logged = lease_facts(facts, |what| *what == LeaseFact::Expired).0;
+    let has_expired = was_live && new.vector().ownership_state() == OwnershipState::LeaseExpiredReclaimable;
     rule(
-        lapses == usize::from(lapsed) || (lapses == 1 && was_live && closed.is_some()),
+        expiries_logged == usize::from(has_expired) || (expiries_logged == 1 && was_live && closed.is_some()),
         "a lease that lapses says so once",
     )?;
     let revoked = was_live && new.vector().ownership_state() == OwnershipState::LeaseRevoked;
@@ -260,20 +260,15 @@ fn counters(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Viol
     )?;
 
     let retried = new.vector().attempt_state() == AttemptState::PendingRetryAttempt && old.vector().is_active();
-    rule(
-        new.retry_count == if replayed || steps::restarts(old, new) { 0 } else { old.retry_count + u32::from(retried) },
-        "retries are counted one at a time and start over with a replay",
-    )?;
+    let retries = if replayed || steps::restarts(old, new) { 0 } else { old.retry_count + u32::from(retried) };
+    rule(new.retry_count == retries, "retries are counted one at a time and start over with a replay")?;
 
     let reclaimed = lease_facts(facts, |what| matches!(what, LeaseFact::Reclaimed { .. })).0 == 1;
     // The count of reclaims in a row is reset by a replay, by an ordinary claim and by a newly stored step.
     let starts_over = replayed || lease_facts(facts, |what| matches!(what, LeaseFact::Acquired { .. })).0 == 1;
     let starts_over = starts_over || (new.lease_reclaim_count == 0 && steps::stores_step(old, new));
-    rule(
-        new.lease_reclaim_count
-            == if starts_over { 0 } else { old.lease_reclaim_count + u32::from(reclaimed && old.costs_reclaim()) },
-        "reclaims are counted one at a time",
-    )?;
+    let reclaims = if starts_over { 0 } else { old.lease_reclaim_count + u32::from(reclaimed && old.costs_reclaim()) };
+    rule(new.lease_reclaim_count == reclaims, "reclaims are counted one at a time")?;
     rule(!reclaimed || new.total_attempt_count == old.total_attempt_count + 1, "a reclaim starts a new attempt")
 }
 
@@ -281,14 +276,14 @@ fn counters(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Viol
 fn ending(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(new, holds, rule);
     let ended = !old.vector().is_terminal() && new.vector().is_terminal();
-    let told = facts.iter().filter(|fact| matches!(fact, Fact::Completed { .. })).count();
-    let truthful = facts.iter().all(|fact| match fact {
+    let ends_logged = facts.iter().filter(|fact| matches!(fact, Fact::Completed { .. })).count();
+    let facts_agree = facts.iter().all(|fact| match fact {
         Fact::Completed { outcome, flow_id, .. } => {
             (*outcome, *flow_id) == (new.vector().terminal_outcome(), new.flow_id)
         }
         _ => true,
     });
-    rule(told == usize::from(ended) && truthful, "an end is told once, with its outcome and its flow")?;
+    rule(ends_logged == usize::from(ended) && facts_agree, "an end is told once, with its outcome and its flow")?;
     rule(
         !old.vector().is_terminal() || old.vector() == new.vector() || new.replay_count > old.replay_count,
         "only a replay moves an ended execution",
@@ -325,6 +320,6 @@ fn queue(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
         "nothing wakes before its time",
     )?;
 
-    let moved = facts.iter().filter(|fact| matches!(fact, Fact::PriorityChanged { .. })).count();
-    rule(moved == usize::from(old.priority != new.priority), "a change of priority is told once")
+    let changes_logged = facts.iter().filter(|fact| matches!(fact, Fact::PriorityChanged { .. })).count();
+    rule(changes_logged == usize::from(old.priority != new.priority), "a change of priority is told once")
 }

@@ -2,7 +2,8 @@
 //! also recognises the changes of a workflow that are exceptions to the invariants in `change.rs`. Only tests run these
 //! checks.
 //!
-//! [`crate::steps`] explains restarts, and how a workflow unwinds after it has finished without success.
+//! [`crate::steps`] explains restarts, and how a workflow unwinds after it has finished without success. In the texts
+//! below, a *lost* end is any end but a completion, and the *floor* is the first journal entry that still counts.
 
 use super::{Violation, ensure, readable};
 use crate::capability::CapabilitySet;
@@ -44,11 +45,12 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
         "a worker's write requires workers with steps",
     )?;
 
-    let rests = journal.park.as_ref().is_none_or(|park| match vector.eligibility_state() {
+    // A hold or a dependency hides the delay of a parked execution, so the park stays then too.
+    let is_park_valid = journal.park.as_ref().is_none_or(|park| match vector.eligibility_state() {
         EligibilityState::NotEligibleUntilTime => journal.length < park.until_length,
         state => matches!(state, EligibilityState::BlockedByOperator | EligibilityState::BlockedByDependencies),
     });
-    rule(rests, "a park is kept only while it delays")?;
+    rule(is_park_valid, "a park is kept only while it delays")?;
     rule(
         journal.is_unwinding() == execution.must_unwind(&journal, &readable(execution, execution.marks())?),
         "an end without success unwinds while a child or an undo is left",
@@ -58,8 +60,8 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
 
 /// Returns true if the two specs differ only in the capabilities that a journal makes an execution require.
 pub(super) fn gains_capability(old: &Execution, new: &Execution) -> bool {
-    let second = Some(STEPS_2_CAPABILITY).filter(|name| new.spec.requirements.contains(name));
-    let gained = CapabilitySet::parse_required(old.spec.requirements.iter().chain([STEPS_CAPABILITY]).chain(second));
+    let steps_2 = Some(STEPS_2_CAPABILITY).filter(|name| new.spec.requirements.contains(name));
+    let gained = CapabilitySet::parse_required(old.spec.requirements.iter().chain([STEPS_CAPABILITY]).chain(steps_2));
     new.has_journal()
         && gained.is_ok_and(|requirements| *new.spec == ExecutionSpec { requirements, ..(*old.spec).clone() })
 }
@@ -89,9 +91,9 @@ pub(super) fn fills_park(old: &Execution, new: &Execution) -> bool {
 
 /// Checks that the journal's length, floor and count of deleted entries never decrease.
 pub(super) fn change(old: &Execution, new: &Execution) -> Result<(), Violation> {
-    let marks =
+    let counters =
         |journal: Option<Journal>| journal.map_or([0; 3], |journal| [journal.length, journal.floor, journal.trimmed]);
-    let before = marks(readable(old, old.journal())?);
-    let after = marks(readable(new, new.journal())?);
+    let before = counters(readable(old, old.journal())?);
+    let after = counters(readable(new, new.journal())?);
     ensure(new, before.iter().zip(after).all(|(before, after)| *before <= after), "a journal is only appended to")
 }

@@ -54,7 +54,7 @@ impl Cutoffs {
     /// Returns true if the execution has finished, and the rule of its lane allows deleting it.
     pub fn cover(&self, execution: &Execution) -> bool {
         let cut = self.places[self.rules.class_of(&execution.lane_id)];
-        execution.ended_at().is_some_and(|at| Some(SweepCursor(at, execution.id)) <= cut)
+        execution.ended_at().zip(cut).is_some_and(|(at, cut)| SweepCursor(at, execution.id) <= cut)
     }
 }
 
@@ -109,6 +109,7 @@ impl SweepProgress {
     /// Makes the sweep check the executions that finished from `at` on again.
     pub fn rewind(&mut self, at: TimestampMs) {
         for place in &mut self.judged {
+            // `None` sorts first, so a class that has not been checked yet stays at the beginning.
             *place = (*place).min(Some(SweepCursor::behind(at.minus(1))));
         }
     }
@@ -125,6 +126,7 @@ impl SweepProgress {
         if tally.ends.is_multiple_of(limit.div_ceil(MARKS)) {
             tally.marks.push((tally.ends, SweepCursor(at, execution.id)));
         }
+        // The oldest mark becomes the cut-off once `limit` executions have finished after it.
         if tally.marks.first().is_some_and(|(number, _)| tally.ends - number >= limit) {
             tally.cut = Some(tally.marks.remove(0).1);
         }

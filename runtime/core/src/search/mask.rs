@@ -13,7 +13,7 @@ const LINE_BYTES_MAX: usize = 240;
 const TRACEBACK: &str = "Traceback (most recent call last)";
 
 /// The characters that separate the parts of a step's name.
-const JOINTS: [char; 7] = ['"', '-', '_', ':', '/', '#', ' '];
+const SEPARATORS: [char; 7] = ['"', '-', '_', ':', '/', '#', ' '];
 
 /// Returns the line of a reason that names its cause.
 pub fn headline(reason: &str) -> &str {
@@ -32,12 +32,12 @@ pub(super) fn pattern(reason: &str) -> String {
     let mut follows_word = false;
     while let Some(first) = rest.chars().next() {
         // An apostrophe within a word opens nothing.
-        let quoted = if follows_word { None } else { quoted(rest, first) };
-        let length = quoted.unwrap_or_else(|| if is_in_word(first) { word(rest) } else { first.len_utf8() });
-        let (token, behind) = rest.split_at(length);
+        let quoted = if follows_word { None } else { quoted_length(rest, first) };
+        let length = quoted.unwrap_or_else(|| if is_in_word(first) { word_length(rest) } else { first.len_utf8() });
+        let (token, after_token) = rest.split_at(length);
 
         if quoted.is_some() && pattern.ends_with("step ") {
-            pattern.push_str(&step_name(token));
+            pattern.push_str(&mask_step_name(token));
         } else if quoted.is_some() || is_id(token) {
             // A time, a version or a list has several such tokens in a row, which share one mask.
             let joined = pattern.trim_end_matches([':', ',', '/', '+', ' ']);
@@ -56,22 +56,21 @@ pub(super) fn pattern(reason: &str) -> String {
             pattern.push(MASK);
             break;
         }
-        rest = behind;
+        rest = after_token;
         follows_word = is_in_word(first);
     }
     pattern
 }
 
 /// Masks the ids in the name of a step, so that the steps of one loop share a group.
-fn step_name(name: &str) -> String {
+fn mask_step_name(name: &str) -> String {
     let mut masked = String::new();
-    for part in name.split_inclusive(JOINTS) {
-        let word = part.trim_end_matches(JOINTS);
-        let before = masked.trim_end_matches(JOINTS);
+    for part in name.split_inclusive(SEPARATORS) {
+        let word = part.trim_end_matches(SEPARATORS);
+        let before = masked.trim_end_matches(SEPARATORS);
+        let is_uuid_group = word.len() == 4 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
         // A further part of the same id, such as a group of four hex digits in a UUID, shares its mask.
-        if before.ends_with(MASK)
-            && (is_id(word) || word.len() == 4 && word.bytes().all(|byte| byte.is_ascii_hexdigit()))
-        {
+        if before.ends_with(MASK) && (is_id(word) || is_uuid_group) {
             masked.truncate(before.len());
         } else if is_id(word) {
             masked.push(MASK);
@@ -90,7 +89,7 @@ fn is_in_word(letter: char) -> bool {
 }
 
 /// Returns the length of the word at the start of a text. Hyphens, dots and `@` join its parts.
-fn word(text: &str) -> usize {
+fn word_length(text: &str) -> usize {
     let is_joint = |at: usize, letter| matches!(letter, '-' | '.' | '@') && text[at + 1..].starts_with(is_in_word);
     text.char_indices()
         .find(|&(at, letter)| !is_in_word(letter) && !is_joint(at, letter))
@@ -105,8 +104,9 @@ fn is_id(word: &str) -> bool {
         || word.len() >= 8 && word.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Returns the length of the quoted text that opens a text, with its quotes.
-fn quoted(text: &str, first: char) -> Option<usize> {
+/// Returns the length in bytes of the quotation at the start of `text`, with its quotes. `first` is the first character
+/// of `text`. Returns `None` if that is no opening quote, or if no closing quote follows soon.
+fn quoted_length(text: &str, first: char) -> Option<usize> {
     let close = match first {
         '"' | '\'' | '`' => first,
         '“' => '”',

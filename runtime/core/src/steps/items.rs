@@ -31,6 +31,7 @@ pub(crate) fn items(
     let mut bytes = 0;
     for stored in seqs.map_while(|seq| find(&StoredStep::key_of(id, seq))?.named::<StoredStep>()) {
         let mut entry = stored.entry.clone();
+        // News is what arrives from elsewhere: a child's end, a message or a wake-up.
         if !with_own_values && !entry.kind.is_news() {
             entry.value = None;
             entry.value_base64 = None;
@@ -48,15 +49,17 @@ pub(crate) fn items(
 /// Returns the part of a claimed task that describes its journal.
 pub fn task_steps(execution: &Execution, source: &dyn Source) -> Result<TaskSteps, EngineError> {
     let journal = execution.journal()?.unwrap_or_else(Journal::empty);
-    let from = |first: u64| {
+    // Gives `None` instead of an empty list if the journal has entries but none of them can be sent.
+    let entries_from = |first: u64| {
         let items = items(execution.id, first..=journal.length, true, &|key| source.find(key).flatten());
         (!items.is_empty() || journal.entries() == 0).then_some(items)
     };
 
-    // Send a small journal whole, and otherwise the entries since the last park.
+    // Send a small journal whole, and otherwise the entries since the last park. `floor` is the first entry that
+    // still counts.
     let is_whole = |items: &Vec<StepEntry>| items.len() as u64 == journal.entries();
-    let whole = (journal.bytes <= WHOLE_BYTES_MAX).then(|| from(journal.floor)).flatten().filter(is_whole);
-    let items = whole.or_else(|| from(journal.parked_at.max(journal.floor)));
+    let whole = if journal.bytes <= WHOLE_BYTES_MAX { entries_from(journal.floor).filter(is_whole) } else { None };
+    let items = whole.or_else(|| entries_from(journal.parked_at.max(journal.floor)));
 
     let seed = execution.seed()?;
     Ok(TaskSteps {

@@ -38,7 +38,9 @@ pub struct KeptStep {
     pub(crate) is_due: bool,
 }
 
-/// The rest of a journal's head.
+/// The part of a journal's summary that is stored beside [`Journal`]: failed undos, closed topics and unread messages.
+///
+/// A step is *kept* if its undo has failed, because the step's effect then remains.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Marks {
     /// The steps whose undos have failed, at most `KEPT_MAX`.
@@ -70,6 +72,7 @@ impl Marks {
             (EntryKind::Forget, _, Some(from)) => {
                 self.kept.retain(|kept| kept.seq < from);
                 self.closed.retain(|(seq, _)| *seq < from);
+                // The positions of the unlisted steps are unknown, so only forgetting from the first entry clears them.
                 self.keeps_more &= from > 1;
             }
             _ => {}
@@ -155,8 +158,8 @@ impl Execution {
 
     /// Returns true if the engine has entries to delete, children to cancel or an undo to start.
     pub(crate) fn has_work(&self, journal: &Journal) -> bool {
-        journal.trimmed + 1 < journal.floor
-            || (journal.is_unwinding() && journal.spawns.is_some())
-            || self.may_undo(journal)
+        let has_entries_to_delete = journal.trimmed + 1 < journal.floor;
+        let has_children_to_cancel = journal.is_unwinding() && journal.spawns.is_some();
+        has_entries_to_delete || has_children_to_cancel || self.may_undo(journal)
     }
 }

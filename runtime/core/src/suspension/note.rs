@@ -67,12 +67,14 @@ impl Note {
 
     fn unpack(packed: &str) -> Self {
         let mut rest = packed;
+        // Removes a prefix from `rest`, and returns true if it was there.
         let mut take = |prefix| rest.strip_prefix(prefix).inspect(|after| rest = after).is_some();
         let notification = NOTIFICATIONS.into_iter().find(|(_, prefix)| take(*prefix)).map(|(stage, _)| stage);
         let is_step = take(IS_STEP);
         let until_rejected = take(UNTIL_REJECTED);
 
         let (pointer, subject) = rest.split_once(SUBJECT).map_or((rest, None), |(pointer, it)| (pointer, Some(it)));
+        // An empty pointer can be told from a missing one only if it is the whole note.
         let pointer = (!pointer.is_empty() || packed.is_empty()).then(|| pointer.to_owned());
         Self { pointer, subject: subject.map(str::to_owned), until_rejected, notification, is_step }
     }

@@ -100,13 +100,14 @@ impl Duplicates {
 
 /// Returns true if the holder differs from the request only in what [`postpone`] can change.
 fn has_same_options(holder: &Execution, requested: &Execution) -> Result<bool, EngineError> {
-    let is_own = |(key, _): &(&String, &String)| *key != GROUP_TAG;
-    let options = Policy::of(requested)?.differences_from_record(holder)?;
+    // `postpone` can change the group, so its tag is not compared.
+    let is_compared = |(key, _): &(&String, &String)| *key != GROUP_TAG;
+    let differing_options = Policy::of(requested)?.differences_from_record(holder)?;
     Ok(holder.lane_id == requested.lane_id
         && holder.priority == requested.priority
         && holder.spec.payload_encoding == requested.spec.payload_encoding
-        && holder.tags.iter().filter(is_own).eq(requested.tags.iter().filter(is_own))
-        && options.iter().all(|option| ["group", "start_within_ms"].contains(option)))
+        && holder.tags.iter().filter(is_compared).eq(requested.tags.iter().filter(is_compared))
+        && differing_options.iter().all(|option| ["group", "start_within_ms"].contains(option)))
 }
 
 /// Gives the holder the start date, deadlines and group of the new request. An operator's hold stays in place.

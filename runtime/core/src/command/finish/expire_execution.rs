@@ -99,9 +99,10 @@ impl ExecutionRule for ExpireExecution {
 
         let due = match self.phase {
             ExpirePhase::ExecutionDeadline => execution.expires_at(),
-            ExpirePhase::AttemptTimeout => execution
-                .attempt_timeout_at()
-                .filter(|_| self.attempt_index.is_none_or(|index| index == execution.current_attempt_index())),
+            ExpirePhase::AttemptTimeout => {
+                let is_current = self.attempt_index.is_none_or(|index| index == execution.current_attempt_index());
+                if is_current { execution.attempt_timeout_at() } else { None }
+            }
         };
         match due {
             None => Ok(ExpireOutcome::NotArmed),
@@ -131,9 +132,10 @@ pub(crate) fn expire(
     next.failure_reason = Some(reason.to_owned());
 
     // Only an attempt timeout has a category, and it is only retried before the execution's deadline.
-    let retry = match category.filter(|_| execution.deadline_at.is_none_or(|at| at > now)) {
-        Some(category) => schedule_retry(view, &mut next, None, class, category, context)?,
-        None => None,
+    let is_before_deadline = execution.deadline_at.is_none_or(|at| at > now);
+    let retry = match category {
+        Some(category) if is_before_deadline => schedule_retry(view, &mut next, None, class, category, context)?,
+        _ => None,
     };
     if retry.is_none() {
         // Save any hold or start date for a replay, before `terminate` clears them.

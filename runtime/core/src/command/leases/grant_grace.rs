@@ -77,30 +77,41 @@ impl GrantGrace {
     fn next_grace(&self, execution: &Execution, now: TimestampMs) -> Option<Grace> {
         let lease = live_lease(execution);
         // A lease that began after the outage was not affected by it.
-        if lease.map_or(execution.last_transition_at, |lease| lease.acquired_at) >= self.outage_until {
+        let began_at = lease.map_or(execution.last_transition_at, |lease| lease.acquired_at);
+        if began_at >= self.outage_until {
             return None;
         }
 
         let length_ms = lease.map_or(REQUEST_MS, |lease| lease.ttl_ms.min(REQUEST_MS)) + RETRY_MS;
-        // Waiting for the server uses up a handler's time even if the outage ended long before the timeout. In that
-        // case the grace period starts at the timeout.
-        let passed_limit = execution.attempt_timeout_at().filter(|_| execution.times_out_on_call(now));
-        let until = passed_limit.map_or(self.outage_until, |at| at.max(self.outage_until)).plus(length_ms);
-
         // A renewal after the last grace period shows that the worker is alive, so the total starts again from zero.
-        let last = execution.grace().filter(|last| lease.is_none_or(|lease| lease.last_renewed_at <= last.until));
-        let previous_total_ms = last.map_or(0, |last| last.total_ms);
+        let previous = execution.grace().filter(|last| lease.is_none_or(|lease| lease.last_renewed_at <= last.until));
+        let previous_total_ms = previous.map_or(0, |last| last.total_ms);
+        if previous_total_ms > GRACES_MAX * length_ms {
+            return None;
+        }
 
+        let until = self.grace_starts_at(execution, now).plus(length_ms);
         // An excused expiry does not count toward the reclaim limit.
         let excuses_expiry = !self.is_suspect && lease.is_some_and(|lease| lease.expires_at <= self.outage_until);
         // A long lease may expire after its grace period is over. Store the grace once anyway, to excuse that expiry.
-        let has_effect = until > now || (excuses_expiry && last.is_none());
+        let has_effect = until > now || (excuses_expiry && previous.is_none());
+        if !has_effect {
+            return None;
+        }
 
         let added_ms = if self.is_held_up { 0 } else { until.since(now) };
         let excused_until = excuses_expiry.then_some(self.outage_until);
-        let grace =
-            Grace { lease_epoch: execution.lease_epoch, until, total_ms: previous_total_ms + added_ms, excused_until };
-        (has_effect && previous_total_ms <= GRACES_MAX * length_ms).then_some(grace)
+        Some(Grace { lease_epoch: execution.lease_epoch, until, total_ms: previous_total_ms + added_ms, excused_until })
+    }
+
+    /// Returns the end of the outage, or the attempt's timeout if that is later and the next renewal would trigger it.
+    ///
+    /// Waiting for the server uses up a handler's time even if the outage ended long before the timeout.
+    fn grace_starts_at(&self, execution: &Execution, now: TimestampMs) -> TimestampMs {
+        match execution.attempt_timeout_at() {
+            Some(timeout_at) if execution.times_out_on_call(now) => timeout_at.max(self.outage_until),
+            _ => self.outage_until,
+        }
     }
 }
 

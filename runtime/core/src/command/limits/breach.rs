@@ -47,9 +47,11 @@ impl SpendBudget {
         let reserves = matches!(self.spending, Spending::Reserve(_));
         let is_stopped = reserves && budget.is_stopped();
 
+        // Find the first dimension that does not fit. A stopped budget refuses every reservation.
         let (dimension, &amount) = self.amounts.iter().find(|(dimension, amount)| {
             let is_promised = self.spending == Spending::Settle && **amount <= amount_in(promised, dimension);
-            is_stopped || !(is_promised || budget.fits(dimension, self.base(budget, dimension), **amount))
+            let is_allowed = is_promised || budget.fits(dimension, self.base(budget, dimension), **amount);
+            is_stopped || !is_allowed
         })?;
         let limit = if is_stopped { 0 } else { amount_in(&budget.terms.hard_limits, dimension) };
 
@@ -78,29 +80,29 @@ impl SpendBudget {
     }
 
     /// Records a hard breach.
-    pub(super) fn breach(&self, records: &mut LimitRecords<'_, '_>, verdict: &HardBreach) -> Result<(), EngineError> {
+    pub(super) fn breach(&self, records: &mut LimitRecords<'_, '_>, found: &HardBreach) -> Result<(), EngineError> {
         let at = records.now;
         let budget_id = self.id;
         let budget = records.budget(self.id);
-        let dimension = verdict.dimension.clone();
-        let usage = verdict.taken;
-        let limit = verdict.limit;
-        let suspends = verdict.stop.as_ref().is_some_and(|stop| !stop.fails);
+        let dimension = found.dimension.clone();
+        let usage = found.taken;
+        let limit = found.limit;
+        let suspends = found.stop.as_ref().is_some_and(|stop| !stop.fails);
 
         match self.spending {
             Spending::Reserve(_) if suspends && !budget.is_stopped() => {
-                budget.expect_waiter(&dimension, amount_in(&verdict.needs, &dimension))?;
+                budget.expect_waiter(&dimension, amount_in(&found.needs, &dimension))?;
             }
             // Suspending frees the execution's reservations, but its next run needs that capacity again.
             Spending::Report | Spending::Record => {
-                budget.close(if suspends { &verdict.needs } else { &self.amounts })?;
+                budget.close(if suspends { &found.needs } else { &self.amounts })?;
             }
             // For a settlement, `count` closes the budget with the excess amount.
             _ => {}
         }
 
         budget.breach_count += 1;
-        let breach = Breach { at, dimension: dimension.clone(), limit, stop: verdict.stop.clone() };
+        let breach = Breach { at, dimension: dimension.clone(), limit, stop: found.stop.clone() };
         let earlier = budget.last_breach.replace(breach);
         // Log only a breach that differs from the previous one, so that repeated refusals do not flood the log.
         if earlier.is_none_or(|earlier| earlier.dimension != dimension || earlier.limit != limit) {

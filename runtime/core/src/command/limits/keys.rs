@@ -26,7 +26,9 @@ pub struct TakeKeySlots {
 
 impl TakeKeySlots {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<Vec<AdmissionResult>, EngineError> {
-        if self.takes.iter().find_map(|take| take.key.as_ref()).is_some_and(|key| records.has_total(key.policy_id)) {
+        // All keys belong to one policy, so any of them tells whether there is a total.
+        let any_key = self.takes.iter().find_map(|take| take.key.as_ref());
+        if any_key.is_some_and(|key| records.has_total(key.policy_id)) {
             return self.rule_by_rank(records);
         }
 
@@ -64,7 +66,12 @@ impl TakeKeySlots {
 /// Returns results for a prefix of `take.asks`. The rest needs the key's own record, as any rate limit or refusal does.
 fn take_pooled(records: &mut LimitRecords<'_, '_>, take: &TakeSlots) -> Result<Vec<AdmissionResult>, EngineError> {
     let mut results = Vec::new();
-    let Some(key) = take.key.as_ref().filter(|_| !records.has_quota(take.id)) else { return Ok(results) };
+    let Some(key) = &take.key else { return Ok(results) };
+    // A key with a record of its own does not use the pool.
+    if records.has_quota(take.id) {
+        return Ok(results);
+    }
+
     let policy = records.quota(key.policy_id);
     // The pool only counts concurrency, so it cannot serve a rate limit. An undefined policy needs no slots.
     if policy.head.created_at.is_none() || policy.terms.rate > 0 {

@@ -35,7 +35,9 @@ pub(in crate::command) fn keep_slots(
     let mut ended = Vec::new();
     for change in view.staged() {
         if let (Some(Record::Execution(old)), Some(Record::Execution(new))) = (&change.old, &change.new)
-            && let Some(lease) = old.lease.as_ref().filter(|_| old.admission().seated && new.lease.is_none())
+            && let Some(lease) = &old.lease
+            && new.lease.is_none()
+            && old.admission().seated
             && caller(command) != Some((old.id, lease.lease_epoch))
             && !old.vector().is_reclaimable()
         {
@@ -98,6 +100,8 @@ pub(in crate::command) fn follow_answer(
     if free.kept(view)?.is_none() {
         return result;
     }
+
+    // If the lease itself lingers, the handler may still run, so only its last report frees the slot here.
     let lingering = view.find_execution(execution_id).filter(|execution| execution.has_extension::<Linger>());
     if lingering.as_ref().is_some_and(|execution| !is_last_report(command, execution)) {
         return result;
@@ -109,7 +113,8 @@ pub(in crate::command) fn follow_answer(
             if matches!(rejection.error.root(), EngineError::State { .. } | EngineError::Contention { .. }) =>
         {
             // Commit the freed slot, but none of the changes that the refusal would have discarded.
-            if !std::mem::replace(&mut rejection.keeps_changes, true) {
+            if !rejection.keeps_changes {
+                rejection.keeps_changes = true;
                 view.take_back();
             }
         }

@@ -151,8 +151,8 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
     pub fn contenders(&mut self, id: QuotaPolicyId) -> Result<(&mut Quota, &mut Contenders), EngineError> {
         let quota = edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now);
         let contenders = match self.contenders.entry(id) {
-            Entry::Occupied(open) => open.into_mut(),
-            Entry::Vacant(closed) => closed.insert(quota.extensions.get()?.unwrap_or_default()),
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(quota.extensions.get()?.unwrap_or_default()),
         };
         Ok((quota, contenders))
     }
@@ -195,6 +195,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         }
 
         let Self { view, now, budgets, quotas, slots, .. } = self;
+        // A limit needs its record if somebody has defined it, or if executions wait for it.
         let is_needed = |head: Head| head.created_at.is_some() || head.waiting > 0;
         for (key, mut budget) in changed(budgets) {
             budget.head.version += 1;
@@ -214,12 +215,12 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
             }
 
             quota.head.due_at = quota.next_due(now)?;
-            let stays = if is_key {
+            let is_still_needed = if is_key {
                 quota.schedule_key(now)?
             } else {
                 is_needed(quota.head) || quota.has_slots() || quota.in_window(now) > 0 || quota.stores_total()
             };
-            replace(view, key, stays.then_some(quota));
+            replace(view, key, is_still_needed.then_some(quota));
         }
 
         for (key, page) in changed(slots) {

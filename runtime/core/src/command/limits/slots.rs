@@ -131,9 +131,11 @@ impl Candidate {
         };
 
         let free = (quota.cap() + self.returning).saturating_sub(quota.active);
+        // A rate of 0 means no limit.
         let rate = if quota.terms.rate == 0 { u64::MAX } else { quota.terms.rate };
         let rate_left = rate.saturating_sub(quota.in_window(now));
-        (free.min(rate_left) <= ahead).then_some(if rate_left <= free { "rate" } else { "concurrency" })
+        let is_refused = free.min(rate_left) <= ahead;
+        is_refused.then_some(if rate_left <= free { "rate" } else { "concurrency" })
     }
 }
 
@@ -192,16 +194,17 @@ impl TakeSlots {
     fn refusal(&self, records: &mut LimitRecords<'_, '_>, candidate: Candidate) -> Result<Option<String>, EngineError> {
         let now = records.now;
         let (quota, contenders) = records.contenders(self.id)?;
-        let own = candidate.ask(quota, contenders, now);
+        let own_cause = candidate.ask(quota, contenders, now);
         // Ask the total even if the key refuses, so capacity held for this execution passes to the next key.
-        let of_total =
+        let total_cause =
             records.total_over(self.id)?.and_then(|total| candidate.ask(&mut total.load, &mut total.contenders, now));
 
         // If the key has capacity, it refused only because of its waiters, which wait for the total. So report the
         // total as the cause.
-        let Some(cause) = of_total.filter(|_| own.is_none() || records.quota(self.id).room(now) > 0) else {
-            return Ok(own.map(str::to_owned));
-        };
+        let Some(cause) = total_cause else { return Ok(own_cause.map(str::to_owned)) };
+        if own_cause.is_some() && records.quota(self.id).room(now) == 0 {
+            return Ok(own_cause.map(str::to_owned));
+        }
         if self.key.is_some() {
             records.quota(self.id).await_waiters(now)?;
         }
@@ -219,6 +222,7 @@ impl TakeSlots {
         let mut slot = next_slot(admission, records.now);
         let candidate = Candidate { rank, was_woken: admission.called, returning: u64::from(held.is_some()) };
 
+        // Ticket 0 comes from `check_admission`. A ticket above `turn` has not been presented by a claim yet.
         if let Some(unused) = held.filter(|held| held.ticket == 0 || held.ticket > admission.turn) {
             // An earlier request or `check_admission` took this slot. Reuse it without counting a second admission.
             slot.ticket = slot.ticket.max(unused.ticket);
@@ -230,7 +234,8 @@ impl TakeSlots {
             admit(records, self.id, id, slot)?;
         }
 
-        if let Some(rank) = rank.filter(|_| admission.called)
+        if let Some(rank) = rank
+            && admission.called
             && records.contenders(self.id)?.1.is_mixed()
         {
             // Remove the waiter now, or it could hold up lower priorities twice: as a waiter and with its slot. This is

@@ -95,15 +95,15 @@ impl SpendBudget {
         let receipt_kind = if uses_reservation { SETTLEMENT_RECEIPT } else { REPORT_RECEIPT };
         let key = About::Reservation(self.key.clone()).key(LimitId::Budget(id));
         let stored = if uses_reservation { records.view.named::<Reservation>(&key) } else { None };
+        // A reservation from before the budget was deleted holds nothing.
         let held = stored.as_ref().filter(|held| held.generation == records.budget(id).generation);
 
         // A retry counts nothing.
         if self.has_receipt(records, receipt_kind) {
             // The first response to a settlement may have been lost, so report its breach again.
             let breached = settles && self.has_receipt(records, BREACH_RECEIPT);
-            let Some(mut breach) = breached.then(|| self.find_breach(records, &Amounts::new())).flatten() else {
-                return Ok(UsageOutcome::AlreadyApplied.into());
-            };
+            let breach = if breached { self.find_breach(records, &Amounts::new()) } else { None };
+            let Some(mut breach) = breach else { return Ok(UsageOutcome::AlreadyApplied.into()) };
             // Without an epoch, the stop order could end a later lease.
             breach.stop.take_if(|_| self.lease_epoch.is_none());
             return Ok(breach_response(breach, now));
@@ -145,7 +145,7 @@ impl SpendBudget {
                     self.track_refusal(records, false)?;
                 }
                 if let (Spending::Record, Some(execution_id)) = (self.spending, self.execution_id) {
-                    self.record(records, execution_id, kept_until)?;
+                    self.add_to_ledger(records, execution_id, kept_until)?;
                 }
                 Ok(breach.map_or_else(|| outcome.into(), |breach| breach_response(breach, now)))
             }
@@ -163,10 +163,16 @@ impl SpendBudget {
             return Err(EngineError::not_found(Entity::Budget));
         }
 
+        // Deleting a budget lifts its limits.
         let was_deleted = budget.generation > 0;
-        let dimension = self.amounts.keys().next().filter(|_| !was_deleted).cloned();
-        let breach = dimension.map(|dimension| UsageOutcome::HardBreach { dimension, current_usage: 0, hard_limit: 0 });
-        Ok(breach.map(|breach| Counted { retry_at, ..breach.into() }))
+        if was_deleted {
+            return Ok(None);
+        }
+
+        // The refusal takes the form of a breach of the first dimension, with a limit of 0.
+        let Some(dimension) = self.amounts.keys().next().cloned() else { return Ok(None) };
+        let breach = UsageOutcome::HardBreach { dimension, current_usage: 0, hard_limit: 0 };
+        Ok(Some(Counted { retry_at, ..breach.into() }))
     }
 
     /// Returns true if the key has a receipt of this kind.
@@ -223,7 +229,7 @@ impl SpendBudget {
     }
 
     /// Adds the amounts to the ledger of an execution. A ledger from before the last reset starts anew.
-    fn record(
+    fn add_to_ledger(
         &self,
         records: &mut LimitRecords<'_, '_>,
         name: ExecutionId,

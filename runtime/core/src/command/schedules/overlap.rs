@@ -56,10 +56,11 @@ impl LastRun {
         let mut lacks_handler = false;
         let mut unsettled = Vec::new();
         for execution in executions {
-            let declined =
-                execution.unhandled()?.filter(|_| execution.total_attempt_count == 1 && !execution.has_journal());
-            is_unclaimed &=
-                (execution.total_attempt_count == 0 || declined.is_some()) && execution.live_grant(now).is_none();
+            // A run still counts as unclaimed if workers have only declined its first attempt, for lack of a handler.
+            let has_done_nothing = execution.total_attempt_count == 1 && !execution.has_journal();
+            let declined = execution.unhandled()?.filter(|_| has_done_nothing);
+            let has_started = execution.total_attempt_count > 0 && declined.is_none();
+            is_unclaimed &= !has_started && execution.live_grant(now).is_none();
             lacks_handler |= declined.is_some_and(|wait| now.since(wait.since) >= PATIENCE_MS);
             if !execution.is_settled()? {
                 unsettled.push(execution);
@@ -81,7 +82,8 @@ impl LastRun {
             None => {}
         }
 
-        if matches!(self.id, RunId::Flow(_)) || next.members().is_some() {
+        let involves_flow = matches!(self.id, RunId::Flow(_)) || next.members().is_some();
+        if involves_flow {
             for execution in &self.unsettled {
                 // Such an execution may have undos to run, or may itself wait for an earlier run's undos.
                 if execution.has_journal() || execution.predecessor()?.is_some() {

@@ -32,7 +32,7 @@ use bincode::{Decode, Encode};
 use std::sync::Arc;
 
 /// Returns the reason why an ended child, local or posted, must be replaced instead of resumed.
-const fn obstacle_after_end(remains: Remains, failed_with_other_options: bool) -> Option<&'static str> {
+const fn why_replace_ended(remains: Remains, failed_with_other_options: bool) -> Option<&'static str> {
     match remains {
         Remains::Nothing => Some("could not be started"),
         Remains::Erased => Some("was erased"),
@@ -43,12 +43,12 @@ const fn obstacle_after_end(remains: Remains, failed_with_other_options: bool) -
 }
 
 /// Returns the reason why a spawn cannot adopt the posted child of an earlier one.
-fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn, likeness: PayloadComparison) -> Option<&'static str> {
+fn why_replace(earlier: &PostedSpawn, wanted: &PostedSpawn, likeness: PayloadComparison) -> Option<&'static str> {
     match earlier.end {
         _ if earlier.is_superseded => Some("was undone or has a later spawn"),
         _ if likeness == PayloadComparison::Different => Some("had another kind, payload or mailbox"),
         Some((outcome, remains)) => {
-            obstacle_after_end(remains, outcome != PublicState::Completed && earlier.options != wanted.options)
+            why_replace_ended(remains, outcome != PublicState::Completed && earlier.options != wanted.options)
         }
         None => None,
     }
@@ -135,15 +135,17 @@ impl JournalWriter {
 
         let replace = |why: &str| Ok(Err(format!("its earlier child {id} {why}, so a new one runs under new keys")));
         match (spawn.posted()?, posted) {
+            // Neither child is posted, so the checks below can read the earlier one directly.
             (None, None) => {}
             (Some(_), Some(_)) if of <= self.journal.restarted_at => return replace("is from before a restart"),
             (Some(earlier), Some(posted)) => {
-                if let Some(why) = obstacle(&earlier, posted, earlier.likeness(wanted)?) {
+                if let Some(why) = why_replace(&earlier, posted, earlier.likeness(wanted)?) {
                     return replace(why);
                 }
                 self.retag(view, &spawn, |tag| tag.is_superseded = true)?;
                 return Ok(Ok(id));
             }
+            // Only one of the two is posted.
             _ => return replace("had other options"),
         }
 
@@ -159,7 +161,7 @@ impl JournalWriter {
 
         if child.is_lost() && child.is_settled()? {
             let wanted = wanted.preview(context.now)?;
-            if let Some(why) = obstacle_after_end(Remains::of(&child)?, Policy::replaces_local(&child, &wanted)?) {
+            if let Some(why) = why_replace_ended(Remains::of(&child)?, Policy::replaces_local(&child, &wanted)?) {
                 return replace(why);
             }
             if child.flow_id.is_some() {

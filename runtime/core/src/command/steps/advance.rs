@@ -1,6 +1,7 @@
 //! Does a journal's background work: deletes obsolete entries, cancels children and starts undos.
 //!
-//! A timer runs [`AdvanceJournal`] repeatedly. Each turn handles a few entries, which keeps its commit small.
+//! A timer runs [`AdvanceJournal`] repeatedly. Each run of the command is a *turn*. It handles only a few entries,
+//! which keeps its commit small.
 //!
 //! When an execution ends without success, an *unwinding* searches the journal from its newest entry to its oldest, and
 //! runs the undo of each step that still counts. A step no longer counts if a later entry lists it in `names` or covers
@@ -35,7 +36,7 @@ const TURN_ENTRIES: usize = 64;
 const FORGOTTEN_MAX: usize = 1024;
 
 /// Stops the turn until all of these are in memory.
-fn need(view: &mut View<'_>, needs: impl IntoIterator<Item = Need>) -> Result<(), Halt> {
+fn require_loaded(view: &mut View<'_>, needs: impl IntoIterator<Item = Need>) -> Result<(), Halt> {
     view.expect(needs);
     if view.is_missing_something() { Err(Halt::Missing) } else { Ok(()) }
 }
@@ -43,7 +44,7 @@ fn need(view: &mut View<'_>, needs: impl IntoIterator<Item = Need>) -> Result<()
 /// Reads the entries with these sequence numbers, up to [`TURN_ENTRIES`] of them.
 fn page(view: &mut View<'_>, id: ExecutionId, seqs: impl Iterator<Item = u64>) -> Result<Vec<Arc<StoredStep>>, Halt> {
     let seqs: Vec<_> = seqs.take(TURN_ENTRIES).collect();
-    need(view, seqs.iter().map(|seq| Need::Record(StoredStep::key_of(id, *seq))))?;
+    require_loaded(view, seqs.iter().map(|seq| Need::Record(StoredStep::key_of(id, *seq))))?;
     seqs.into_iter().map(|seq| Ok(writer::read(view, id, seq)?)).collect()
 }
 
@@ -95,7 +96,7 @@ fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, writer: &mut JournalWri
     let page = page(&mut view.view, parent, spawns.first..=spawns.last)?;
     let spawned = |stored: &Arc<StoredStep>| stored.entry.child_id.filter(|_| stored.kind() == EntryKind::Spawn);
     let local = page.iter().filter_map(spawned).filter(|child| child.home() == parent.home());
-    need(&mut view.view, local.map(Need::execution))?;
+    require_loaded(&mut view.view, local.map(Need::execution))?;
 
     let reason = format!("its parent {parent} ended as {}", writer.execution.vector().public_state());
     for stored in &page {
@@ -181,7 +182,7 @@ fn start_undo(
     };
 
     // Resume the earlier undo if it is a stored local child that has not joined a flow. Otherwise spawn one.
-    let local = earlier.filter(|_| !is_posted).map_or(Ok(None), |id| writer.own(view, id))?;
+    let local = if let (Some(id), false) = (earlier, is_posted) { writer.own(view, id)? } else { None };
     let started = if let Some(local) = local.filter(|local| local.flow_id.is_none()) {
         let id = writer.execution.id;
         let keeps_steps = writer.execution.keeps_steps();

@@ -31,9 +31,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Returns the old and new versions of the changed executions that may need a follow-up.
-fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
+fn changed_executions(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
     let changed = view.staged().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
-    let concerned = changed.filter(|(old, new)| {
+    let relevant = changed.filter(|(old, new)| {
         let had_quota_slot = || old.as_ref().and_then(Record::as_execution).is_some_and(|old| old.admission().seated);
         new.has_journal()
             || (new.is_lost() && had_quota_slot())
@@ -43,12 +43,12 @@ fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
             || new.has_extension::<Awaiting>()
             || new.has_extension::<Linger>()
     });
-    concerned.map(|(old, new)| (old.as_ref().and_then(Record::as_execution).cloned(), Arc::clone(new))).collect()
+    relevant.map(|(old, new)| (old.as_ref().and_then(Record::as_execution).cloned(), Arc::clone(new))).collect()
 }
 
 /// Stages all consequences of a decision, and logs a notice for each execution that ends with unread messages.
 pub(in crate::command) fn follow(view: &mut View<'_>, context: &Context) -> Result<(), EngineError> {
-    for (old, new) in concerned(view) {
+    for (old, new) in changed_executions(view) {
         if new.vector().is_terminal()
             && old.is_some_and(|old| !old.vector().is_terminal())
             && let count @ 1.. = new.untaken_messages()?
@@ -65,7 +65,7 @@ pub(in crate::command) fn follow(view: &mut View<'_>, context: &Context) -> Resu
 pub(in crate::command) fn settle_all(view: &mut View<'_>, context: &Context) -> Result<(), EngineError> {
     let now = context.now;
     let mut pending = BTreeSet::new();
-    for (old, new) in concerned(view) {
+    for (old, new) in changed_executions(view) {
         if let Some(old) = old {
             linger::begin(view, context, &old, &new)?;
         }
@@ -76,22 +76,23 @@ pub(in crate::command) fn settle_all(view: &mut View<'_>, context: &Context) -> 
     // A settled execution can change its successor and its parent, which then need the same checks.
     while let Some(id) = pending.pop_first() {
         succession::follow(view, id, now)?;
-        settle(view, id, now)?;
+        update_journal(view, id, now)?;
         if let Some(execution) = view.find_execution(id)
             && execution.is_settled()?
         {
             pending.extend(succession::release(view, &execution)?);
-            pending.extend(report(view, id, now)?);
+            pending.extend(report_end(view, id, now)?);
         }
     }
     Ok(())
 }
 
 /// Updates a journal's park, unwinding and timer to match the state of its execution.
-fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), EngineError> {
+fn update_journal(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), EngineError> {
     let Some(execution) = view.find_execution(id).filter(|found| found.has_journal()) else { return Ok(()) };
     let mut writer = JournalWriter::open(execution)?;
-    let before = (writer.journal.clone(), writer.marks.clone());
+    let journal_before = writer.journal.clone();
+    let marks_before = writer.marks.clone();
     let wakes = end_park(view, &mut writer, now);
 
     let JournalWriter { execution, journal, marks } = &mut writer;
@@ -101,11 +102,12 @@ fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), 
     }
     let unwinds = execution.must_unwind(journal, marks);
     journal.unwinding = unwinds.then(|| journal.unwinding.take().unwrap_or_default());
-    if execution.has_work(journal) && !std::mem::replace(&mut journal.has_timer, true) {
+    if execution.has_work(journal) && !journal.has_timer {
+        journal.has_timer = true;
         view.set_timer(Timer::new(AT_ONCE, &timer_name(id), StoredCommand::of(&AdvanceJournal { execution_id: id })?));
     }
 
-    if *journal != before.0 || *marks != before.1 {
+    if *journal != journal_before || *marks != marks_before {
         writer.close(view)?;
     }
     if wakes {
@@ -120,13 +122,14 @@ fn end_park(view: &mut View<'_>, writer: &mut JournalWriter, now: TimestampMs) -
     let vector = *writer.execution.vector();
     let length = writer.journal.length;
     let is_delayed = vector.eligibility_state() == EligibilityState::NotEligibleUntilTime;
-    let is_covered = succession::is_covered(&writer.execution);
+    let is_blocked = succession::is_covered(&writer.execution);
     // The park is over if its delay has ended or enough entries have arrived, but not during a hold or dependency wait.
-    let Some(park) = writer.journal.park.take_if(|park| !is_covered && (!is_delayed || length >= park.until_length))
+    let Some(park) = writer.journal.park.take_if(|park| !is_blocked && (!is_delayed || length >= park.until_length))
     else {
         return false;
     };
 
+    // If the park has ended without the entries that it waited for, the journal records the wake-up.
     if length < park.until_length && !vector.is_terminal() {
         writer.append(view, StepEntry { until: park.wake_at, ..StepEntry::new(EntryKind::Woke) }, now);
     }
@@ -134,7 +137,7 @@ fn end_park(view: &mut View<'_>, writer: &mut JournalWriter, now: TimestampMs) -
 }
 
 /// Passes the end of a settled child to the journal of its parent. Returns the parent if it has changed.
-fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Option<ExecutionId>, EngineError> {
+fn report_end(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Option<ExecutionId>, EngineError> {
     let Some(child) = view.find_execution(id) else { return Ok(None) };
     let Some(link) = child.parent()?.filter(|link| !link.is_reported) else { return Ok(None) };
     let mut reported = (*child).clone();
@@ -147,7 +150,7 @@ fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Opti
     }
 
     let Some(mut parent) = JournalWriter::of_parent(view, &link)? else { return Ok(None) };
-    let entry = ended(view, &child, &link);
+    let entry = outcome_entry(view, &child, &link);
     append_end(view, &mut parent, &entry, link.role, now)?;
     if link.role != ChildRole::Detached {
         parent.close_child();
@@ -164,7 +167,7 @@ pub(super) fn post_end(
     now: TimestampMs,
 ) -> Result<(), EngineError> {
     let remains = Remains::of(child)?;
-    let entry = Box::new(ended(view, child, &link));
+    let entry = Box::new(outcome_entry(view, child, &link));
     view.post(link.id, now, PostBody::Ended { link, entry, remains });
     Ok(())
 }
@@ -195,8 +198,12 @@ pub(super) fn append_end(
         yields::note_deadlock(view, &mut writer.execution)?;
     }
 
-    let keeps = role == ChildRole::Undo && end.outcome != Some(PublicState::Completed);
-    let Some((spawn, undo_id)) = end.of.zip(end.child_id).filter(|_| keeps) else { return Ok(()) };
+    let is_failed_undo = role == ChildRole::Undo && end.outcome != Some(PublicState::Completed);
+    if !is_failed_undo {
+        return Ok(());
+    }
+
+    let Some((spawn, undo_id)) = end.of.zip(end.child_id) else { return Ok(()) };
     let spawn = writer::read(view, writer.execution.id, spawn)?.entry.clone();
     let reason = fitted(end.reason.as_deref().map_or("", readable), NOTICE_REASON_BYTES);
     let name = spawn.name.clone().unwrap_or_default();
@@ -211,7 +218,7 @@ pub(super) fn append_end(
 }
 
 /// Builds the entry that records a child's outcome in its parent's journal.
-fn ended(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepEntry {
+fn outcome_entry(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepEntry {
     let outcome = child.vector().public_state();
     let failed = child.attempt.as_ref().filter(|_| matches!(outcome, PublicState::Failed | PublicState::Expired));
     let entry = StepEntry {
@@ -239,5 +246,5 @@ fn ended(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepEntry {
         Some(ResultRef::Stored(_)) => view.blob(BlobKey { execution: child.id.uuid(), kind: BlobKind::Result }),
         None => None,
     };
-    result.into_iter().fold(entry, StepEntry::with_value)
+    if let Some(bytes) = result { entry.with_value(bytes) } else { entry }
 }

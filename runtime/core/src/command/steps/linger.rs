@@ -50,10 +50,8 @@ pub(in crate::command) fn prolong_linger(
     next: &mut Execution,
     until: TimestampMs,
 ) -> Result<(), EngineError> {
-    let linger = next.extension::<Linger>()?.filter(|linger| linger.until < until);
-    let Some((linger, attempt_id)) = linger.zip(next.attempt.as_ref().map(|attempt| attempt.attempt_id)) else {
-        return Ok(());
-    };
+    let Some(linger) = next.extension::<Linger>()?.filter(|linger| linger.until < until) else { return Ok(()) };
+    let Some(attempt_id) = next.attempt.as_ref().map(|attempt| attempt.attempt_id) else { return Ok(()) };
     let (lease_id, lease_epoch) = linger.lease;
     keep(view, next, LeaseFence { lease_id, lease_epoch, attempt_id }, until)
 }
@@ -76,9 +74,10 @@ pub(super) fn begin(
 ) -> Result<(), EngineError> {
     let is_cut_off = matches!(new.vector().public_state(), PublicState::Cancelled | PublicState::Expired)
         && !new.cancelled_by.as_deref().is_some_and(|by| CommandSource::parse(by).is_worker());
-    let Some(lease) = old.lease.as_ref().filter(|_| is_cut_off && !old.vector().is_reclaimable()) else {
+    let Some(lease) = &old.lease else { return Ok(()) };
+    if !is_cut_off || old.vector().is_reclaimable() {
         return Ok(());
-    };
+    }
 
     // Linger only if something waits for the handler: the next message, a quota slot, undos or a parent.
     let is_awaited = new.is_message()
@@ -98,8 +97,11 @@ pub(in crate::command) fn linger_after_timeout(
     old: &Execution,
 ) -> Result<(), EngineError> {
     let is_exclusive = old.is_message() || old.admission().seated;
-    let lease = old.lease.as_ref().filter(|lease| !old.vector().is_reclaimable() && context.lease_is_live(lease));
-    let Some(lease) = lease.filter(|_| is_exclusive) else { return Ok(()) };
+    let Some(lease) = &old.lease else { return Ok(()) };
+    let is_live = !old.vector().is_reclaimable() && context.lease_is_live(lease);
+    if !is_exclusive || !is_live {
+        return Ok(());
+    }
 
     let mut next = Arc::unwrap_or_clone(view.execution(old.id)?);
     keep(view, &mut next, lease.fence(), context.lease_expires_at(lease))

@@ -26,6 +26,7 @@ pub(in crate::command) fn before_replay(
     execution: &Execution,
     selection: Selection,
 ) -> Result<(), EngineError> {
+    // `is_awaited` is true while the parent may still need the outcome of this execution.
     let (local_parent, is_awaited) = match execution.parent()? {
         None => (None, false),
         // The parent may be in another partition. The service has checked it with `Execution::check_replay_of`.
@@ -62,10 +63,12 @@ pub(in crate::command) fn ask_replay(
     replay: Replay,
     now: TimestampMs,
 ) -> Result<bool, EngineError> {
-    let applies = undo.is_posted() && undo.is_lost() && undo.flow_id.is_none();
-    let Some(link) = undo.parent()?.filter(|link| applies && link.role == ChildRole::Undo && link.is_reported) else {
+    let Some(link) = undo.parent()? else { return Ok(false) };
+    let is_failed_undo = link.role == ChildRole::Undo && undo.is_lost() && link.is_reported;
+    if !is_failed_undo || !undo.is_posted() || undo.flow_id.is_some() {
         return Ok(false);
-    };
+    }
+
     view.post(link.id, now, PostBody::AskReplay { link, undo: undo.id, replay });
     Ok(true)
 }
@@ -94,6 +97,7 @@ impl JournalWriter {
         is_lost: bool,
         spawn: &StepEntry,
     ) -> Result<bool, EngineError> {
+        // If `kept` has overflowed, any undo that ended without success (`is_lost`) may belong to an unlisted step.
         let keeps = self.marks.kept.iter().any(|kept| kept.undo_id == undo) || (self.marks.keeps_more && is_lost);
         if keeps && !self.execution.is_lost() {
             let step = format!("the step {:?}", spawn.name.as_deref().unwrap_or_default());

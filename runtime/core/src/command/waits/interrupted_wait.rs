@@ -3,6 +3,12 @@
 //! The tokens may be in emails already, so they must stay valid when another worker takes over. That worker repeats
 //! both calls of `suspend/notification.rs` with the same suspension id. If it starts another wait first, the engine
 //! tells the two apart by their pointers, in which the SDK notes the step that a wait belongs to.
+//!
+//! Three questions arise after such a takeover:
+//!
+//! - Did something happen before this worker's claim, or after it? See [`Held::claimed_at`].
+//! - Is the new worker's wait the interrupted one? See [`Suspension::is_of_step`].
+//! - Has the wait ended meanwhile, with a delay before the next run? See [`apply_resume_delay`].
 
 use crate::command::leases::fencing::Held;
 use crate::command::leases::leasing;
@@ -49,7 +55,9 @@ impl Suspension {
     /// Returns the time at which the wait ended. An abandoned suspension has no outcome, and its wait starts again.
     pub(crate) fn outcome_at(&self) -> Option<TimestampMs> {
         let closed = self.closed.as_ref()?;
-        (closed.resume_trigger != Some(ResumeTrigger::AutoResume)).then_some(closed.at)
+        // `abandon_suspension` stores this trigger. Despite the name, a timeout that resumes the wait does not.
+        let is_abandoned = closed.resume_trigger == Some(ResumeTrigger::AutoResume);
+        (!is_abandoned).then_some(closed.at)
     }
 }
 
@@ -59,7 +67,7 @@ pub(crate) fn apply_resume_delay(
     execution: &Execution,
     now: TimestampMs,
 ) -> Result<bool, EngineError> {
-    let Some(delay_until) = resume_at(view, execution)?.filter(|at| *at > now) else { return Ok(false) };
+    let Some(delay_until) = resume_delay_end(view, execution)?.filter(|at| *at > now) else { return Ok(false) };
     let park = Park::Until(DelayReason::ResumeDelay);
 
     let mut next = execution.clone();
@@ -77,13 +85,17 @@ pub(crate) fn apply_resume_delay(
 }
 
 /// Returns the end of the resume delay of a wait that ended while its worker was notifying, if there is one.
-fn resume_at(view: &mut View<'_>, execution: &Execution) -> Result<Option<TimestampMs>, EngineError> {
+fn resume_delay_end(view: &mut View<'_>, execution: &Execution) -> Result<Option<TimestampMs>, EngineError> {
     // These checks come first, so that an ordinary claim loads nothing.
     let was_interrupted =
         execution.vector().is_reclaimable() || execution.attempt.as_ref().is_some_and(Attempt::was_cut_off);
     let is_retry = matches!(execution.pending, Some(Pending::Retry { .. }));
-    let waits = execution.waits.filter(|_| was_interrupted || is_retry).and_then(|_| view.find_waits(execution.id));
+    let may_have_left_wait = execution.waits.is_some() && (was_interrupted || is_retry);
+    if !may_have_left_wait {
+        return Ok(None);
+    }
 
+    let waits = view.find_waits(execution.id);
     let current = waits.as_ref().and_then(|waits| waits.current.as_ref());
     let Some(suspension) = current.filter(|current| current.is_notifying()) else { return Ok(None) };
     if is_retry && !execution.retry_keeps(suspension)? {

@@ -26,6 +26,7 @@ impl Review {
 
     /// Notes that a step has its final error at the entry `seq`.
     pub(super) fn note_failure(&mut self, name: &str, seq: u64) {
+        // Keep the step's first failure, unless that one was forgotten before the handler ran another step.
         if self.unfollowed.remove(name) {
             self.failures.remove(name);
         }
@@ -62,7 +63,7 @@ impl Review {
     pub(super) fn reversed_after_failure(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
         let end = from.unwrap_or(u64::MAX);
         let repeated = self.repeated_failures(end);
-        let all: BTreeMap<_, _> = self.failures.iter().map(|(name, seq)| (*seq, &**name)).collect();
+        let all_failures: BTreeMap<_, _> = self.failures.iter().map(|(name, seq)| (*seq, &**name)).collect();
         let last_kept = self.kept().into_keys().next_back();
 
         let reversals = self.steps.iter().flat_map(|(seq, step)| step.reverses.iter().map(move |it| (*seq, step, it)));
@@ -75,11 +76,11 @@ impl Review {
                 // The reason may be encrypted or belong to a new error, so a reversal as the last step also counts.
                 let is_cause = |reason: &str| reason.contains(&format!("step {failed:?}")) || Some(seq) == last_kept;
                 from.is_none()
-                    && all.range(seq..).next().is_none()
+                    && all_failures.range(seq..).next().is_none()
                     && self.failure_reason.as_deref().is_some_and(is_cause)
             };
             let (_, failed) =
-                repeated.range(span.clone()).next().or_else(|| all.range(span).next().filter(is_raised))?;
+                repeated.range(span.clone()).next().or_else(|| all_failures.range(span).next().filter(is_raised))?;
             Some((self.steps.get(&reversed_at)?, reversal, *failed))
         });
 
@@ -126,6 +127,7 @@ impl Review {
     /// Returns the steps after the entry `failure` that may have reversed something which a replay from `end` keeps.
     fn steps_after(&self, failure: u64, end: u64) -> BTreeMap<u64, &str> {
         let is_repeated = |name: &String| self.names.get(name).is_some_and(|seq| *seq >= end);
+        // A step is harmless if it names the steps that it reverses, and the replay runs all of those again.
         let is_harmless = |seq: &u64| {
             self.steps.get(seq).is_some_and(|step| !step.reverses.is_empty() && step.reverses.iter().all(is_repeated))
         };
@@ -143,6 +145,8 @@ impl Review {
             .values()
             .flat_map(|step| step.reverses.iter().chain(step.is_undone.then_some(&step.name)).map(String::as_str));
         let reversed: Vec<_> = reversed.collect();
+
+        // Find the child's step, which may have been forgotten, and then the steps that ran after it failed.
         let resumed = ancestor.resumed.iter().find(|(_, child)| child.seq == spawn).map(|(name, _)| name);
         let name = ancestor.steps.get(&spawn).map(|step| &step.name).or(resumed);
         let failure = name.and_then(|name| ancestor.failures.get(name));

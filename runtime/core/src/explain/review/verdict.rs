@@ -22,6 +22,7 @@ impl Review {
             return Err(EngineError::validation(ValidationKind::UnsafeReplay, detail));
         }
 
+        // Warn of the failed undos in this journal and in those of the resumed children, unless it has completed.
         let children = self.all_resumed(from).into_iter().filter_map(|(_, child)| child.review.as_ref());
         let undos = self.failed_undos(from).chain(children.flat_map(|review| review.failed_undos(None)));
         let mut undos = undos.filter(|_| !self.is_completed).map(|(_, text)| text);
@@ -48,7 +49,7 @@ impl Review {
             return Vec::new();
         }
         // An undo that has failed may only have lost its response, so nobody knows whether its step still stands.
-        let standing = self.failed_undo().map(|(seq, undo)| {
+        let failed_undo = self.failed_undo().map(|(seq, undo)| {
             let verb = if from.is_some_and(|from| from <= seq) { "repeats" } else { "relies on" };
             format!("{verb} the step {:?}, whose undo {} has not succeeded", undo.step, undo.id.plain())
         });
@@ -56,7 +57,7 @@ impl Review {
             .map(|(_, clause)| clause)
             .into_iter()
             .chain(self.followed_failure(from))
-            .chain(standing)
+            .chain(failed_undo)
             .collect()
     }
 
@@ -74,8 +75,8 @@ impl Review {
 
     /// Returns the sentence on the entries and children that were not read, if there are any.
     pub(in crate::explain) fn unchecked(&self, from: Option<u64>) -> Option<String> {
-        let is_whole = |child: &Resumed| child.review.as_ref().is_some_and(|review| review.unread == 0);
-        match (self.unread, self.all_resumed(from).iter().filter(|(_, child)| !is_whole(child)).count()) {
+        let is_fully_read = |child: &Resumed| child.review.as_ref().is_some_and(|review| review.unread == 0);
+        match (self.unread, self.all_resumed(from).iter().filter(|(_, child)| !is_fully_read(child)).count()) {
             (0, 0) => None,
             (0, children) => {
                 Some(format!("{children} of the children that a replay resumes were not checked for undos"))
@@ -102,12 +103,12 @@ impl Review {
 
     /// Returns the words of the command to run if a plain replay has a hazard.
     pub(in crate::explain) fn next_command(&self, id: ExecutionId) -> Vec<String> {
-        let stale = self.stale(None).map(|(from, _)| from.seq);
+        let stale_from = self.stale(None).map(|(from, _)| from.seq);
         let (verb, id, option) = if let Some((ancestor, _)) = &self.ancestor {
             ("explain", *ancestor, None)
         } else if let Some((_, undo)) = self.failed_undo() {
             ("replay", undo.id, None)
-        } else if let Some((_, child, _)) = self.unsafe_children(stale).last() {
+        } else if let Some((_, child, _)) = self.unsafe_children(stale_from).last() {
             // The child must be replayed first. The parent's replay then uses the child's new result.
             ("explain", child, None)
         } else if let Some(from) = self.replay_from().filter(|from| self.repeated_effects(from.seq).is_empty()) {

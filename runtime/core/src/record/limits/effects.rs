@@ -22,8 +22,10 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
             return list.extend(old.budget_ids().iter().map(|id| Effect::Forget(*id, old.id)));
         };
 
-        if old.admission().seated && new.admission().turn < old.admission().turn {
-            // The claim was undone, so the slot may be unused. Ask the quota to check it.
+        // `seated` means that it holds a quota slot. `turn` counts its admissions and waits, so it normally only grows.
+        let is_claim_undone = old.admission().seated && new.admission().turn < old.admission().turn;
+        if is_claim_undone {
+            // The slot may be unused. Ask the quota to check it.
             list.extend(old.quota_id().map(|id| Effect::Doubt(id, old.id)));
         } else if old.holds_slot() && !new.holds_slot() {
             list.extend(old.quota_id().map(|id| Effect::Release(id, old.id, old.admission().turn)));
@@ -35,6 +37,7 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
     } else if let (Some(old), Some(new)) = (Budget::within(before), change.new.as_ref().and_then(Budget::within))
         && new.breach_count > old.breach_count
     {
+        // A budget has a new hard breach, which may order the execution that caused it to stop.
         list.extend(new.last_breach.as_ref().and_then(|breach| breach.stop.clone()).map(Effect::Stop));
     }
 }

@@ -211,7 +211,8 @@ impl Quota {
     ///
     /// If the policy was deleted or created again, the key loses its overrides and its rate window.
     pub fn follow(&mut self, policy: &Self) -> Result<(), EngineError> {
-        if std::mem::replace(&mut self.head.created_at, policy.head.created_at) != policy.head.created_at {
+        if self.head.created_at != policy.head.created_at {
+            self.head.created_at = policy.head.created_at;
             self.window.clear();
             self.extensions.remove::<OwnTerms>();
         }
@@ -241,12 +242,13 @@ impl Quota {
 
         // The record is needed while its rate window counts a start, and while woken or rejected executions are
         // expected.
-        let counted = self.window.iter().rfind(|(_, count)| *count > 0).map(|(at, _)| at.plus(self.window_ms()));
-        let woken = self.called_until.filter(|_| self.expected(now) > 0);
+        let counted_until = self.window.iter().rfind(|(_, count)| *count > 0).map(|(at, _)| at.plus(self.window_ms()));
+        let woken_until = self.called_until.filter(|_| self.expected(now) > 0);
         let may_refuse = self.is_stopped() || self.is_under_total();
-        let refused = self.extensions.get::<Awaiting>()?.map(|awaiting| awaiting.0).filter(|_| may_refuse);
-        let idle_at = counted.max(woken).max(refused).filter(|at| *at > now);
+        let refused_until = self.extensions.get::<Awaiting>()?.map(|awaiting| awaiting.0).filter(|_| may_refuse);
+        let idle_at = counted_until.max(woken_until).max(refused_until).filter(|at| *at > now);
 
+        // A key with slots or overrides is never deleted, so it needs an alarm only if it has waiters.
         let is_held = self.active > 0 || self.has_own_terms();
         let due_at = if self.head.waiting > 0 { Some(now.plus(REVIEW_MS)) } else { idle_at.filter(|_| !is_held) };
         self.head.due_at = self.head.due_at.into_iter().chain(due_at).min();

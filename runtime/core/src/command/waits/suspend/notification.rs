@@ -36,8 +36,8 @@ impl Suspend {
         if is_new {
             // The call that closes a cancelled wait may arrive after the next wait has started.
             let keeps_lease = notification == Notification::Failed && self.resume_policy.resume_delay_ms.is_none();
-            let is_later = |current: &Suspension| current.created_at >= held.claimed_at();
-            if keeps_lease && waits.current.as_ref().is_some_and(is_later) {
+            let is_from_this_claim = |current: &Suspension| current.created_at >= held.claimed_at();
+            if keeps_lease && waits.current.as_ref().is_some_and(is_from_this_claim) {
                 return Err(ContentionKind::WaitpointNotFound.into());
             }
             is_new = !self.switch_wait(view, held, waits, now)?;
@@ -53,11 +53,11 @@ impl Suspend {
         let suspension = waits.current.as_mut().ok_or(ContentionKind::WaitpointNotFound)?;
         let waitpoints = self.waitpoints_of(view, suspension)?;
         let details = details(self.suspension_id, &waitpoints)?;
-        let has_several = waitpoints.len() > 1;
+        let has_several_waitpoints = waitpoints.len() > 1;
         if notification == Notification::Started {
             // If the handler has cancelled its wait, the second call may have overtaken this one.
             let is_abandoned = !suspension.is_open() && suspension.outcome_at().is_none();
-            keep_lease(view, &held.execution, has_several && !is_abandoned, now)?;
+            keep_lease(view, &held.execution, has_several_waitpoints && !is_abandoned, now)?;
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
 
@@ -78,7 +78,7 @@ impl Suspend {
             _ => has_outcome && delay_ms == 0,
         };
         // With several waitpoints the run has lost its quota slot, and only a new claim gets one.
-        if keeps_lease && !has_several {
+        if keeps_lease && !has_several_waitpoints {
             keep_lease(view, &held.execution, false, now)?;
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
