@@ -76,10 +76,7 @@ impl EngineHandle {
 
     /// Reads the dependencies of an execution whose state they explain.
     async fn row_of(&self, op: &'static str, execution: &Arc<Execution>) -> EngineResult<Option<MemberRow>> {
-        let Some(flow_id) = execution.flow_id else { return Ok(None) };
-        if caused_by(execution).is_none() {
-            return Ok(None);
-        }
+        let (Some(flow_id), Some(_)) = (execution.flow_id, caused_by(execution)) else { return Ok(None) };
         let home = execution.id.home();
         let mut members = self.read_required(op, home, [FlowKey::Member(flow_id, execution.id.uuid())]).await?;
         let edges = self.in_edges(op, home, &members).await?.pop();

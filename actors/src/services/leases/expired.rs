@@ -67,7 +67,7 @@ impl EngineHandle {
                 break;
             }
         }
-        Ok(into_page(entries, limit, after.filter(|_| !is_exhausted)))
+        Ok(cut(entries, limit, after.filter(|_| !is_exhausted)))
     }
 
     /// Appends the listed leases that have really expired and belong to the namespace, in their order.
@@ -137,11 +137,7 @@ fn status_by_ownership(ownership: OwnershipState, lease: &Lease) -> LeaseStatus 
 }
 
 /// Truncates the entries to a page. If they all fit, the cursor is `read_up_to`, where the scan of the store stopped.
-fn into_page(
-    mut entries: Vec<ExpiredLeaseEntry>,
-    limit: usize,
-    read_up_to: Option<ExpiredLeaseCursor>,
-) -> ExpiredLeasesPage {
+fn cut(mut entries: Vec<ExpiredLeaseEntry>, limit: usize, read_up_to: Option<ExpiredLeaseCursor>) -> ExpiredLeasesPage {
     let next = if entries.len() > limit {
         entries.truncate(limit);
         entries.last().map(|last| (last.expires_at, last.execution_id))
@@ -218,7 +214,7 @@ mod tests {
             (&[1], 2, Some(read_up_to), 1, Some(9)),
             (&[], 2, None, 0, None),
         ] {
-            let page = into_page(entries(times), limit, read_up_to);
+            let page = cut(entries(times), limit, read_up_to);
             assert_eq!((page.entries.len(), page.next.map(|(at, _)| at.0)), (listed, next), "{times:?}");
         }
     }

@@ -86,10 +86,8 @@ pub(crate) async fn scan<T>(
     loop {
         // The merge needs the next entry of both lists.
         for list in &mut lists {
-            if !list.read.is_empty() {
-                continue;
-            }
-            let Some(read_size) = list.read_size else { continue };
+            // Skip a list that still has entries, or that has reached its end.
+            let Some(read_size) = list.read_size.filter(|_| list.read.is_empty()) else { continue };
             let wanted = read_size.min(examined_max.saturating_sub(found.examined));
             if wanted == 0 || found.items.len() == limit {
                 return Ok(found);

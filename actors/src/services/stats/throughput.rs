@@ -26,11 +26,10 @@ pub(crate) async fn read_throughput(engine: &EngineHandle, args: ReadThroughput)
     let first = (engine.env.time.now().since(TimestampMs(0)) / MINUTE_MS).saturating_sub(minutes - 1);
     let start_at = Rfc3339(TimestampMs(0).plus(first * MINUTE_MS));
     let asked = Asked { args, start_at, minutes: minutes as usize, lanes: limit + 1 };
-    let (others, missing) =
-        remote_calls::gather::<ThroughputSeries>(engine, remote_calls::READ_THROUGHPUT, &asked).await;
+    let (peers, silent) = remote_calls::gather::<ThroughputSeries>(engine, remote_calls::READ_THROUGHPUT, &asked).await;
     let mut sum = throughput_here(engine, &asked);
-    sum.missing_nodes = missing;
-    for other in others {
+    sum.missing_nodes = silent;
+    for other in peers {
         // A node that has started later had nothing to count before.
         sum.known_since_at.0 = sum.known_since_at.0.min(other.known_since_at.0);
         sum.is_partial |= other.is_partial;

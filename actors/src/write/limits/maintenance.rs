@@ -236,7 +236,7 @@ impl LimitMaintenance<'_> {
             }
         }
 
-        // Pooled slots are due_for_audit under the policy's id, but each must be freed under the id of its key.
+        // Pooled slots are audited under the policy's id, but each must be freed under the id of its key.
         let for_key = |mut effect: Effect| {
             if let Effect::Revoke(owner, execution_id, slot, _) = &mut effect {
                 *owner = keys.get(&(*execution_id, slot.at)).copied().unwrap_or(id);

@@ -383,7 +383,8 @@ impl Driver<'_> {
             "retention_limit_exceeded" => {
                 HandlerError::permanent(format!("the journal is full; shorten it with Steps::restart: {error}"))
             }
-            // `refuse` returns true if it has dealt with the rejected entries, so that the run can continue.
+            // `refuse` sends the entries again one by one, or fails or parks their step. It returns false for an entry
+            // that belongs to no step.
             _ if self.run.state().refuse(write.entries, &error.to_string()) => return Continue(()),
             _ => HandlerError::transient(format!("the engine rejected a write to the journal: {error}")),
         };

@@ -97,7 +97,7 @@ impl PendingMetrics {
     pub fn answer(&mut self, submit: &Submit, outcome: Result<&Reply, &EngineError>, commit: Option<u64>) {
         let answer = Entry::Answer { operation: submit.command.name(), deadline: submit.deadline };
         let entries =
-            counter_of(&submit.command, outcome).map(Entry::Note).into_iter().chain(fired(outcome)).chain([answer]);
+            note_of(&submit.command, outcome).map(Entry::Note).into_iter().chain(fired(outcome)).chain([answer]);
         match commit {
             Some(commit) => self.staged.extend(entries.map(|entry| (commit, entry))),
             None => count(&self.env, &mut self.tally.lock(), entries),
@@ -225,7 +225,7 @@ fn fired(outcome: Result<&Reply, &EngineError>) -> Option<Entry> {
 }
 
 /// Returns the counter to increment for a signal delivery, or for a call that was rejected because its lease had ended.
-fn counter_of(command: &Command, outcome: Result<&Reply, &EngineError>) -> Option<Note> {
+fn note_of(command: &Command, outcome: Result<&Reply, &EngineError>) -> Option<Note> {
     match outcome.map_err(EngineError::code) {
         Ok(Reply::DeliverSignal(outcome) | Reply::DeliverApprovalSignal(outcome)) => Some(match outcome {
             SignalOutcome::Accepted { effect, .. } => (Metric::Signals, effect.as_str()),
