@@ -237,8 +237,7 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
         };
 
         if !undoes.is_empty() {
-            let has_undo = undo.is_some();
-            Box::pin(site.check_undoes(undoes, has_undo)).await?;
+            Box::pin(site.check_undoes(undoes, undo.is_some())).await?;
         }
 
         // One try: call the body, and build the journal entry for its result and its undo.
