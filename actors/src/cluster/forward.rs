@@ -219,7 +219,7 @@ impl Router {
             Err(Failure::Broken(_)) => "unknown",
             Err(_) => "unsent",
         };
-        cluster.meters().forwarded(op, result, submits.len(), env.clock.monotonic().saturating_sub(sent));
+        cluster.meters.lock().forwarded(op, result, submits.len(), env.clock.monotonic().saturating_sub(sent));
 
         match outcomes {
             Ok(outcomes) => {

@@ -24,7 +24,7 @@ impl EngineHandle {
             (totals.commit_rows.sum, totals.commit_p99_us())
         };
         let (forwarded, moved) = {
-            let meters = cluster.meters();
+            let meters = cluster.meters.lock();
             (meters.forwarded_total(), meters.moved_total())
         };
 

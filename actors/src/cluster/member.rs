@@ -80,7 +80,7 @@ impl Member {
 
         if is_sent && served.await.is_ok() && !self.incarnation.ended.is_cancelled() {
             self.cluster.learn(taken.iter().map(|one| Owner { partition: one.partition, node, epoch: one.epoch }));
-            self.cluster.meters().took(reason, taken.len());
+            self.cluster.meters.lock().took(reason, taken.len());
         }
     }
 }

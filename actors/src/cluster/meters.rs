@@ -2,9 +2,7 @@
 //!
 //! While a partition moves to another node, it is paused and its callers wait.
 
-use super::Cluster;
 use crate::shared::meters::{CALL, Histogram};
-use parking_lot::MutexGuard;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -53,11 +51,5 @@ impl Meters {
     /// Returns the number of partitions that this node has given away. Each has one sample of its pause.
     pub fn moved_total(&self) -> u64 {
         self.pause.count()
-    }
-}
-
-impl Cluster {
-    pub(super) fn meters(&self) -> MutexGuard<'_, Meters> {
-        self.meters.lock()
     }
 }

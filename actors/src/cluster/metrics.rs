@@ -28,7 +28,7 @@ impl EngineHandle {
         // These callers are waiting for a partition to get an owner.
         samples.count(Metric::HeldCallers, &[], cluster.held.load(Ordering::Relaxed) as u64);
 
-        let meters = cluster.meters();
+        let meters = cluster.meters.lock();
         for (metric, counts) in [(Metric::Moves, &meters.moves), (Metric::Forwarded, &meters.forwarded)] {
             for (labels, count) in counts {
                 samples.count(metric, labels, *count);

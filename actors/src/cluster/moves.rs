@@ -146,8 +146,8 @@ impl MoveRunner {
                 member.cluster.refresh_owners();
             }
 
-            member.cluster.meters().moved(reason, "moved", moved);
-            member.cluster.meters().moved(reason, if given.is_ok() { "refused" } else { "failed" }, stayed);
+            member.cluster.meters.lock().moved(reason, "moved", moved);
+            member.cluster.meters.lock().moved(reason, if given.is_ok() { "refused" } else { "failed" }, stayed);
             mover.is_busy.store(false, Ordering::Release);
             member.cluster.wake();
         });
@@ -226,7 +226,7 @@ async fn hand_over(member: &Member, peer: &Peer, go: Go, began: Duration) -> Eng
     member.cluster.learn(taken.iter().map(|held| held.by(peer.node)));
 
     let pause = member.now().saturating_sub(began);
-    member.cluster.meters().paused(pause, taken.len());
+    member.cluster.meters.lock().paused(pause, taken.len());
     tracing::debug!(to = %peer.node, count = taken.len(), pause_us = pause.as_micros() as u64, "partitions moved");
     Ok(taken.len())
 }

@@ -13,7 +13,7 @@ use leasehold_contract::SUBSCRIPTIONS_MAX;
 use leasehold_core::event::EventId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Semaphore, broadcast, watch};
@@ -91,12 +91,12 @@ impl Logs {
     }
 
     pub fn tips(&self) -> Vec<(Partition, Tip)> {
-        self.tips.iter().map(|(partition, tip)| (*partition, *lock(tip))).collect()
+        self.tips.iter().map(|(partition, tip)| (*partition, *tip.lock())).collect()
     }
 
     /// Returns the last entry up to a head, or that head if the log never had one. `None` if only the store knows.
     pub fn last_entry(&self, partition: Partition, head: EventId) -> Option<EventId> {
-        let tip = *lock(self.tips.get(&partition)?);
+        let tip = *self.tips.get(&partition)?.lock();
         if head.number > 0 || tip.born.is_some_and(|(epoch, _)| epoch == head.epoch) {
             return Some(head);
         }
@@ -106,7 +106,7 @@ impl Logs {
     /// Remembers the last entry before a head without entries.
     pub fn note_last_entry(&self, partition: Partition, head: EventId, last: EventId) {
         if let Some(tip) = self.tips.get(&partition) {
-            lock(tip).before = Some((head, last));
+            tip.lock().before = Some((head, last));
         }
     }
 
@@ -123,7 +123,7 @@ impl Logs {
     pub fn raise(&self, heads: Vec<(Partition, EventId)>) {
         let mut has_risen = false;
         for (partition, head) in heads {
-            if let Some(mut tip) = self.tips.get(&partition).map(lock).filter(|tip| tip.head < head) {
+            if let Some(mut tip) = self.tips.get(&partition).map(Mutex::lock).filter(|tip| tip.head < head) {
                 tip.head = head;
                 has_risen = true;
             }
@@ -135,7 +135,7 @@ impl Logs {
 
     /// Pushes an entry that another node has committed.
     pub fn relayed(&self, partition: Partition, logged: LoggedEvent) {
-        if let Some(mut tip) = self.tips.get(&partition).map(lock) {
+        if let Some(mut tip) = self.tips.get(&partition).map(Mutex::lock) {
             tip.head = tip.head.max(logged.id);
             drop(self.pushes.send(Some(Arc::new(Pushed { partition, logged, is_own: false }))));
         }
@@ -154,7 +154,7 @@ impl Logs {
     /// Changes a tip, and tells the subscribers to compare their positions with the heads.
     fn change(&self, partition: Partition, change: impl FnOnce(&mut Tip)) {
         if let Some(tip) = self.tips.get(&partition) {
-            change(&mut lock(tip));
+            change(&mut tip.lock());
             // It fails only without subscribers.
             drop(self.pushes.send(None));
         }
@@ -169,7 +169,7 @@ impl Logs {
             return;
         }
 
-        let Some(mut tip) = self.tips.get(&partition).map(lock) else { return };
+        let Some(mut tip) = self.tips.get(&partition).map(Mutex::lock) else { return };
         let has_listeners = self.subscribers() > 0 || self.relays.receiver_count() > 0;
         for (number, entry) in (part.first_event..).zip(entries) {
             let id = EventId { epoch: part.expected.epoch, number };
@@ -180,10 +180,6 @@ impl Logs {
             }
         }
     }
-}
-
-fn lock(tip: &Mutex<Tip>) -> MutexGuard<'_, Tip> {
-    tip.lock()
 }
 
 /// Counts subscribers.

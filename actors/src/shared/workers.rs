@@ -11,7 +11,7 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
 use leasehold_core::record::RANK_PER_PRIORITY;
 use leasehold_core::time::TimestampMs;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -55,20 +55,13 @@ pub(crate) struct WorkerState {
     /// The polls that get no work.
     pub(crate) unserved: super::unserved::Unserved,
     newly_fair: Mutex<BTreeSet<LaneId>>,
-    unsettled: Mutex<BTreeSet<LaneId>>,
+    pub(crate) unsettled: Mutex<BTreeSet<LaneId>>,
     pollers: Mutex<Pollers>,
     /// For each lane, the urgent claims since old work last had a turn.
     overtaking: Mutex<BTreeMap<LaneId, Overtaking>>,
 }
 
 impl WorkerState {
-    /// Locks the lanes whose last staged order has not reached every partition.
-    ///
-    /// The store may not show those orders yet.
-    pub(crate) fn unsettled(&self) -> MutexGuard<'_, BTreeSet<LaneId>> {
-        self.unsettled.lock()
-    }
-
     /// Notes a lane that is to become fair in all partitions.
     pub(crate) fn saw_fair_key(&self, lane: &LaneId) {
         self.newly_fair.lock().insert(lane.clone());

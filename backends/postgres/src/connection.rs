@@ -11,8 +11,8 @@
 use crate::binds::Binds;
 use crate::errors::{Failed, Phase, STANDBY};
 use crate::row::Row;
-use crate::stats::Counters;
 use futures::TryStreamExt;
+use leasehold_backend::sql::Counters;
 use sqlx::postgres::PgConnection;
 use sqlx::{AssertSqlSafe, Either, Executor};
 use std::collections::HashSet;

@@ -9,13 +9,12 @@
 
 use crate::address::Address;
 use crate::connection::{Connection, ConnectionSettings, Purpose, within};
-use crate::errors;
 use crate::options::PostgresOptions;
 use crate::refusal::Cause;
-use crate::session;
-use crate::stats::Counters;
 use crate::timeouts::Timeouts;
+use crate::{errors, session};
 use leasehold_backend::heartbeats::Heartbeats;
+use leasehold_backend::sql::Counters;
 use leasehold_backend::{Clock, Obstacle, StoreError, StoreResult, SystemClock};
 use parking_lot::Mutex;
 use sqlx::postgres::{PgConnectOptions, PgConnection};

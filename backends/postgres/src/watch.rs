@@ -23,7 +23,7 @@
 
 use crate::connection::within;
 use crate::dialer::Dialer;
-use crate::stats::Counters;
+use leasehold_backend::sql::Counters;
 use leasehold_backend::{Backoff, Clock, Hinter, Hints, SystemClock};
 use sqlx::postgres::{PgListener, PgPoolOptions};
 use sqlx::{AssertSqlSafe, Executor};

@@ -49,7 +49,6 @@ mod read;
 mod row;
 mod schema;
 mod served;
-mod stats;
 #[cfg(test)]
 #[path = "../tests/sqlite/support/mod.rs"]
 mod support;
@@ -61,13 +60,14 @@ mod write;
 mod writer;
 
 pub use inspect::{FileKind, FileReport, inspect, is_backup};
+pub use leasehold_backend::sql::Stats;
 pub use location::{LocationReport, inspect_location};
 pub use options::{SqliteOptions, Synchronous};
-pub use stats::Stats;
 
 use backup::Backups;
 use binds::Binds;
 use idle_checkpoint::IdleCheckpointer;
+use leasehold_backend::sql::Counters;
 use leasehold_backend::transfer::require_unmarked;
 use leasehold_backend::{Clock, Lifecycle, ReadGate, StoreError, StoreIdentity, StoreResult, SystemClock};
 use leasehold_core::handle::BackendTag;
@@ -80,7 +80,6 @@ use row::Row;
 use served::{Changed, Served};
 use sqlx::sqlite::SqlitePool;
 use sqlx::{AssertSqlSafe, Executor};
-use stats::Counters;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

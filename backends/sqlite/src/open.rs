@@ -10,10 +10,9 @@ use crate::options::{SqliteOptions, Synchronous};
 use crate::paths::{beside, connecting, resolved};
 use crate::schema::MIGRATIONS;
 use crate::served::Served;
-use crate::stats::Counters;
-use crate::wal;
 use crate::writer::Writer;
-use crate::{disk_space, errors, location};
+use crate::{disk_space, errors, location, wal};
+use leasehold_backend::sql::Counters;
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use sqlx::sqlite::{
     SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqlitePool, SqlitePoolOptions, SqliteSynchronous,

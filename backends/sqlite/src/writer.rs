@@ -17,10 +17,10 @@
 use crate::binds::Binds;
 use crate::programs::{Kind, Programs};
 use crate::row::Row;
-use crate::stats::Counters;
 use crate::texts::{ROWS_MAX, Shape, Texts, size_for};
 use crate::{disk_space, errors};
 use futures::TryStreamExt;
+use leasehold_backend::sql::Counters;
 use leasehold_backend::{StoreError, StoreResult};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection, Either, Executor};

@@ -47,6 +47,11 @@ impl SearchCursor {
     pub const fn first_at(at: TimestampMs) -> Self {
         Self(at, ExecutionId::from_parts(0, Uuid::nil()))
     }
+
+    /// Returns the position after all executions with the time `at`.
+    pub const fn behind(at: TimestampMs) -> Self {
+        Self(at, ExecutionId::from_parts(u16::MAX, Uuid::max()))
+    }
 }
 
 impl fmt::Display for SearchCursor {

@@ -101,7 +101,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// Returns true while an engine call of this context is in flight. Parking now would cancel the code that awaits
     /// it.
     pub fn is_calling(&self) -> bool {
-        self.lease.timing().is_calling()
+        self.lease.timing.lock().is_calling()
     }
 
     /// Returns the limits of the execution.
@@ -273,14 +273,14 @@ pub(crate) struct Calling<'a> {
 
 impl<'a> Calling<'a> {
     pub fn begin(pool: &'a Pool, lease: &'a Lease) -> Self {
-        lease.timing().begin_call(pool.host.steady_now());
+        lease.timing.lock().begin_call(pool.host.steady_now());
         Self { pool, lease }
     }
 }
 
 impl Drop for Calling<'_> {
     fn drop(&mut self) {
-        self.lease.timing().end_call(self.pool.host.steady_now());
+        self.lease.timing.lock().end_call(self.pool.host.steady_now());
     }
 }
 

@@ -50,7 +50,7 @@ impl Drop for Guard<'_> {
     fn drop(&mut self) {
         // A panic must fail the attempt, and not suspend it.
         if let Some(closing) = self.closing.take().filter(|call| !(ends_run(call) && std::thread::panicking())) {
-            *self.wait.call() = Some(closing);
+            *self.wait.call.lock() = Some(closing);
             self.wait.dropped.notify_one();
         }
     }
@@ -75,7 +75,7 @@ fn ends_run(call: &SuspendArgs) -> bool {
 
 /// Ends the run if a dropped wait requires that.
 pub(crate) async fn leave_if_needed(lease: &Lease) {
-    let call = lease.pausing.dropped_wait.call().clone();
+    let call = lease.pausing.dropped_wait.call.lock().clone();
     let Some(call) = call.filter(|call| ends_run(call) && !lease.token.is_cancelled()) else { return };
 
     // The call stays stored, so that every branch of the handler stops here.
@@ -102,7 +102,7 @@ pub(crate) async fn close(pool: &Pool, lease: &Lease) {
     leave_if_needed(lease).await;
 
     // The call stays stored until its response, because this future may be dropped too.
-    let closing = lease.pausing.dropped_wait.call().clone();
+    let closing = lease.pausing.dropped_wait.call.lock().clone();
     // A handler that obeys a shutdown also drops its wait, which must then stay open.
     let Some(closing) = closing.filter(|_| !lease.token.is_cancelled()) else { return };
 
@@ -119,5 +119,5 @@ pub(crate) async fn close(pool: &Pool, lease: &Lease) {
         );
     }
     // Clear the stored call, unless the handler has dropped another wait meanwhile.
-    lease.pausing.dropped_wait.call().take_if(|call| call.suspension_id == closing.suspension_id);
+    lease.pausing.dropped_wait.call.lock().take_if(|call| call.suspension_id == closing.suspension_id);
 }

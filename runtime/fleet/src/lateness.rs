@@ -30,7 +30,7 @@ const FIRST_WAIT_MS_MIN: u64 = 100;
 
 /// Returns the time, on the host's steady clock, from which a task is late. `None` if it cannot become late.
 pub(crate) fn late_at(lease: &Lease) -> Option<TimestampMs> {
-    let stage = lease.timing().stage;
+    let stage = lease.timing.lock().stage;
     let wait_ends = match (stage, lease.limits.shortest_ms()) {
         (Stage::Started | Stage::Withdrawn, _) | (Stage::Waiting, None) => return None,
         // Even without a time limit, renewals must not keep a task on a blocked runtime for ever.

@@ -23,7 +23,7 @@ use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -115,7 +115,7 @@ pub(crate) struct Lease {
     /// The task's timeout and deadlines, in steady time.
     pub(crate) limits: Limits,
     /// The task's stage on the way to its handler, and the time that the handler has used.
-    timing: Mutex<Timing>,
+    pub(crate) timing: Mutex<Timing>,
     /// Set when the handler returns from its current run.
     returned: Mutex<Option<Returned>>,
 }
@@ -178,14 +178,10 @@ impl Lease {
         self.actor.is_some() || self.terms.as_ref().is_some_and(|terms| terms.quota_policy_id.is_some())
     }
 
-    pub(crate) fn timing(&self) -> MutexGuard<'_, Timing> {
-        self.timing.lock()
-    }
-
     /// Returns a time limit, on the engine's clock, that the handler has exceeded at this steady time.
     fn passed_limit(&self, now: TimestampMs) -> Option<TimestampMs> {
         let terms = self.terms.as_ref()?;
-        let timeout = terms.attempt_timeout_at.filter(|_| self.timing().has_overrun(&self.limits, now));
+        let timeout = terms.attempt_timeout_at.filter(|_| self.timing.lock().has_overrun(&self.limits, now));
         let deadline = terms.deadline_at.filter(|_| self.limits.deadline.is_some_and(|at| now > at));
         timeout.into_iter().chain(deadline).min()
     }
@@ -215,7 +211,7 @@ impl Lease {
     /// Returns false if a renewal could time out a task that has never run. The engine times an attempt out at the
     /// first renewal after its limit.
     fn may_renew(&self, by: TimestampMs) -> bool {
-        let stage = self.timing().stage;
+        let stage = self.timing.lock().stage;
         match stage {
             Stage::Started => true,
             // The task is being given back unstarted. Whatever delays that may also delay a renewal until after the
@@ -228,7 +224,7 @@ impl Lease {
     /// Marks a renewal as started if the handler still runs after its time limit. On true, the caller must renew. The
     /// purpose of that renewal is to end the attempt: the engine times it out at the first renewal after its limit.
     pub(crate) fn begin_enforcement(&self, now: TimestampMs) -> bool {
-        let is_due = self.timing().take_enforcement(now);
+        let is_due = self.timing.lock().take_enforcement(now);
         is_due && !self.has_returned() && !self.renewing.swap(true, Ordering::AcqRel)
     }
 
@@ -239,7 +235,7 @@ impl Lease {
     /// outage: the fleet gives that time back by sending no renewal for as long.
     pub(crate) fn skip_harmful_renewal(&self, now: TimestampMs) -> bool {
         let has_returned = self.returned.lock().is_some_and(|returned| !matches!(returned, Returned::Overdue(_)));
-        let is_harmful = self.timing().must_skip_renewal(&self.limits, has_returned, now);
+        let is_harmful = self.timing.lock().must_skip_renewal(&self.limits, has_returned, now);
         if is_harmful {
             // It counts as failed, so that the handler is cancelled if the lease runs out meanwhile.
             self.failures.fetch_max(1, Ordering::AcqRel);

@@ -8,7 +8,7 @@
 
 use futures::FutureExt;
 use leasehold_contract::{EngineError, SuspendArgs};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::sync::OnceLock;
 use tokio::sync::Notify;
@@ -44,15 +44,9 @@ pub enum Pause {
 /// `dropped_wait.rs`.
 #[derive(Debug, Default)]
 pub(crate) struct DroppedWait {
-    call: Mutex<Option<Box<SuspendArgs>>>,
+    pub call: Mutex<Option<Box<SuspendArgs>>>,
     /// Notified when a call is stored, so that the code that runs the handler sends it.
     pub dropped: Notify,
-}
-
-impl DroppedWait {
-    pub fn call(&self) -> MutexGuard<'_, Option<Box<SuspendArgs>>> {
-        self.call.lock()
-    }
 }
 
 /// The suspension state that a handler shares with the code that runs it.

@@ -288,7 +288,8 @@ impl Pool {
                 held.lease.has_slot.store(true, Ordering::Relaxed);
                 let is_first = state.scheduled == 0;
                 let was_returned = state.returned.contains(&held.lease.claimed.execution_id);
-                held.lease.timing().stage = Stage::Scheduled { at: self.host.steady_now(), is_first, was_returned };
+                held.lease.timing.lock().stage =
+                    Stage::Scheduled { at: self.host.steady_now(), is_first, was_returned };
                 state.scheduled += 1;
                 state.handlers += 1;
                 started.push(held);

@@ -56,14 +56,14 @@ pub(crate) struct Retrying<'a> {
 
 impl<'a> Retrying<'a> {
     pub fn begin(pool: &'a Pool, lease: &'a Lease, sent: TimestampMs) -> Self {
-        lease.timing().retries.begin(sent);
+        lease.timing.lock().retries.begin(sent);
         Self { pool, lease }
     }
 }
 
 impl Drop for Retrying<'_> {
     fn drop(&mut self) {
-        self.lease.timing().retries.end(self.pool.host.steady_now());
+        self.lease.timing.lock().retries.end(self.pool.host.steady_now());
     }
 }
 

@@ -279,7 +279,7 @@ async fn outlived_lease(pool: &Pool, lease: &Lease) {
             () = lease.loss.notified() => wait = grace,
             () = pool.sleep(wait) => {
                 // Finished work is stored however long an outage lasts.
-                if !lease.has_returned() && !lease.timing().is_calling() {
+                if !lease.has_returned() && !lease.timing.lock().is_calling() {
                     return;
                 }
                 wait = STORING_PAUSE;
@@ -291,7 +291,7 @@ async fn outlived_lease(pool: &Pool, lease: &Lease) {
 /// Gives back the leases of tasks whose handler was never started.
 pub(crate) fn give_back(pool: &Arc<Pool>, leases: Vec<Arc<Lease>>) {
     for lease in leases {
-        lease.timing().stage = Stage::Withdrawn;
+        lease.timing.lock().stage = Stage::Withdrawn;
         let slot = Slot { pool: pool.clone(), lease };
         pool.spawn(async move {
             settle::give_back(&slot.pool, &slot.lease, false).await;

@@ -34,9 +34,9 @@ pub(crate) async fn watch<F: Future>(pool: &Arc<Pool>, lease: &Lease, mut handle
         }
 
         let began = clock.monotonic();
-        lease.timing().polled_since = Some(began);
+        lease.timing.lock().polled_since = Some(began);
         let polled = handler.as_mut().poll(context);
-        lease.timing().polled_since = None;
+        lease.timing.lock().polled_since = None;
 
         let now = clock.monotonic();
         if now >= began + BLOCKING {
@@ -65,7 +65,7 @@ async fn end_pause(pool: Arc<Pool>) {
 /// Logs the handlers that are blocking right now, since their poll may never end.
 pub(crate) fn warn_of_blocked(pool: &Pool) {
     let now = pool.host.clock().monotonic();
-    let polled = |lease: &Arc<Lease>| Some((lease.timing().polled_since?, lease.clone()));
+    let polled = |lease: &Arc<Lease>| Some((lease.timing.lock().polled_since?, lease.clone()));
     let polled: Vec<_> = pool.lock().leases.values().filter_map(polled).collect();
     for (began, lease) in polled {
         pool.blocking.warn(&lease, began, now);

@@ -59,7 +59,7 @@ fn try_start(pool: &Pool, lease: &Lease) -> StartDecision {
     let mut state = pool.lock();
     state.scheduled -= 1;
 
-    let stage = lease.timing().stage;
+    let stage = lease.timing.lock().stage;
     let Stage::Scheduled { was_returned, .. } = stage else {
         // It was withdrawn while the runtime was blocked. The runtime responds again, so the fleet may claim.
         state.offer();
@@ -71,7 +71,7 @@ fn try_start(pool: &Pool, lease: &Lease) -> StartDecision {
     // would otherwise loop for ever.
     let has_no_time = lease.limits.has_reached_timeout(now) && !was_returned;
     if is_late || has_no_time || lease.limits.forbids_start(now) || lease.token.is_cancelled() {
-        lease.timing().stage = Stage::Withdrawn;
+        lease.timing.lock().stage = Stage::Withdrawn;
         remember_return(&mut state, lease);
         if is_late {
             state.unstarted_max = Some(1);
@@ -80,8 +80,8 @@ fn try_start(pool: &Pool, lease: &Lease) -> StartDecision {
         return StartDecision::GiveBack;
     }
 
-    lease.timing().start(&lease.limits, now);
-    pool.check_limits_at(&mut state, lease.timing().enforce_at);
+    lease.timing.lock().start(&lease.limits, now);
+    pool.check_limits_at(&mut state, lease.timing.lock().enforce_at);
     state.returned.remove(&lease.claimed.execution_id);
 
     // While the fleet recovers, each start raises the cap by one. At the number of slots, the cap is lifted.
@@ -110,11 +110,11 @@ pub(crate) fn withdraw_late(pool: &Pool) -> Vec<Arc<Lease>> {
     let mut withdrawn = state.waiting.remove(|lease| lease.is_lost() || is_late(lease, now));
 
     let mut is_blocked = false;
-    for lease in state.leases.values().filter(|lease| matches!(lease.timing().stage, Stage::Scheduled { .. })) {
+    for lease in state.leases.values().filter(|lease| matches!(lease.timing.lock().stage, Stage::Scheduled { .. })) {
         let is_late = is_late(lease, now);
         is_blocked |= is_late;
         if is_late || lease.token.is_cancelled() {
-            lease.timing().stage = Stage::Withdrawn;
+            lease.timing.lock().stage = Stage::Withdrawn;
             withdrawn.push(lease.clone());
         }
     }

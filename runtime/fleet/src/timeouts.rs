@@ -62,7 +62,7 @@ fn take_overdue(pool: &Pool) -> Vec<Arc<Lease>> {
 
     let overdue = limited().filter(|lease| lease.begin_enforcement(now)).cloned().collect();
     // An unstarted task is next checked when it becomes late, and a running one at its limit.
-    let next = limited().filter_map(|lease| late_at(lease).or_else(|| lease.timing().enforce_at)).min();
+    let next = limited().filter_map(|lease| late_at(lease).or_else(|| lease.timing.lock().enforce_at)).min();
     state.next_check = next.map(|at| at.max(now.plus(CHECK_PAUSE_MS)));
     overdue
 }

@@ -56,7 +56,7 @@ async fn complete_stored(engine: &EngineHandle) {
             continue;
         }
         match complete_all(engine).await {
-            Ok(()) if engine.env.workers.unsettled().is_empty() => continue,
+            Ok(()) if engine.env.workers.unsettled.lock().is_empty() => continue,
             Ok(()) => {}
             Err(error) => tracing::debug!(%error, "the state of a lane has not reached every partition; trying again"),
         }

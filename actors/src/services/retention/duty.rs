@@ -76,7 +76,7 @@ pub(crate) fn run(engine: EngineHandle) -> BoxFuture<'static, ()> {
         loop {
             // After a restart or takeover, leave the first minute to the waiting work.
             let settling = (now + MINUTE).saturating_sub(env.clock.monotonic());
-            if env.retention.reports().inherited {
+            if env.retention.reports.lock().inherited {
                 wait(&env, Wait::Pause(settling)).await;
             }
             wait(&env, duty.round().await).await;
@@ -101,7 +101,7 @@ async fn wait(env: &Env, wait: Wait) {
         Wait::Pause(time) => env.clock.sleep(time),
         Wait::Stop(time) => return env.clock.sleep(time).await,
     };
-    while !env.retention.reports().rules_changed {
+    while !env.retention.reports.lock().rules_changed {
         tokio::select! {
             biased;
             () = &mut over => return,
@@ -142,7 +142,7 @@ async fn pause_after_long_gap(env: &Env) {
         gap_ms / 3_600_000
     );
     tracing::warn!("{cause}");
-    env.retention.reports().trouble = Some(cause);
+    env.retention.reports.lock().trouble = Some(cause);
     wait(env, Wait::Stop(CLOCK_JUMP)).await;
 }
 
@@ -167,7 +167,7 @@ impl Duty {
             }
         };
 
-        let mut reports = self.engine.env.retention.reports();
+        let mut reports = self.engine.env.retention.reports.lock();
         if let (None, Some(cause)) = (&reports.trouble, &trouble) {
             tracing::warn!(?cause, "retention is paused and will be retried; old data may pile up until it resumes");
         }

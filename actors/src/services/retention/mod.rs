@@ -71,7 +71,7 @@ fn settings(engine: &EngineHandle, rules: &RetentionRules, lane: Option<&LaneId>
             max_count,
         });
     }
-    settings.trouble.clone_from(&engine.env.retention.reports().trouble);
+    settings.trouble.clone_from(&engine.env.retention.reports.lock().trouble);
     Ok(settings)
 }
 
@@ -185,7 +185,7 @@ pub(crate) async fn trim_retention(engine: &EngineHandle, args: TrimRetention) -
 fn force_rescan(engine: &EngineHandle) -> bool {
     let env = &engine.env;
     if env.cluster.is_some() {
-        env.retention.reports().inherited = true;
+        env.retention.reports.lock().inherited = true;
         env.options.partitions.flows().for_each(|home| env.retention.report_reminder(home, TimestampMs(0)));
     }
     env.cluster.is_some()

@@ -26,7 +26,7 @@ impl Report {
     /// Adds the report to this node's own.
     fn file(self, engine: &EngineHandle) {
         let shared = &engine.env.retention;
-        shared.reports().inherited |= self.inherited;
+        shared.reports.lock().inherited |= self.inherited;
         self.first_end.into_iter().for_each(|at| shared.report_end(at));
         self.reminders.into_iter().for_each(|(partition, at)| shared.report_reminder(partition, at));
     }
@@ -38,10 +38,10 @@ pub(super) async fn send(engine: &EngineHandle) -> EngineResult<Keep> {
     let away = crate::write::router::unserved(Partition::SYSTEM);
     let shared = &engine.env.retention;
     // This flag cuts the retention loop's wait short. Clear it, because the response brings the current rule.
-    shared.reports().rules_changed = false;
+    shared.reports.lock().rules_changed = false;
     let peer = engine.router.peer_of(Partition::SYSTEM).ok_or_else(|| away.clone())?;
     let report = {
-        let mut reports = shared.reports();
+        let mut reports = shared.reports.lock();
         Report {
             // `true` also clears the time, so that it is reported only once.
             first_end: shared.first_end(true),

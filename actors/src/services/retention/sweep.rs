@@ -24,7 +24,8 @@ use leasehold_contract::EngineResult;
 use leasehold_core::command::{DismissReminders, SaveSweep};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Record, RecordKey, RecordKind};
-use leasehold_core::retention::{CleanupMarker, Cutoffs, RetentionRules, SweepCursor, SweepProgress};
+use leasehold_core::retention::{CleanupMarker, Cutoffs, RetentionRules, SweepProgress};
+use leasehold_core::search::SearchCursor;
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -112,7 +113,7 @@ pub(super) async fn turn(
         plan.pass = None;
         // The end of a pass also ends a backlog, unless the tally is behind (`counting`) and has yet to count some of
         // the ends up to `since`, which belong to that backlog.
-        let has_uncounted_backlog = plan.counting && plan.progress.counted < Some(SweepCursor::behind(plan.since));
+        let has_uncounted_backlog = plan.counting && plan.progress.counted < Some(SearchCursor::behind(plan.since));
         plan.backlog &= has_uncounted_backlog;
     }
 
@@ -152,7 +153,7 @@ async fn count_and_begin_pass(
     now: TimestampMs,
     work: &mut Work,
 ) -> EngineResult<()> {
-    let until = Some(SweepCursor::behind(now.minus(COUNT_LAG_MS)));
+    let until = Some(SearchCursor::behind(now.minus(COUNT_LAG_MS)));
     let from = plan.progress.counted;
     let (page, is_last) =
         if rules.counts() { read_ends(engine, from, until, pace(plan)).await? } else { (Vec::new(), true) };
@@ -161,7 +162,7 @@ async fn count_and_begin_pass(
 
     // The index does not say which class an end belongs to, so load the executions.
     let mut keys = BTreeMap::<_, Vec<_>>::new();
-    for SweepCursor(_, id) in countable {
+    for SearchCursor(_, id) in countable {
         keys.entry(id.home()).or_default().push(RecordKey::Execution(id.uuid()));
     }
     let keys = Vec::from_iter(keys);
@@ -170,7 +171,7 @@ async fn count_and_begin_pass(
         let records = join_all(keys.iter().map(|(home, keys)| engine.read(OP, *home, keys))).await;
         let records = records.into_iter().map(removal::unless_corrupt).collect::<EngineResult<Vec<_>>>()?;
         for execution in records.iter().flatten().flatten().filter_map(Record::as_execution) {
-            found.extend(execution.ended_at().map(|at| (SweepCursor(at, execution.id), execution.clone())));
+            found.extend(execution.ended_at().map(|at| (SearchCursor(at, execution.id), execution.clone())));
         }
     }
 
@@ -224,20 +225,20 @@ async fn process_markers(
 /// Reads ends until one is beyond `until`, or there are `enough`. The flag is true if the index has no more.
 async fn read_ends(
     engine: &EngineHandle,
-    after: Option<SweepCursor>,
-    until: Option<SweepCursor>,
+    after: Option<SearchCursor>,
+    until: Option<SearchCursor>,
     enough: usize,
-) -> EngineResult<(Vec<SweepCursor>, bool)> {
-    let mut places = Vec::<SweepCursor>::new();
+) -> EngineResult<(Vec<SearchCursor>, bool)> {
+    let mut places = Vec::<SearchCursor>::new();
     let mut size = PAGE;
     loop {
         let from = places
             .last()
             .copied()
             .or(after)
-            .map(|SweepCursor(completed_at, execution_id)| Ended { completed_at, execution_id });
+            .map(|SearchCursor(completed_at, execution_id)| Ended { completed_at, execution_id });
         let page = engine.env.backend.list_ended(from, size).await.map_err(engine.store_failed(OP))?;
-        places.extend(page.iter().map(|entry| SweepCursor(entry.completed_at, entry.execution_id)));
+        places.extend(page.iter().map(|entry| SearchCursor(entry.completed_at, entry.execution_id)));
         if page.len() < size || places.len() >= enough || places.last().copied() > until {
             return Ok((places, page.len() < size));
         }

@@ -10,7 +10,7 @@ pub(crate) use plan::{COUNT_LAG_MS, Plan};
 
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -44,7 +44,7 @@ pub(crate) struct Retention {
     pub wake: Notify,
     /// True if anything was committed since the log was last trimmed.
     pub committed: AtomicBool,
-    reports: Mutex<Reports>,
+    pub reports: Mutex<Reports>,
     /// The earliest new end, or `i64::MAX`.
     ended: AtomicI64,
 }
@@ -60,10 +60,6 @@ impl Retention {
     /// Returns the format in which the store was made. An unknown store counts as old.
     pub fn born_format(&self) -> u32 {
         self.born_format.get().copied().unwrap_or(0)
-    }
-
-    pub fn reports(&self) -> MutexGuard<'_, Reports> {
-        self.reports.lock()
     }
 
     /// Reports a commit, which may have grown the log.
@@ -83,13 +79,13 @@ impl Retention {
 
     /// Reports a change of the rules.
     pub fn report_rules(&self) {
-        self.reports().rules_changed = true;
+        self.reports.lock().rules_changed = true;
         self.wake.notify_one();
     }
 
     /// Reports a durable cleanup marker.
     pub fn report_reminder(&self, partition: Partition, at: TimestampMs) {
-        lower(&mut self.reports().reminders, partition, at);
+        lower(&mut self.reports.lock().reminders, partition, at);
         self.wake.notify_one();
     }
 
@@ -101,7 +97,7 @@ impl Retention {
 
     /// Moves the reports into the plan.
     pub fn inform(&self, plan: &mut Plan, now: TimestampMs) {
-        let mut reports = self.reports();
+        let mut reports = self.reports.lock();
         if std::mem::take(&mut reports.plan_is_stale) {
             *plan = Plan::default();
             reports.inherited = true;

@@ -11,7 +11,8 @@
 //! `reminders` holds the time of each partition's next `CleanupMarker`, at which it has something else to delete.
 
 use leasehold_core::partition::Partition;
-use leasehold_core::retention::{Cutoffs, RetentionRules, SweepCursor, SweepProgress};
+use leasehold_core::retention::{Cutoffs, RetentionRules, SweepProgress};
+use leasehold_core::search::SearchCursor;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -114,12 +115,12 @@ impl Plan {
     }
 
     /// Returns true if an entry lies between the cursor and the cut of some unfinished class.
-    pub fn wants(&self, cuts: &Cutoffs, place: SweepCursor) -> bool {
+    pub fn wants(&self, cuts: &Cutoffs, place: SearchCursor) -> bool {
         self.open.iter().any(|class| self.progress.judged[*class] < Some(place) && Some(place) <= cuts.places[*class])
     }
 
     /// Moves the cursors over a page that began at the lowest of them, and closes the classes that reach their cut.
-    pub fn advance(&mut self, cuts: &Cutoffs, page: &[SweepCursor], last_page: bool) {
+    pub fn advance(&mut self, cuts: &Cutoffs, page: &[SearchCursor], last_page: bool) {
         self.open.retain(|&class| {
             let cut = cuts.places[class];
             let judged = &mut self.progress.judged[class];

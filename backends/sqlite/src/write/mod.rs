@@ -51,8 +51,8 @@ mod whole;
 pub(crate) use leasehold_backend::sql::rows::number;
 
 use crate::SqliteBackend;
-use crate::stats::Counters;
 use crate::writer::{Trip, Writer};
+use leasehold_backend::sql::Counters;
 use leasehold_backend::sql::corrupt;
 use leasehold_backend::{Batch, Commits, PartOutcome, StoreResult};
 use leasehold_core::partition::Partition;

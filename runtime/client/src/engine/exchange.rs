@@ -34,7 +34,7 @@ impl HttpEngine {
     pub(super) async fn exchange(&self, op: &'static str, items: &[Item]) -> EngineResult<Vec<Answered>> {
         // A compact completion needs a handle, which names the store. Until that is known, completions stay ordinary
         // items.
-        let tag = BackendTag::parse(self.cached_capabilities().identity.family);
+        let tag = BackendTag::parse(self.known.lock().identity.family);
         let mut head = Head::default();
         let mut results = Vec::new();
         let mut are_compact = vec![false; items.len()];
@@ -80,7 +80,7 @@ impl HttpEngine {
         }
         let (tasks, tag) = exchange::unpack(parse(item.answer.get().as_bytes())?, payloads)?;
         if let Some(tag) = tag {
-            self.cached_capabilities().identity.family = tag.as_str();
+            self.known.lock().identity.family = tag.as_str();
         }
         Ok(Answered::Polled(tasks))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 pub(super) async fn ping(engine: &HttpEngine) -> EngineResult<()> {
     let answer: PingAnswer = engine.call(call!(ping)).await?;
-    engine.cached_capabilities().identity.family = intern(&answer.backend);
+    engine.known.lock().identity.family = intern(&answer.backend);
     Ok(())
 }
 
@@ -22,9 +22,9 @@ pub(super) async fn store_id(engine: &HttpEngine) -> EngineResult<Option<String>
 }
 
 pub(super) fn capabilities(engine: &HttpEngine) -> Capabilities {
-    engine.cached_capabilities().clone()
+    engine.known.lock().clone()
 }
 
 pub(super) fn backend_label(engine: &HttpEngine) -> &'static str {
-    engine.cached_capabilities().identity.family
+    engine.known.lock().identity.family
 }

@@ -50,7 +50,7 @@ use leasehold_contract::retry::OVERLOAD_MAX;
 use leasehold_contract::{Capabilities, EngineError, EngineResult, Handle, Identity, Supports, Version};
 use leasehold_core::ids::ExecutionId;
 use leasehold_wire::{Base64, unreadable};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
@@ -195,10 +195,6 @@ impl HttpEngine {
     /// Returns the number of requests that wait for their answer.
     pub fn requests_in_flight(&self) -> usize {
         self.servers.in_flight()
-    }
-
-    fn cached_capabilities(&self) -> MutexGuard<'_, Capabilities> {
-        self.known.lock()
     }
 }
 

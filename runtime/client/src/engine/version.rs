@@ -19,7 +19,7 @@ impl HttpEngine {
     pub async fn connect(&self) -> EngineResult<()> {
         let answer: Capabilities = self.call(call!(capabilities)).await?;
         let version = answer.identity.version;
-        *self.cached_capabilities() = answer;
+        *self.known.lock() = answer;
         check(version)
     }
 

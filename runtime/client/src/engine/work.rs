@@ -65,7 +65,7 @@ async fn poll_route(engine: &HttpEngine, args: PollTasks) -> EngineResult<Vec<Ta
 
     // A handle names the server's store, which is cached for `backend_label`.
     if let Some(first) = answer.tasks.first() {
-        engine.cached_capabilities().identity.family = first.task.lease.to_handle()?.backend.as_str();
+        engine.known.lock().identity.family = first.task.lease.to_handle()?.backend.as_str();
     }
     answer.tasks.into_iter().map(TryInto::try_into).collect()
 }

@@ -16,5 +16,5 @@ pub use age::{DAY_MS, check_age};
 pub use ended_counts::EndedCounts;
 pub use flow::{FlowRemoval, FlowRetention};
 pub use marks::{CleanupMarker, Horizon, Reminded, RemovedFlow};
-pub use progress::{Cutoffs, SweepCursor, SweepProgress};
+pub use progress::{Cutoffs, SweepProgress};
 pub use rules::{Keep, KeptFailures, LANE_RULES_MAX, RetentionRules};

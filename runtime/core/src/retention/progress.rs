@@ -7,37 +7,13 @@
 //! finished after it. If the tally misses an execution, others are only kept longer.
 
 use super::rules::RetentionRules;
-use crate::ids::ExecutionId;
 use crate::record::{Execution, Named, RecordKey, RecordKind};
+use crate::search::SearchCursor;
 use crate::time::TimestampMs;
 use std::sync::Arc;
-use uuid::Uuid;
 
 /// The number of positions that a tally remembers. Up to 1/32 more executions than the limit are therefore kept.
 const MARKS: u64 = 32;
-
-/// A place in the index by time of completion.
-#[derive(
-    Clone,
-    Copy,
-    Debug,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    bincode::Encode,
-    bincode::Decode,
-    serde::Serialize,
-    serde::Deserialize,
-)]
-pub struct SweepCursor(pub TimestampMs, pub ExecutionId);
-
-impl SweepCursor {
-    /// Returns the position after all executions that ended up to this time.
-    pub const fn behind(at: TimestampMs) -> Self {
-        Self(at, ExecutionId::from_parts(u16::MAX, Uuid::max()))
-    }
-}
 
 /// The position up to which each class may be deleted, at one moment.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -47,14 +23,14 @@ pub struct Cutoffs {
     /// The rules that define the classes.
     pub rules: Arc<RetentionRules>,
     /// The cut-off of each class, or `None` if nothing of it may be deleted.
-    pub places: Vec<Option<SweepCursor>>,
+    pub places: Vec<Option<SearchCursor>>,
 }
 
 impl Cutoffs {
     /// Returns true if the execution has finished, and the rule of its lane allows deleting it.
     pub fn cover(&self, execution: &Execution) -> bool {
         let cut = self.places[self.rules.class_of(&execution.lane_id)];
-        execution.ended_at().zip(cut).is_some_and(|(at, cut)| SweepCursor(at, execution.id) <= cut)
+        execution.ended_at().zip(cut).is_some_and(|(at, cut)| SearchCursor(at, execution.id) <= cut)
     }
 }
 
@@ -64,9 +40,9 @@ struct Tally {
     /// The number of executions counted so far.
     ends: u64,
     /// Sampled positions after `cut`, each with the value of `ends` at that point.
-    marks: Vec<(u64, SweepCursor)>,
+    marks: Vec<(u64, SearchCursor)>,
     /// The newest position after which at least the limit's number of executions have finished.
-    cut: Option<SweepCursor>,
+    cut: Option<SearchCursor>,
 }
 
 /// The positions that the sweep has reached. If the record is lost, the sweep only has to walk the index again.
@@ -75,9 +51,9 @@ pub struct SweepProgress {
     /// The revision of the rules that the places belong to.
     pub revision: u64,
     /// For each class, the position up to which its executions were checked for deletion.
-    pub judged: Vec<Option<SweepCursor>>,
+    pub judged: Vec<Option<SearchCursor>>,
     /// The position up to which finished executions were counted in the tallies.
-    pub counted: Option<SweepCursor>,
+    pub counted: Option<SearchCursor>,
     /// The count of each class.
     tallies: Vec<Tally>,
     /// The number of partitions whose idempotency keys from before format 3 were walked.
@@ -110,7 +86,7 @@ impl SweepProgress {
     pub fn rewind(&mut self, at: TimestampMs) {
         for place in &mut self.judged {
             // `None` sorts first, so a class that has not been checked yet stays at the beginning.
-            *place = (*place).min(Some(SweepCursor::behind(at.minus(1))));
+            *place = (*place).min(Some(SearchCursor::behind(at.minus(1))));
         }
     }
 
@@ -124,7 +100,7 @@ impl SweepProgress {
         let tally = &mut self.tallies[class];
         tally.ends += 1;
         if tally.ends.is_multiple_of(limit.div_ceil(MARKS)) {
-            tally.marks.push((tally.ends, SweepCursor(at, execution.id)));
+            tally.marks.push((tally.ends, SearchCursor(at, execution.id)));
         }
         // The oldest mark becomes the cut-off once `limit` executions have finished after it.
         if tally.marks.first().is_some_and(|(number, _)| tally.ends - number >= limit) {
@@ -136,7 +112,7 @@ impl SweepProgress {
     pub fn cuts(&self, rules: &Arc<RetentionRules>, at: TimestampMs) -> Cutoffs {
         let places = rules.classes().zip(&self.tallies);
         let places =
-            places.map(|(keep, tally)| keep.max_age_ms.map(|ms| SweepCursor::behind(at.minus(ms))).max(tally.cut));
+            places.map(|(keep, tally)| keep.max_age_ms.map(|ms| SearchCursor::behind(at.minus(ms))).max(tally.cut));
         Cutoffs { at, rules: rules.clone(), places: places.collect() }
     }
 }

@@ -11,6 +11,7 @@ use leasehold_core::decision::ChangeSet;
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId};
 use leasehold_core::record::{Record, RecordKey};
+use leasehold_core::search::SearchCursor;
 use leasehold_core::state::{AttemptLifecycle, TerminalOutcome};
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::CallFault;
@@ -42,9 +43,9 @@ fn priority(execution_id: ExecutionId, new_priority: i32) -> ChangePriority {
 
 broken_by! {
     a_payload_that_outlives_its_execution_is_found: Remains, async |bench: &mut Workbench| {
-        use leasehold_core::retention::{Cutoffs, SweepCursor};
+        use leasehold_core::retention::{Cutoffs};
         let (id, at) = (bench.completed().await, TimestampMs(i64::MAX));
-        let cuts = Arc::new(Cutoffs { at, rules: Arc::default(), places: vec![Some(SweepCursor::behind(at))] });
+        let cuts = Arc::new(Cutoffs { at, rules: Arc::default(), places: vec![Some(SearchCursor::behind(at))] });
         let removal = leasehold_core::command::RemoveExecutions { partition: id.home(), ids: vec![id], cuts };
         bench.run_but(removal, |set| set.blobs.clear()).await;
     };

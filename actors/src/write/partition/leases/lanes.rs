@@ -58,10 +58,10 @@ impl State {
                 }
                 match new.named::<LaneOrder>() {
                     Some(order) if order.settled => {
-                        workers.unsettled().remove(&order.lane_id);
+                        workers.unsettled.lock().remove(&order.lane_id);
                     }
                     Some(order) => {
-                        workers.unsettled().insert(order.lane_id.clone());
+                        workers.unsettled.lock().insert(order.lane_id.clone());
                         workers.orders.notify_one();
                     }
                     None => {}
@@ -74,7 +74,7 @@ impl State {
     /// Wakes the duties for the workers and lane orders that the system partition inherits.
     pub(crate) fn recover_lanes(&self, is_empty: bool) {
         if self.partition == Partition::SYSTEM && !is_empty {
-            self.env.workers.unsettled().clear();
+            self.env.workers.unsettled.lock().clear();
             self.env.workers.registry.notify_one();
             self.env.workers.orders.notify_one();
         }

@@ -33,13 +33,13 @@ impl Unreported {
     pub(crate) fn new(env: &Env, partition: Partition, inherited: bool) -> Self {
         let retention = &env.retention;
         if inherited {
-            retention.reports().inherited = true;
+            retention.reports.lock().inherited = true;
             if partition.holds_executions() {
                 // The time 0 makes the partition due at once.
                 retention.report_reminder(partition, TimestampMs(0));
             } else if partition == Partition::SYSTEM && env.cluster.is_some() {
                 // Another node has run the sweep meanwhile, so this node does not know when any partition is due.
-                retention.reports().plan_is_stale = true;
+                retention.reports.lock().plan_is_stale = true;
                 env.options.partitions.flows().for_each(|home| retention.report_reminder(home, TimestampMs(0)));
             }
         }

@@ -18,7 +18,7 @@ use crate::overload::is_busy;
 use creates::Creates;
 use futures::future::{BoxFuture, join_all};
 use leasehold_contract::{ActorMessage, EngineError, EngineResult, SEND_ITEMS_MAX, SendToActor, SentToActor};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -92,7 +92,7 @@ struct FlushGuard<T: Mergeable>(Option<Arc<Queue<T>>>);
 
 impl<T: Mergeable> Drop for FlushGuard<T> {
     fn drop(&mut self) {
-        let calls = self.0.take().map(|queue| std::mem::take(&mut *queue.calls()));
+        let calls = self.0.take().map(|queue| std::mem::take(&mut *queue.calls.lock()));
         // An error only means that the caller has left.
         calls.into_iter().flatten().for_each(|(_, reply)| drop(reply.send(Sent::Alone(None))));
     }
@@ -103,13 +103,9 @@ impl<T: Mergeable> Queue<T> {
         Arc::new(Self { calls: Mutex::default(), requests: Arc::new(Semaphore::new(requests)), window })
     }
 
-    fn calls(&self) -> MutexGuard<'_, Vec<Pending<T>>> {
-        self.calls.lock()
-    }
-
     /// Returns true if the call is the first in the queue.
     fn push(&self, pending: Pending<T>) -> bool {
-        let mut calls = self.calls();
+        let mut calls = self.calls.lock();
         calls.push(pending);
         calls.len() == 1
     }
@@ -138,7 +134,7 @@ impl<T: Mergeable> Queue<T> {
     }
 
     async fn flush(self: Arc<Self>, mut owner: FlushGuard<T>, engine: HttpEngine) {
-        let permit = gather(&self.requests, SEND_ITEMS_MAX, &|| self.calls().len()).await.map(Arc::new);
+        let permit = gather(&self.requests, SEND_ITEMS_MAX, &|| self.calls.lock().len()).await.map(Arc::new);
 
         // Wait until the window has room, without keeping it. More calls collect meanwhile.
         let opened = match &self.window {
@@ -148,7 +144,7 @@ impl<T: Mergeable> Queue<T> {
 
         // Disarm the guard, because this task now takes the calls.
         owner.0 = None;
-        let mut calls = std::mem::take(&mut *self.calls());
+        let mut calls = std::mem::take(&mut *self.calls.lock());
         calls.retain(|(_, reply)| !reply.is_closed());
         if let Err(error) = opened {
             for (_, reply) in calls {

@@ -5,14 +5,15 @@ use crate::fixture::World;
 use leasehold_core::command::{PurgeExecution, RemoveExecutions, RemoveFlow};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Record, RecordKey, RecordKind};
-use leasehold_core::retention::{CleanupMarker, Cutoffs, Reminded, SweepCursor};
+use leasehold_core::retention::{CleanupMarker, Cutoffs, Reminded};
+use leasehold_core::search::SearchCursor;
 use serde_json::json;
 use std::sync::Arc;
 
 impl World {
     /// Returns rules that give up all that has ended.
     fn cuts(&self) -> Arc<Cutoffs> {
-        let last = SweepCursor(self.now.plus(1), ExecutionId::from_parts(0, uuid::Uuid::nil()));
+        let last = SearchCursor(self.now.plus(1), ExecutionId::from_parts(0, uuid::Uuid::nil()));
         Arc::new(Cutoffs { at: self.now, rules: Arc::default(), places: vec![Some(last)] })
     }
 

@@ -133,7 +133,7 @@ samples! {
     ids::AttemptIndex, ids::LeaseEpoch => Self(draw.any());
     ids::ExecutionId => Self::from_parts(draw.any(), draw.any());
     FrameId => Self { ms: draw.any(), seq: draw.any() };
-    search::SearchCursor, retention::SweepCursor => Self(draw.any(), draw.any());
+    search::SearchCursor => Self(draw.any(), draw.any());
     BulkAction, BulkState, record::CloseReason, record::Requester, record::ResumeTarget, record::ResumeTrigger,
         record::TimeoutBehavior, state::AttemptType, state::BlockingReason, state::LaneState, state::LifecyclePhase,
         state::PublicState, state::TerminalOutcome, stream::FrameEncoding, stream::FrameKind, stream::StreamMode
