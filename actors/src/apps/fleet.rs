@@ -120,10 +120,12 @@ impl Host for EngineHandle {
         if !self.runs() {
             return Err(EngineError::Unavailable { op: "fleet" });
         }
-        // Start the one-time search for executions that an old release left blocked for lack of a capable worker.
+        // An old release may have left executions blocked for lack of a capable worker. Start the one-time search for
+        // them.
         self.requeue_stranded(&fleet.options().capabilities);
         self.node.fleets.add(fleet);
-        // A single fleet runs on every node, but claims on only one. It starts on standby, until that task decides.
+        // A *single* fleet runs on every node, but claims on only one. It starts on standby, and `follow_name` lets it
+        // claim while this node is the chosen one.
         if fleet.is_on_standby() {
             self.env.tasks.spawn(Role::Request, crate::apps::fleet_control::follow_name(self.clone(), fleet.clone()));
         }
@@ -169,7 +171,7 @@ impl Host for EngineHandle {
 struct StandingCredits {
     dispatcher: DispatcherHandle,
     dispatchers: watch::Receiver<DispatcherHandle>,
-    /// `None` before the node has first registered.
+    /// Identifies the fleet to the dispatcher. It is `None` if the node had no node id yet.
     key: Option<WorkerKey>,
 }
 

@@ -1,7 +1,8 @@
 //! Forwards commands together with the commit that has caused them (`docs/design/cluster.md`).
 //!
-//! A failover of the store can lose the commit that stored an intent. The receiver makes that commit a prerequisite of
-//! its own, so that an effect is never stored without its cause.
+//! A failover of the store can lose the commit that stored an intent, after the intent has been sent to another node.
+//! So the request also identifies that commit. The receiver makes it a prerequisite of its own commit, so that an
+//! effect is never stored without its cause.
 
 use super::protocol::COMMANDS_ROUTE;
 use bytes::Bytes;
@@ -37,7 +38,7 @@ pub(super) fn request(commands: Bytes, cause: Option<&Acknowledged>) -> EngineRe
     Ok((CAUSED_ROUTE, body))
 }
 
-/// Reverses [`request`].
+/// Decodes a body that [`request`] has built. Returns the commands, and the commit that caused them, if any.
 pub(super) fn decode(route: &str, body: &[u8]) -> EngineResult<(Commands, Option<Acknowledged>)> {
     if route == COMMANDS_ROUTE {
         return Ok((leasehold_protocol::decode_commands(body)?, None));

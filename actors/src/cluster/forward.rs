@@ -32,7 +32,7 @@ use tokio::sync::futures::Notified;
 const HOLD: StoreTimeout = StoreTimeout { min: Duration::from_secs(2), calls: 12 };
 /// The most callers that wait at once.
 const HELD_MAX: usize = 10_000;
-/// A held caller tries again after this long without a change.
+/// A waiting caller tries again after this long, even if the directory has not changed.
 const RETRY_EVERY: Duration = Duration::from_millis(100);
 /// The encoded bytes after which a request takes no more commands.
 const REQUEST_BYTES: usize = 8 << 20;
@@ -198,6 +198,7 @@ impl Router {
         let request = leasehold_protocol::encode_commands(deadline, &commands)
             .and_then(|body| caused::request(body, submits[0].cause.as_deref()));
 
+        // Send the request, and wait for one outcome for each command.
         let answer = match request {
             Ok((route, body)) => tokio::select! {
                 biased;
@@ -213,6 +214,7 @@ impl Router {
             other => Err(Failure::Broken(format!("could not decode the other node's response: {:?}", other.err()))),
         });
 
+        // Record the result in the metrics.
         let result = match &outcomes {
             Ok(outcomes) if outcomes.iter().all(|outcome| matches!(outcome, Outcome::Elsewhere(_))) => "moved",
             Ok(_) => "answered",
@@ -221,6 +223,7 @@ impl Router {
         };
         cluster.meters.lock().forwarded(op, result, submits.len(), env.clock.monotonic().saturating_sub(sent));
 
+        // Answer the callers. Only the commands that may be sent again remain in `submits`.
         match outcomes {
             Ok(outcomes) => {
                 for (submit, outcome) in std::mem::take(&mut submits).into_iter().zip(outcomes) {
@@ -263,7 +266,7 @@ impl Router {
             } else if self.routes().get(partition).is_none() {
                 Some(Outcome::Elsewhere(cluster.directory().owners.get(&partition).map(|at| (at.node, at.epoch))))
             } else {
-                // A retry may have overtaken this request, so its ids cannot be assumed to be unused.
+                // `false` means that the command's ids may already exist, because a retry may have overtaken it.
                 local.push((command, false));
                 None
             });

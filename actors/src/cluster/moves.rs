@@ -139,6 +139,7 @@ impl MoveRunner {
                     "could not move partitions to another node; they stay on this node"
                 );
             }
+            // After a failure, or if nothing moved, wait before the next offer to this receiver.
             if given.is_err() || moved == 0 {
                 let longest = if is_postponed.into_inner() { POSTPONED_BACKOFF_MAX } else { BACKOFF_MAX };
                 let length = last_backoff.map_or(BACKOFF_MIN, |last| (last * 2).min(longest));
@@ -154,8 +155,10 @@ impl MoveRunner {
     }
 }
 
-/// Runs one move. Adds the number of partitions that the peer has taken to `moved`, even if a later step fails. Sets
-/// `is_postponed` if live actors have kept a partition here.
+/// Runs one move.
+///
+/// Adds the number of partitions that the peer has taken to `moved`, even if a later step fails. Sets `is_postponed` if
+/// live actors have kept a partition here.
 async fn give(
     member: &Member,
     peer: &Peer,
@@ -167,6 +170,7 @@ async fn give(
     let has_system = planned_move.partitions.contains(&Partition::SYSTEM);
     let _plan = if has_system { Some(member.env().retention.plan.lock().await) } else { None };
 
+    // Ask the receiver which of the partitions it accepts.
     let offer = Offer { partitions: planned_move.partitions, is_needed: planned_move.is_needed };
     #[cfg(any(test, feature = "chaos"))]
     {
@@ -183,6 +187,7 @@ async fn give(
     #[cfg(any(test, feature = "chaos"))]
     member.env().observe_move(MoveStep::Accepted, [member.incarnation.node, peer.node], accepted.iter().copied());
 
+    // Stop the accepted partitions concurrently, except those whose live actors postpone the move.
     let release_when_ready = |partition| async move {
         if live::postpones_move(&member.engine, partition, planned_move.is_needed) {
             is_postponed.store(true, Ordering::Relaxed);

@@ -4,8 +4,11 @@
 //! task. When a local worker has credits for a peer's work, the dispatcher deducts them and a claim goes to that peer.
 //! Unused credits are refunded after the response, so two nodes never spend the same credit.
 //!
-//! In a `Fetch`, `floors` has the least urgent priority that the claim may take in each lane. `position` is its place
-//! in the node's admission queue, which lets more urgent claims ask a quota first. `sink` receives the claimed tasks.
+//! The dispatcher requests each such claim with a `Fetch`, in which:
+//!
+//! * `floors` has the least urgent priority that the claim may take in each lane.
+//! * `position` is the claim's place in the node's admission queue, which lets more urgent claims ask a quota first.
+//! * `sink` receives the claimed tasks.
 
 use super::member::Member;
 use super::peer::Peer;
@@ -55,6 +58,7 @@ pub(super) async fn run(member: &Arc<Member>) {
             };
             drop(position);
 
+            // Update the peer's unclaimed work, and refund the unused credits.
             let (count, needs) = fetched.unzip();
             match needs {
                 Some(needs) => owned.dispatcher.set_needs(node, needs, is_other_zone),
@@ -76,8 +80,8 @@ async fn fetch(
     // The claim needs its own request id, so that its tasks can be found if the response is lost.
     let generated_id = match claim.worker.request_id {
         None => Some(RequestId::from_uuid(engine.env.entropy.uuid())),
-        // From a poll id, derive an id for this claim. Any other id yields `None` and is kept, because such a worker
-        // recovers lost tasks by retrying with the same id.
+        // If the worker sent a `PollId`, derive this claim's id from it. Keep any other id (`generated_id` is then
+        // `None`), because such a worker recovers lost tasks itself, by retrying with the same id.
         Some(given) => PollId::of(given).map(|poll| poll.claim(engine.env.entropy.next_u64())),
     };
     claim.worker.request_id = generated_id.or(claim.worker.request_id);

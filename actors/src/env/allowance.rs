@@ -79,7 +79,9 @@ impl Allowance {
         self.unused_beats.store(0, Ordering::Relaxed);
     }
 
-    /// Counts a heartbeat, and resets an unused reduction. Under a light load, no call is large enough to do that.
+    /// Counts a heartbeat, and restores the full allowance if the reduction has not been needed for a while.
+    ///
+    /// Under a light load, no call is large enough to show that the store is fast again.
     pub fn beat(&self) {
         if self.unused_beats.fetch_add(1, Ordering::Relaxed) >= UNUSED_BEATS_MAX {
             self.size.store(FULL, Ordering::Relaxed);
@@ -97,7 +99,8 @@ impl Allowance {
             Some(error) if size > SMALL && is_timeout(error, took) => before.min(size / 4),
             Some(_) => before,
             None if size <= SMALL => {
-                // One call that has waited behind large ones must not make those look quick.
+                // A small call measures the round trip. The estimate falls at once but rises only halfway, because this
+                // call may have queued behind large ones, and a high estimate would hide that those are slow.
                 *trip = took.min((*trip + took) / 2);
                 // Grow by at least a sixteenth, and at most double.
                 scaled(size, slow, took).max(2 * SMALL).clamp(before + before / 16, 2 * before)

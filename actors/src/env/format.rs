@@ -15,8 +15,9 @@ impl Env {
             return Ok(store);
         }
 
-        // Look first, because `prepare` converts the oldest formats. A store that does not exist yet has no format to
-        // read, and the calls below report any other error.
+        // In a cluster, refuse an older store. Check before `prepare`, because that call already converts the oldest
+        // formats. An error is ignored here: a store that does not exist yet has no format to read, and the calls below
+        // report any other error.
         if let Ok(format) = self.backend.format().await {
             refuse_older(format)?;
         }

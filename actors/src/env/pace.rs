@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The time of the slowest recent call. It rises at once, and each quicker call takes a quarter off.
+/// The duration of the slowest recent call. A slower call raises it at once, and each quicker call lowers it by up to a
+/// quarter.
 #[derive(Default)]
 pub(crate) struct Pace {
     ms: AtomicU64,

@@ -5,8 +5,10 @@
 //!
 //! The throttle is a leaky bucket. It acts only while the size limit of commits, the [allowance](super::allowance), is
 //! reduced because the store is slow. New work adds its size in bytes, and the bucket drains at the store's commit
-//! rate. Callers queue in order, and the first one waits until the bucket is nearly empty. Each claim makes some of the
-//! following new work count twice, because the claimed task will need commits too.
+//! rate. Callers queue in order, and the first one waits until the bucket is nearly empty.
+//!
+//! A claimed task will need commits too. To leave room for those, each claim adds a debt (`owed`), and new work counts
+//! twice in the bucket until that debt is paid.
 
 use super::Env;
 use super::allowance::CHANGE;
@@ -144,7 +146,7 @@ impl Env {
 }
 
 impl Bucket {
-    /// Adds new work, or returns the time until the bucket is empty.
+    /// Adds new work and returns `None`. If the bucket is too full, returns the time until it is empty instead.
     fn add(&mut self, size: usize, rate: f64, now: Duration) -> Option<Duration> {
         self.level = (self.level - rate * now.saturating_sub(self.at).as_secs_f64()).max(0.0);
         self.at = now;

@@ -4,12 +4,16 @@
 //! All nodes must agree on the time although their machines' clocks differ, so the store's clock is the reference. A
 //! *stamp* is a partition time that was stored in a record.
 //!
-//! Each heartbeat compares partition time with the store's clock. A lag of up to 100 ms is ignored. A lead of up to one
-//! second is absorbed by running 10% slower. Any other difference is a *step*, a jump of the clock, which is unrelated
-//! to the steps of workflows. The period between two steps is an *era*.
+//! Each heartbeat compares partition time with the store's clock:
+//!
+//! * If partition time *lags* by up to 100 ms, that is ignored.
+//! * If it *leads* by up to one second, it runs 10% slower until the lead is gone.
+//! * Otherwise it jumps to the store's time. Such a jump is a *step*, which is unrelated to the steps of workflows. The
+//!   period between two steps is an *era*.
 //!
 //! Dates follow a step at once. Leases, backoffs and attempt timeouts must keep their duration, so a partition shifts
-//! them by the steps since their execution last changed (`Moment::stepped_since`).
+//! them by the steps since their execution last changed (`Moment::stepped_since`). For example, after a step of one
+//! hour ahead, a lease's expiry moves one hour ahead too.
 
 use leasehold_backend::Clock;
 use leasehold_core::time::TimestampMs;
@@ -55,8 +59,8 @@ struct Steps {
 pub(crate) struct StepCount {
     /// Steps in either direction.
     pub(crate) all: u64,
-    /// Steps back, and one more once a stored time far ahead was found. Each makes the partitions shift all their
-    /// timers.
+    /// Steps back. Each makes the partitions shift all their timers. The first stored time that is found far in the
+    /// future counts as one too, because the clock must have been set back since.
     pub(crate) back: u64,
 }
 

@@ -27,7 +27,7 @@ pub(crate) fn reads_of(store: &dyn Backend) -> &dyn JointReads {
 /// A partition that waits for its value.
 struct Waiter<V> {
     partition: Partition,
-    /// Cancelled once a caller is waiting for this partition.
+    /// Used as a flag: it is cancelled once a caller is waiting for this partition, which then goes first.
     prioritise: CancellationToken,
     reply_to: oneshot::Sender<StoreResult<V>>,
 }
@@ -46,7 +46,7 @@ impl<K, V> Default for Joint<K, V> {
 }
 
 impl<K: Ord + Clone, V: Send + 'static> Joint<K, V> {
-    /// Returns a partition's value. `call` returns one for each of its partitions, in their order.
+    /// Returns a partition's value. `call` reads many partitions, and returns one value for each, in their order.
     ///
     /// Cancelling the token `prioritise` moves the partition to the front of the queue. A failed call fails all its
     /// partitions.

@@ -38,7 +38,9 @@ pub(crate) struct LoadQueue {
 
 #[derive(Default)]
 pub(super) struct Queue {
+    /// The loads to send as soon as a call is free.
     pub due: VecDeque<(Wanted, Done)>,
+    /// The loads that still wait for others to share a call with.
     pub gathering: Vec<(Wanted, Done)>,
 }
 

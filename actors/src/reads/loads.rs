@@ -1,9 +1,11 @@
 //! Sends the loads of records to the store, and merges those of all partitions into few calls.
 //!
-//! If the store can read many partitions in one call, that call carries the loads that became due while the limit on
-//! concurrent reads was reached, so no timer is needed to fill it. Nobody waits for a load of executions ahead of their
-//! claims, so it stays in the [queue](super::load_queue) until enough loads have gathered, or until another load takes
-//! it along.
+//! If the store can read many partitions in one call, loads wait in a [queue](super::load_queue):
+//!
+//! * A load that a command needs is due at once. Only a few calls run concurrently, and each carries the loads that
+//!   became due while it waited to start. So no timer is needed to fill a call.
+//! * A read-ahead loads executions before they are claimed. Nobody waits for it, so it stays queued until enough loads
+//!   have gathered, or until a due load takes it along.
 //!
 //! Other stores get each load at once, until they are too slow for that. Then their loads are queued and limited too.
 

@@ -105,8 +105,9 @@ pub(crate) async fn cancel_group(engine: &EngineHandle, args: CancelGroup) -> En
     Ok(answer)
 }
 
-/// Parses a cursor. Rejects a cut-off that is later than the stored one, because later cancellations would not exceed
-/// it.
+/// Parses a cursor, and rejects a cut-off that is later than the stored one.
+///
+/// Otherwise a made-up cursor could store a future cut-off, which later cancellations of the group would not exceed.
 async fn resume(engine: &EngineHandle, cancel: &GroupCancel, cursor: &str) -> EngineResult<(TimestampMs, Stage)> {
     let last = engine.load_named::<GroupCancel>(OP, Partition::SYSTEM, cancel.key()).await?;
     let known = Stage::parse(cursor).filter(|(cut_off, _)| last.is_some_and(|last| *cut_off <= last.cut_off));
@@ -123,7 +124,8 @@ async fn fix_cut_off(engine: &EngineHandle, mut cancel: GroupCancel) -> EngineRe
     if engine.env.outside_writers {
         admit_roots(engine, &cancel).await?;
     }
-    // Another node's clock may be ahead, or the store's may have stepped back.
+    // Move the cut-off up to the store's newest execution. That may be later than this node's time, because another
+    // node's clock may be ahead, or the store's may have jumped back.
     let newest =
         scan(engine, &Filter::default(), |_, _| true, None, 1, |found| Some(SearchCursor::of(found).0)).await?;
     cancel.cut_off = newest.items.into_iter().fold(cancel.cut_off, TimestampMs::max);

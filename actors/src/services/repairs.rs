@@ -1,4 +1,4 @@
-//! Reports the results of the index checks.
+//! Reports the inconsistencies that the index checks find, such as those of `leasehold doctor --deep`.
 
 use leasehold_contract::{IndexFlaw, IndexReconciled};
 

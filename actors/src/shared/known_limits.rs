@@ -1,7 +1,8 @@
 //! Remembers the budgets and quota policies that exist, so that a submit normally needs no read to check its limits.
 //!
 //! A node never remembers that a limit is missing, so a limit can be used as soon as it is created. If another node
-//! deletes a limit, this one may accept submits for a short while. They run like those that came just before.
+//! deletes a limit, this one may accept submits that name it for a short while. Those executions behave like the ones
+//! that were submitted just before the deletion.
 
 use leasehold_core::record::limits::LimitId;
 use parking_lot::Mutex;

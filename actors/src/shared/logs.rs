@@ -31,7 +31,9 @@ pub(crate) struct Pushed {
 }
 
 impl Pushed {
-    /// Returns true if no entry lies between `place` and this entry. Across epochs, only the store can tell.
+    /// Returns true if a subscriber at the position `place` has missed no entry before this one.
+    ///
+    /// Returns false if `place` is in an earlier epoch, because only the store knows where that epoch ended.
     pub fn continues(&self, place: Option<EventId>) -> bool {
         place >= Some(EventId { number: self.logged.id.number - 1, ..self.logged.id })
     }
@@ -47,7 +49,7 @@ pub(crate) struct Tip {
     pub head: EventId,
     /// The first epoch of the partition and its time, if this node was the first owner.
     pub born: Option<(u64, TimestampMs)>,
-    /// Caches a head with the number 0, and the id of the last entry before it, which was read from the store.
+    /// A head with the number 0, and the id of the last entry of the earlier epochs. This saves a read of the store.
     pub before: Option<(EventId, EventId)>,
     /// The number of actors for the partition on this node. One may start before its predecessor is dropped.
     pub owners: u32,
@@ -64,7 +66,7 @@ pub(crate) struct Logs {
     pub permits: Arc<Semaphore>,
     /// Limits their concurrent reads of the store.
     pub reads: Semaphore,
-    /// The subscribers for whom the logs of other nodes are followed.
+    /// Counts the subscribers that need the entries of other nodes, which are relayed only while there is one.
     pub audience: SubscriberCount,
     /// Has a receiver for each other node that follows this one's logs.
     pub relays: watch::Sender<()>,
@@ -94,7 +96,9 @@ impl Logs {
         self.tips.iter().map(|(partition, tip)| (*partition, *tip.lock())).collect()
     }
 
-    /// Returns the last entry up to a head, or that head if the log never had one. `None` if only the store knows.
+    /// Returns the id of the last entry at or before `head`, or `head` itself if the log has never had an entry.
+    ///
+    /// Returns `None` if the caller must read the store to find out.
     pub fn last_entry(&self, partition: Partition, head: EventId) -> Option<EventId> {
         let tip = *self.tips.get(&partition)?.lock();
         if head.number > 0 || tip.born.is_some_and(|(epoch, _)| epoch == head.epoch) {

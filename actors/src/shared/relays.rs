@@ -26,7 +26,8 @@ pub(crate) struct Relay {
 /// The exchange between a reader and its watchers. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct Reads {
-    /// Counts the watchers that have joined. Each begins with a read that started after it came.
+    /// Counts the watchers that have joined. A new watcher must not get a stale state, so it waits for a read that
+    /// started after it joined.
     pub joins: Changes,
     /// The number of joins before the latest read, and the result of that read. An error ends the relay.
     pub latest: Watched<Option<(u64, EngineResult<ActorSnapshot>)>>,

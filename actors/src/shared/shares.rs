@@ -15,13 +15,13 @@ use leasehold_core::time::TimestampMs;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// The most limits that are remembered. Forgetting one delays its old waiters by a round.
+/// The most limits that are remembered. Forgetting one only delays the next turn of its low-priority waiters.
 const LIMITS_MAX: usize = 16_384;
 
 /// One limit's progress toward its next turn.
 #[derive(Default)]
 struct Share {
-    /// The urgent waiters that woke since the last turn.
+    /// The number of waiters with a priority above 0 that have woken since the last turn.
     earned: u32,
     /// The priority that had the last turn.
     served: Option<i32>,

@@ -1,6 +1,7 @@
 //! Pushes committed frames to the tails on this node, and limits the readers of streams.
 //!
-//! A *tail* is a reader that waits for the next frames of an attempt's output stream.
+//! A *frame* is one piece of the output that a handler streams while it runs. A *tail* is a reader that waits for the
+//! next frames of an attempt.
 //!
 //! All tails of an execution share one small buffer. A partition never waits for a tail: a tail that falls behind the
 //! buffer catches up by reading the store. The buffer's `version` grows with each change that frames do not show, such
@@ -51,7 +52,10 @@ fn id_of(address: &MailboxAddress) -> ExecutionId {
 }
 
 impl Notice {
-    /// Returns the notice of a change. The end of an execution is announced with its watchers instead.
+    /// Returns the notice that a change causes, if any.
+    ///
+    /// The end of an execution causes none here. The partition sends that notice when it wakes the callers that wait
+    /// for the execution (`commit/outcome.rs`).
     pub(crate) fn of(change: &Change) -> Option<Self> {
         if let Some(state) = change.new.as_ref().or(change.old.as_ref())?.named::<ActorState>() {
             return Some(Self::Closed(id_of(&state.address)));

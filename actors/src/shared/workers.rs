@@ -22,10 +22,11 @@ const ENTRIES_MAX: usize = 16_384;
 /// A poller counts for this long after a call began: twice the longest poll.
 const POLLER_KEPT: Duration = Duration::from_mins(2);
 
-/// Urgent work has this many turns for each one of less urgent work that must not starve.
+/// After this many claims of a higher priority, less urgent work gets one claim, so that it does not starve.
 pub(crate) const URGENT_TURNS: u32 = 8;
 
-/// Returns a sort key for the queue between those of a priority and those of the next lower one.
+/// Returns a [rank](leasehold_core::record::Execution::rank) that sorts after the executions of `priority`, and before
+/// those of the next lower priority.
 pub(crate) fn rank_below(now: TimestampMs, priority: i32) -> i64 {
     now.0 - i64::from(priority) * RANK_PER_PRIORITY + RANK_PER_PRIORITY / 2
 }
@@ -46,7 +47,7 @@ type Pollers = BTreeMap<(LaneId, WorkerInstanceId), (Duration, CapabilitySet)>;
 pub(crate) struct WorkerState {
     /// Notified when the registry may hold a worker that can expire.
     pub(crate) registry: Notify,
-    /// Notified when an order of a lane may be missing in some partitions.
+    /// Notified when a change of a lane's state may not have reached all partitions.
     pub(crate) orders: Notify,
     /// Notified when a lane owes its old work a turn.
     pub(crate) ageing: Notify,
@@ -54,7 +55,9 @@ pub(crate) struct WorkerState {
     pub(crate) fair: Notify,
     /// The polls that get no work.
     pub(crate) unserved: super::unserved::Unserved,
+    /// The lanes that have got their first fair key, and that the duty has not handled yet.
     newly_fair: Mutex<BTreeSet<LaneId>>,
+    /// The lanes whose last change of state has not been copied to every partition yet.
     pub(crate) unsettled: Mutex<BTreeSet<LaneId>>,
     pollers: Mutex<Pollers>,
     /// For each lane, the urgent claims since old work last had a turn.

@@ -1,8 +1,9 @@
 //! The data structure behind the [admission queue](super::admission_queue): decides which quota requests may be sent.
 //!
-//! Earlier claims of a better (lower) [rank](leasehold_core::record::Execution::rank) can block a request. A blocked
-//! request is registered with one entry that blocks it, and is checked again only when that entry is sent or removed.
-//! This avoids rescanning the whole admission queue.
+//! A quota's last slots must go to the most urgent executions. So a request waits for earlier claims whose executions
+//! have a better (lower) [rank](leasehold_core::record::Execution::rank), which is their position by priority and age.
+//! A blocked request is registered with one entry that blocks it, and is checked again only when that entry is sent or
+//! removed. This avoids rescanning the whole admission queue.
 //!
 //! A claim enters the queue before it knows which quota policies it needs. It later adds one request for each policy,
 //! which asks that policy to let some executions start. Priorities are compared by
@@ -64,7 +65,9 @@ impl<R> Order<R> {
         self.by_key.insert(key, entry);
     }
 
-    /// Returns an entry that blocks a request. It prefers late entries, which usually finish last, to save checks.
+    /// Returns an entry that blocks a request, whose least urgent execution has the rank `worst`.
+    ///
+    /// It prefers the latest blocker. That one usually finishes last, so the request needs fewer further checks.
     fn blocker(&self, (claim, policy): Key, worst: i64) -> Option<Key> {
         // Finds an earlier entry of this policy that has a better rank and has sent nothing yet. With `None`, it finds
         // an earlier claim whose quotas are still unknown.

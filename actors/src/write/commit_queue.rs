@@ -1,7 +1,8 @@
 //! Hands the slots with staged changes to the committers of a node.
 //!
-//! Each partition stages its changes in a [`Slot`](crate::write::slot::Slot), and a committer writes the slots of many
-//! partitions to the store as one batch. Sharing a batch saves round trips and disk flushes.
+//! Each partition stages its changes in a buffer, its [`Slot`](crate::write::slot::Slot), which is unrelated to a
+//! worker's slots. A committer writes the slots of many partitions to the store as one batch. Sharing a batch saves
+//! round trips and disk flushes.
 //!
 //! A partition announces its slot once that contains changes. The slot goes to the lowest-numbered idle committer that
 //! the store allows for its partition, so concurrent changes share a batch. That committer leaves part of a large batch

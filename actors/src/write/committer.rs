@@ -60,7 +60,7 @@ pub struct Committer {
     seq: u64,
 }
 
-/// Parts that go out together, and how often they have been sent unchanged.
+/// The parts of one call to the store. `tries` counts the calls with these same parts, starting at 1.
 struct Round {
     jobs: Vec<Job>,
     tries: u32,
@@ -144,10 +144,12 @@ impl Committer {
                 job.part = part;
             }
 
+            // The arms follow the list of failures in the module doc.
             match answer {
                 Ok(outcomes) => {
                     self.seq += 1;
                     self.env.pace.note(took);
+                    // Single parts may still have failed. `cause` is set if the store was too busy for one of them.
                     let cause = outcomes.iter().find_map(|outcome| match outcome {
                         PartOutcome::Failed(error @ StoreError::Busy { .. }) => Some(error.clone()),
                         _ => None,
@@ -265,6 +267,7 @@ impl Committer {
         let floor = u64::try_from(self.env.time.now().0).unwrap_or(0);
 
         for earlier_tries in 0..BUSY_TRIES {
+            // `landed_as` returns one flag for each part, which is true if the store has applied that part.
             let taken = self.env.backend.take_partitions(self.node, self.nonce, &partitions, floor).await;
             let answer = match taken {
                 Ok(taken) => self.env.backend.landed_as(self.index, &batch).await.map(|landed| (taken, landed)),

@@ -1,4 +1,6 @@
-//! Delivers claimed tasks from a partition to the caller, one for each [credit](super::dispatcher) that it has offered.
+//! Delivers claimed tasks from a partition to the worker that asked for them.
+//!
+//! A poll offers the [dispatcher](super::dispatcher) one *credit* for each task that it can accept.
 //!
 //! The caller may disconnect after the partition has sent a task, which would leave that task leased to nobody. So each
 //! poll or claim receives its tasks through a [`PollInbox`] or a [`ClaimInbox`]. Dropping one returns its tasks to the
@@ -25,10 +27,12 @@ const POLL_BYTES_MAX: usize = 16 << 20;
 /// The nodes of a cluster divide [`POLL_BYTES_MAX`]. Each gets at least this much, which fits the largest payload.
 const NODE_BYTES_MIN: usize = 2 << 20;
 
-/// The time that a poll waits for its claims in flight, on a fast store.
+/// The minimum time that a poll waits for its claims in flight. `services/leases/work.rs` passes it to
+/// [`PollInbox::collect`], and so does `cluster/remote_claims.rs` for a peer's poll.
 pub(crate) const CLAIMS_WAIT: Duration = Duration::from_millis(100);
 
-/// The same for a poll that does not wait for work. All of its claims are still in flight at that point.
+/// Replaces [`CLAIMS_WAIT`] for a poll whose `max_wait` is 0. It is longer, because such a poll has not waited for a
+/// first task, so all of its claims are still in flight.
 pub(crate) const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
 
 /// The sequential store calls that a claim may need: two loads, and the commits of its quota and of the claim itself,
@@ -47,6 +51,7 @@ pub(crate) fn claims_wait(env: &Env, least: Duration, lease_ttl_ms: u64) -> Dura
     let has_queues = env.commit_allowance.is_reduced() || env.loads.allowance.is_reduced();
     // The age of the oldest commit that is still running.
     let running = env.stalls.oldest().map_or(Duration::ZERO, |sent| env.clock.monotonic().saturating_sub(sent));
+    // Estimate one store call from the recent commits, the recent loads, and that running commit.
     let slowest = env.pace.call_time().max(env.loads.pace.call_time()).max(running);
 
     let expected = if has_queues { Duration::MAX } else { slowest * CLAIM_COMMITS };
@@ -122,6 +127,13 @@ impl PollInbox {
     }
 
     /// Like [`Self::claimed`], with a timeout that adapts to the store's latency (see [`claims_wait`]).
+    ///
+    /// `min_wait` is [`CLAIMS_WAIT`] or [`IMMEDIATE_CLAIMS_WAIT`]. The call returns early once no claim is in flight.
+    /// Otherwise it waits twice:
+    ///
+    /// 1. If no task has arrived yet, it waits for the first one, for up to [`longest_wait`].
+    /// 2. It waits for the others, for the time that [`claims_wait`] gives. Claims that are still undecided at a cutoff
+    ///    are dropped, while those that are already committing get the remaining time.
     pub(crate) async fn collect(&mut self, mut min_wait: Duration, lease_ttl_ms: u64) {
         // The number of tasks that the dispatcher has already asked partitions for.
         let spent = self.dispatcher.withdraw(self.worker).map_or(0, |left| self.credits.saturating_sub(left));
@@ -140,7 +152,9 @@ impl PollInbox {
         }
 
         let began = clock.monotonic();
-        // A claim that is decided after this cutoff would commit too late. Closing `room` drops it without a write.
+        // A claim that is decided after this cutoff would commit too late. The cutoff is a third of the longest wait,
+        // which leaves the rest for the commit. Closing `room`, the response's byte budget, drops the undecided claims
+        // without a write.
         let cutoff = (max_wait / 3).max(IMMEDIATE_CLAIMS_WAIT);
         loop {
             // Allow the maximum until half of the tasks have arrived. The first few do not show how long a large claim
@@ -156,6 +170,8 @@ impl PollInbox {
                 return;
             }
 
+            // Sleep until the cutoff or the end of the wait. Each arriving task wakes the loop, which computes the wait
+            // again.
             let next = if waited < cutoff { wait.min(cutoff) } else { wait };
             tokio::select! {
                 biased;
@@ -295,6 +311,7 @@ pub(crate) fn give_back(router: &Router, tasks: Vec<Task>) {
         let command = undelivered(&router, &task.claimed);
         let execution_id = task.claimed.execution_id;
         scope.spawn(Role::Request, async move {
+            // `false` says that the command's ids are not newly generated, so the partition must look them up.
             if let Err(error) = router.submit_command(command, false).await {
                 tracing::debug!(%execution_id, %error, "could not requeue an undelivered task");
             }

@@ -70,11 +70,12 @@ pub struct ClaimRequest {
     pub floor: i64,
     /// The last rank that it may take. A later one would pass too much older work.
     pub(crate) horizon: i64,
-    /// The strictest prefetch restriction that a claimed execution may have.
+    /// The highest [`Demand`] that a claimed execution may have. A claim for a free slot allows any execution, and a
+    /// prefetch only those that can wait in the worker.
     pub(crate) allows: Demand,
     /// Its position in the admission queue of claims that may compete for a quota.
     pub position: Option<Arc<QueuePosition>>,
-    /// Makes a committer wait until this claim has reached its partition.
+    /// A guard that makes a committer wait until this claim has reached its partition (see `gather.rs`).
     pub(crate) round: Option<Round>,
     /// Counts toward the limit on claims in flight, which applies while the store is slow, until it is dropped.
     pub(crate) in_flight: Option<Arc<dyn std::fmt::Debug + Send + Sync>>,

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! [`permits`] bound the commands in flight. Each partition buffers its staged changes in a [`slot`], and a
-//! [`committer`] writes those of many partitions in one call to the store. A partition's changes apply only if its
-//! stored epoch, nonce and commit count are as expected.
+//! [`committer`] writes those of many partitions in one call to the store. The store applies a partition's changes only
+//! if its owner and its number of commits are [as expected](leasehold_backend::Expected).
 
 mod admission_order;
 pub(crate) mod admission_queue;

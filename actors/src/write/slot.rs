@@ -1,4 +1,4 @@
-//! Buffers the staged changes of a partition for the committer.
+//! Buffers the staged changes of a partition for the committer. This [`Slot`] is unrelated to the slots of a worker.
 //!
 //! The partition adds changes while an earlier commit is in flight. The committer takes them all when it is
 //! ready. Group commit thus needs no timer.

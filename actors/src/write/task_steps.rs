@@ -40,7 +40,8 @@ pub(crate) fn of_task(
         })
         .ok()?;
 
-    // Tell the worker which version of the steps protocol it may use. The SDKs of 0.6.0 take a missing one for 1.
+    // Tell the worker which version of the steps protocol it may use: 4 if it has `STEPS_2_CAPABILITY`. Any other
+    // worker is sent no version, which the SDKs of 0.6.0 read as version 1.
     steps.version = offered.contains(STEPS_2_CAPABILITY).then_some(4);
     Some(steps)
 }

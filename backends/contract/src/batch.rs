@@ -22,10 +22,11 @@ pub trait Commits {
     /// Returns the number of committers per node, at least one. Each has one batch in flight. A partition may switch
     /// committers, but only after the response to its last commit.
     ///
-    /// With several committers, one batch is built while another is applied. A store that tracks [`Batch::seq`] must
-    /// know which committer has sent a batch. Such a store must return 1 here and give the real number in
-    /// [`committers_max`](Self::committers_max), because a wrapper around the store may forward only this method and
-    /// [`commit`](Self::commit), which does not identify the committer.
+    /// With several committers, one batch is built while another is applied.
+    ///
+    /// A store that tracks [`Batch::seq`] must know which committer has sent a batch, and [`commit`](Self::commit) does
+    /// not say. Such a store must return 1 here, and give the real number in [`committers_max`](Self::committers_max).
+    /// A wrapper around the store that forwards only this method and `commit` then safely gets a single committer.
     fn committers(&self) -> usize;
 
     /// Returns the number of committers that call [`commit_as`](Self::commit_as). A node reads it once each time that

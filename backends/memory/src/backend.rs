@@ -1,7 +1,8 @@
 //! Implements one node's connection to the memory store.
 //!
-//! Each trait method passes a closure to `read`, `ownership` or another helper in `call`. The helper injects any
-//! planned fault, and runs the closure under the store's lock.
+//! The memory store keeps all data in this process, for simulations and tests. Each trait method passes a closure to a
+//! helper in `call.rs`: `read` for loads and scans, or `ownership` for calls about nodes and partitions. The helper
+//! injects any fault that the test has planned for that type of call, and runs the closure under the store's lock.
 
 use crate::connection::Wire;
 use crate::data::{Data, MemoryStore};

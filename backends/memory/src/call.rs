@@ -1,4 +1,4 @@
-//! Passes calls to the store and applies their injected faults.
+//! Passes each call of a node to the memory store's data, and applies the faults that a test has injected.
 //!
 //! A call passes through up to three layers: `send` adds the simulated network, `call` injects a fault, and `visit`
 //! runs it on the data.
@@ -18,7 +18,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl MemoryBackend {
-    /// Waits while the connection is frozen. Never returns once the node has crashed.
+    /// Waits while a test has frozen this node's connection. Never returns once the node has crashed.
     async fn unless_crashed(&self) {
         while self.frozen.load(Ordering::SeqCst) {
             // Subscribe before checking again, so that a thaw in between is not missed.
@@ -47,7 +47,7 @@ impl MemoryBackend {
         self.clock.sleep(Duration::from_millis(ms)).await;
     }
 
-    /// Visits the store, with the given fault.
+    /// Runs `f` on the data, unless the given fault prevents that. A fault can also delay it or lose its result.
     async fn call<T>(
         &self,
         fault: Option<CallFault>,
@@ -118,6 +118,8 @@ impl MemoryBackend {
             Some(HeartbeatFault::Lost) => {
                 // Mark the node as dead, as another node would after its lease has expired.
                 let now = self.clock.now();
+                // Mark the node as dead, as another node would after its lease has expired. `true` skips the check of
+                // that expiry.
                 self.visit(|data| data.nodes.bury(node, now, true)).await;
                 return Ok(None);
             }
@@ -131,7 +133,7 @@ impl MemoryBackend {
         self.send_small(Pool::Heartbeats, renew).await
     }
 
-    /// Sends a batch to the store, and returns the outcome of each part.
+    /// Sends a batch to the store, and returns the outcome of each [`Part`], which is one partition's share of it.
     pub(crate) async fn apply(&self, batch: &Batch, prerequisites: &[Prerequisite]) -> StoreResult<Vec<PartOutcome>> {
         self.send(Pool::Commits, batch.size(), |_| Size::default(), self.apply_on_arrival(batch, prerequisites)).await
     }
@@ -190,6 +192,7 @@ fn commit_with_failed_part(
     fault: PartFault,
 ) -> StoreResult<Vec<PartOutcome>> {
     let fails = |part: &Part| part.expected.partition == partition;
+    // With `Lost`, the part is written although it is reported as failed. With any other fault it is left out.
     let is_written = fault == PartFault::Lost;
     let mut sent = batch.clone();
     sent.parts.retain(|part| !fails(part) || is_written);

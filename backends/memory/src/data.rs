@@ -1,7 +1,10 @@
-//! Holds the stored data, which outlives every node.
+//! Holds the data of the memory store, which all simulated nodes share and which outlives each of them.
 //!
 //! Tests also use this module to make the store resemble one of the real ones, and to simulate restores and failovers.
-//! A commit changes a partition only if that partition has the [expected head](leasehold_backend::Expected).
+//!
+//! A commit has one [`Part`] for each partition that it changes. A part is applied only if it matches the partition's
+//! [*head*](leasehold_backend::Expected): its epoch, its owner's random number and its commit count. A *late* commit is
+//! one that a fault holds back, so that it arrives after its sender has stopped waiting.
 
 use crate::fault::LateAfter;
 use crate::inbox::InboxRows;
@@ -187,7 +190,8 @@ impl MemoryStore {
         });
     }
 
-    /// Registers a node as an older program does. Returns false if the store bars that program.
+    /// Registers a node as an older release does. Returns false if the store has the newest format, which locks such
+    /// releases out.
     pub fn register_older(&self, node: NodeId, expires_at: TimestampMs) -> bool {
         self.with(|data| {
             let is_admitted = data.format < FORMAT;
@@ -284,8 +288,10 @@ impl Data {
         }
     }
 
-    /// Upgrades the store to the newest format, and marks the nodes of older releases as dead. If one of them is not in
-    /// `gone`, it may still run, so this changes nothing and returns them.
+    /// Upgrades the store to the newest format, and marks the nodes of older releases as dead.
+    ///
+    /// `gone` lists the nodes that the caller knows to have stopped. Any other older node may still run. If there is
+    /// one, this changes nothing and returns all older nodes.
     pub fn switch_format(&mut self, gone: &[NodeRow], now: TimestampMs) -> Vec<NodeRow> {
         let older = self.nodes.older();
         if older.iter().any(|row| !gone.contains(row)) {

@@ -1,10 +1,13 @@
-//! Holds the index entries of one partition.
+//! Holds the indexes of one partition of the memory store, from which scans find ready, due and other executions.
 //!
 //! Each entry is stored twice: in scan order, and under its execution for inspection.
 //!
-//! Scans read only these entries, as they read only the indexes of a real store. So a change with a wrong old record
-//! corrupts them here too, where a simulation can find it. Ready executions have one
-//! [queue](leasehold_backend::ReadyGroup) for each lane and set of required capabilities, lowest rank first.
+//! Scans read only these entries, as they read only the indexes of a real store. A commit updates them by comparing an
+//! execution's old record with its new one. So if the engine sends a wrong old record, the entries go wrong here as in
+//! a real store, and a simulation can find that bug.
+//!
+//! Ready executions have one [queue](leasehold_backend::ReadyGroup) for each lane and set of required capabilities. An
+//! execution's *rank* is its position in that queue, lowest first.
 
 use leasehold_backend::{DueEntry, ReadyGroup, StoredIndex};
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
@@ -182,7 +185,10 @@ impl Entries {
         })
     }
 
-    /// Ended or other executions by descending (time, id), from a time down.
+    /// Executions by descending (time, id), starting at `from`.
+    ///
+    /// With `ended`, these are the finished ones by time of completion, and otherwise the open ones by time of
+    /// creation.
     pub fn newest(&self, ended: bool, from: TimestampMs) -> impl Iterator<Item = (TimestampMs, Uuid)> + '_ {
         let at = if ended { Entry::Ended } else { Entry::Unended };
         let places = self.places.range((at(TimestampMs(i64::MIN)), Uuid::nil())..=(at(from), Uuid::max()));
@@ -210,8 +216,10 @@ impl Entries {
         self.follow(id, None, execution);
     }
 
-    /// Returns the index entries of one execution. If it is in several queues, their names are joined into
-    /// one that matches no queue.
+    /// Returns the index entries of one execution, for the consistency checker.
+    ///
+    /// An execution must be in only one queue. If it is in several, it gets a name such as `ready+active`, so that the
+    /// checker reports a mismatch.
     pub fn stored(&self, id: Uuid) -> Option<StoredIndex> {
         let entries = self.of.get(&id)?;
         let mut found: Option<StoredIndex> = None;

@@ -1,4 +1,4 @@
-//! Defines the faults that each kind of call can have.
+//! Defines the faults that the memory store can inject into each kind of call.
 //!
 //! Simulations inject them to check that the engine survives what a real store can do to it. Some leave the caller
 //! unable to tell whether its call took effect. A commit can also fail in only some of its
@@ -15,7 +15,8 @@ pub enum CommitFault {
     Busy,
     /// It is applied, but the caller gets an unknown outcome.
     Lost,
-    /// The caller gets an unknown outcome, and the commit arrives later. It is applied if its heads still match.
+    /// The caller gets an unknown outcome, and the commit arrives later. It is then applied to the partitions that have
+    /// had no takeover and no other commit meanwhile.
     Late(LateAfter),
     /// Nothing is written and the same batch would fail again.
     Permanent,

@@ -12,12 +12,11 @@ use leasehold_core::inbox;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// Leaves a create in the inbox, as the commit of an outside writer does.
+/// Inserts a submit into the inbox, as an application's committed transaction does.
 ///
 /// # Errors
 ///
-/// The same refusals as `create_execution`; `unavailable` where the store has no
-/// outside writers.
+/// The same refusals as `create_execution`, and `unavailable` if the store has no inbox.
 pub fn create(store: &MemoryStore, create: &CreateExecution) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;
     store.with(|data| {

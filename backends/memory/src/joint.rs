@@ -10,10 +10,11 @@ use leasehold_core::record::Execution;
 use leasehold_macros::async_impl;
 use std::sync::Arc;
 
-/// Returns the first pages of a partition's indexes, which its owner needs before it serves. A partition that was never
-/// written has empty pages.
+/// Returns a partition's *head pages*: the first page of each index, which its owner needs before it serves. A
+/// partition that was never written has empty pages.
 fn head(partition: Option<&PartitionData>, limits: &HeadLimits) -> StoreResult<HeadPages> {
     let mut head = HeadPages::default();
+    // `kept` lists the kinds of records that are stored under a name, and are read in the order of those names.
     for (kind, limit) in &limits.kept {
         let names = kept_bounds((*kind).into(), None)?;
         let records = partition.map(|partition| partition.listed.range(names)).into_iter().flatten();

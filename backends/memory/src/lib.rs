@@ -1,6 +1,6 @@
 //! The store for simulations and tests. It keeps everything in ordered maps, and injects faults on demand.
 //!
-//! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
+//! This crate is an internal part of `leasehold`. Applications should use only the items that the stable crates need.
 //!
 //! [`MemoryStore`] is the data, and [`MemoryBackend`] is one node's connection to it. The data outlives the nodes, as a
 //! disk outlives a process. To restart a node, give it a new backend on the same store.

@@ -1,4 +1,4 @@
-//! Implements the paged lists that the API, retention and the consistency checker read.
+//! Implements the memory store's paged lists, which the API, retention and the consistency checker read.
 //!
 //! A list over the whole store takes a page from each partition, merges the pages, and keeps the first entries.
 
@@ -65,15 +65,15 @@ impl Lists for MemoryBackend {
     ) -> StoreResult<Vec<Arc<Execution>>> {
         let from = before.map_or(TimestampMs(i64::MAX), |(time, _)| time);
         self.read(|data| {
-            let mut places = BTreeSet::new();
+            let mut sort_keys = BTreeSet::new();
             for (partition, found) in &data.partitions {
                 let own = found
                     .entries
                     .newest(ended, from)
                     .map(|(at, id)| (at, ExecutionId::from_parts(partition.index, id)));
-                places.extend(own.filter(|place| before.is_none_or(|before| *place < before)).take(page(limit)));
+                sort_keys.extend(own.filter(|key| before.is_none_or(|before| *key < before)).take(page(limit)));
             }
-            let ids = places.into_iter().rev().take(page(limit)).map(|(_, id)| id);
+            let ids = sort_keys.into_iter().rev().take(page(limit)).map(|(_, id)| id);
             self.entries_read.fetch_add(ids.len() as u64, Ordering::Relaxed);
             ids.map(|id| data.partitions[&id.home()].execution(id.uuid()).cloned().ok_or_else(|| dangling(id.uuid())))
                 .collect()
@@ -180,19 +180,19 @@ fn lapsed(
         .map(|(expires_at, id)| {
             (ExpiredLeaseCursor { expires_at, execution_id: ExecutionId::from_parts(index, id) }, id)
         })
-        .filter(|(place, _)| after.is_none_or(|after| place > after))
+        .filter(|(position, _)| after.is_none_or(|after| position > after))
         .take(limit)
-        .map(|(place, id)| {
+        .map(|(position, id)| {
             let execution = partition.execution(id).ok_or_else(|| dangling(id))?;
             let lease = execution.lease.as_ref().ok_or_else(|| {
                 EngineError::corruption("execution", "lease", &format!("{id} has an expiry and no lease"))
             })?;
             Ok(ExpiredLease {
-                execution_id: place.execution_id,
+                execution_id: position.execution_id,
                 lease_id: lease.lease_id,
                 lease_epoch: lease.lease_epoch,
                 worker_instance_id: lease.worker_instance_id.clone(),
-                expires_at: place.expires_at,
+                expires_at: position.expires_at,
                 attempt_index: execution.current_attempt_index(),
             })
         })

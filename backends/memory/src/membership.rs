@@ -1,5 +1,8 @@
 //! Implements the [calls that a cluster needs](leasehold_backend::Membership): listing live nodes, publishing their
 //! addresses, handing partitions over and sharing settings, such as the operators' placement overrides (`wishes`).
+//!
+//! The *roster* is the list of nodes that are not marked as dead, and a *card* is the description that a node
+//! publishes.
 
 use crate::backend::{MemoryBackend, take};
 use crate::data::Data;

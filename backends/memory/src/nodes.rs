@@ -7,12 +7,13 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Nodes, their leases and their node info.
+/// The nodes of the memory store.
 #[derive(Debug, Default)]
 pub struct Nodes {
     rows: BTreeMap<NodeId, NodeRow>,
+    /// The description that each node has published, with its address and versions.
     cards: BTreeMap<NodeId, Vec<u8>>,
-    /// The nodes of older programs.
+    /// The nodes of older releases.
     older: BTreeSet<NodeId>,
 }
 
@@ -22,18 +23,18 @@ impl Nodes {
         self.rows.entry(node).or_insert(NodeRow { node, expires_at, dead: false });
     }
 
-    /// Adds a live node of an older program.
+    /// Adds a live node of an older release.
     pub fn register_older(&mut self, node: NodeId, expires_at: TimestampMs) {
         self.register(node, expires_at);
         self.older.insert(node);
     }
 
-    /// Returns the unburied nodes of older programs.
+    /// Returns the nodes of older releases that are not marked as dead.
     pub fn older(&self) -> Vec<NodeRow> {
         self.rows.values().filter(|row| !row.dead && self.older.contains(&row.node)).cloned().collect()
     }
 
-    /// Renews a lease that still holds.
+    /// Renews a node's lease. Returns false if the lease has expired, or the node is dead or unknown.
     pub fn heartbeat(&mut self, node: NodeId, now: TimestampMs, ttl_ms: u64) -> bool {
         match self.rows.get_mut(&node) {
             Some(row) if !row.dead && now < row.expires_at => {
@@ -55,19 +56,19 @@ impl Nodes {
         row.dead
     }
 
-    /// Returns true if the node is known and not buried, even if its lease has expired.
+    /// Returns true if the node is known and not marked as dead, even if its lease has expired.
     pub fn is_alive(&self, node: NodeId) -> bool {
         self.rows.get(&node).is_some_and(|row| !row.dead)
     }
 
-    /// Stores the node info of a node that is known and not buried.
+    /// Stores the description of a node that is known and not marked as dead.
     pub fn publish(&mut self, node: NodeId, card: &[u8]) {
         if self.is_alive(node) {
             self.cards.insert(node, card.to_vec());
         }
     }
 
-    /// Returns the nodes that are not buried.
+    /// Returns the nodes that are not marked as dead.
     pub fn members(&self) -> Vec<Member> {
         let member = |row: &NodeRow| Member { row: row.clone(), card: self.cards.get(&row.node).cloned() };
         self.rows.values().filter(|row| !row.dead).map(member).collect()

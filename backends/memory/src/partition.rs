@@ -1,6 +1,7 @@
 //! Holds one partition of the memory store, and applies commits to it.
 //!
-//! A commit's changes are applied only if they match the partition's [`Head`], which keeps a former owner from writing.
+//! A commit has one [`Part`] for each partition that it changes. The part is applied only if it matches the partition's
+//! [`Head`], which keeps a former owner from writing.
 
 use crate::entries::Entries;
 use bytes::Bytes;
@@ -45,7 +46,7 @@ pub struct PartitionData {
 }
 
 impl PartitionData {
-    /// Puts a new owner in place under a new epoch.
+    /// Gives the partition to a node, under a new epoch that is at least `epoch_floor`.
     pub fn take(&mut self, node: NodeId, nonce: u64, epoch_floor: u64) {
         if self.head.seq > 0 {
             self.previous = Some(self.head);

@@ -50,7 +50,9 @@ struct State {
     crashes: VecDeque<Crash>,
     /// The calls that pass before one panics.
     calls_before_panic: Option<u64>,
+    /// True if the store reports that it is full.
     full: bool,
+    /// True if batches that add work fail, although the store does not report that it is full.
     no_room: bool,
     /// The number of injected faults, by name.
     injected: BTreeMap<&'static str, u64>,

@@ -67,7 +67,7 @@ impl Address {
         let rest = without_scheme(url.trim())?;
         let shown = without_password(url);
         let rest = rest.split('#').next().unwrap_or_default();
-        let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (before_query, query) = rest.split_once('?').unwrap_or((rest, ""));
         let mut query = Query(form_urlencoded::parse(query.as_bytes()).into_owned().collect());
 
         // Take out the parameters that sqlx does not understand. The remaining ones are added to each host's URL.
@@ -78,7 +78,7 @@ impl Address {
         // A value of zero or less is ignored, so the configured timeout applies.
         let connect_timeout = seconds.filter(|seconds| *seconds > 0).map(|seconds| Duration::from_secs(seconds as u64));
 
-        let mut hosts = hosts(place, &mut query).map_err(|why| unreadable(&shown, why))?;
+        let mut hosts = hosts(before_query, &mut query).map_err(|why| unreadable(&shown, why))?;
         let passed_on = query.passed_on()?;
         for host in &mut hosts {
             host.query_pairs_mut().extend_pairs(&passed_on);
@@ -119,6 +119,7 @@ impl Address {
             options = options.password(&password);
         }
 
+        // Unless TLS is off or only preferred, read the certificate files now, so that renewed ones take effect.
         if matches!(options.get_ssl_mode(), PgSslMode::Disable | PgSslMode::Prefer) {
             return Ok(options);
         }
@@ -171,8 +172,8 @@ fn unreadable(shown: &str, why: impl Display) -> Obstacle {
 }
 
 /// Returns a URL for each host of `role@a:1,b:2/database` or of `?host=a,b&port=1,2`.
-fn hosts(place: &str, query: &mut Query) -> Result<Vec<Url>, String> {
-    let (authority, path) = place.split_at(place.find('/').unwrap_or(place.len()));
+fn hosts(before_query: &str, query: &mut Query) -> Result<Vec<Url>, String> {
+    let (authority, path) = before_query.split_at(before_query.find('/').unwrap_or(before_query.len()));
     let (login, list) = authority.split_at(authority.rfind('@').map_or(0, |at| at + 1));
     let parse = |host: &str| {
         // A URL cannot have a login or a port without a host.
@@ -223,7 +224,8 @@ impl Query {
                 ("sslrootcert", "system") => public_authority = true,
                 ("ssl", "true" | "1" | "require") if mode.is_none() => passed.push(("sslmode", "require")),
                 ("ssl", _) if matches!(mode, Some("require" | "verify-ca" | "verify-full")) => {}
-                // The store always looks for the primary, and the others do not ask for any protection.
+                // These need no action: the store always looks for the primary, and the other values demand no
+                // protection.
                 ("target_session_attrs", "any" | "read-write" | "primary")
                 | ("channel_binding" | "gssencmode", "disable" | "prefer")
                 | ("ssl", "false" | "0") => {}
@@ -255,7 +257,8 @@ pub(crate) fn without_password(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return HIDDEN.to_owned() };
     let (rest, query) = rest.split_once(['?', '#']).unwrap_or((rest, ""));
     let (who, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-    // The `?` or `#` may be part of a password that was not percent-encoded.
+    // An `@` after the `?` or `#` suggests that this character is part of a password that was not percent-encoded. The
+    // text before it could then reveal the password's start, so show nothing.
     if query.split_once('@').is_some_and(|(before, _)| who.is_empty() || !before.contains('=')) {
         return HIDDEN.to_owned();
     }

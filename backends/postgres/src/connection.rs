@@ -51,11 +51,11 @@ pub(crate) struct Connection {
     pub(crate) generation: u64,
     /// The monotonic time at which it last returned to its pool.
     pub(crate) idle_since: Duration,
-    /// The addresses of the texts that were prepared on it. They are used only to count round trips.
+    /// The memory addresses of the SQL texts that were prepared on it. They are used only to count round trips.
     prepared: HashSet<usize>,
     /// The stage that the current call has reached, which shows whether a failed write may have committed.
     phase: Phase,
-    /// Lengthens the wait for statements without values, until the transaction ends.
+    /// Extra time that the client waits for statements without bound values, until the transaction ends.
     pub(crate) extra_time: Duration,
 }
 

@@ -25,7 +25,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering:
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// After the server has refused a connection because of its limit, pools first try to borrow one for this long.
+/// After the server has refused a connection because of its limit, a pool that needs one first tries to borrow another
+/// pool's. This is the time for which it does so.
 pub(crate) const LIMIT_HOLDS_FOR: Duration = Duration::from_secs(1);
 
 /// Returns the fields of [`Probed`], and true if the settings sent at connect have arrived.
@@ -47,7 +48,8 @@ struct Probed {
 pub(crate) struct Dialer {
     pub(crate) address: Address,
     pub(crate) timeouts: Timeouts,
-    /// Sends hedged heartbeats, and knows the store's latency, by which the timeout of a login is extended.
+    /// Sends a second heartbeat if the first is slow. It also knows the store's latency, by which the timeout of a
+    /// login is extended.
     pub(crate) heartbeats: Heartbeats,
     /// Measures the time for which connections are idle.
     pub(crate) clock: Arc<dyn Clock>,

@@ -3,8 +3,11 @@
 //! `look` gives `prepare` the facts that decide whether a node may start. [`inspect`] gathers the same facts and more
 //! into a [`Report`] for operators, in a read-only transaction.
 //!
-//! `Mark` keeps nodes away while `leasehold migrate --to` copies a store. It is unrelated to `MARK`, the schema's
-//! comment that identifies it as a store. In SQL texts, `@name` is a table in the store's schema.
+//! Two things are called a mark here. The constant `MARK` is the comment on a schema that identifies it as a store. The
+//! type `Mark` keeps nodes away while `leasehold migrate --to` moves the data to another store.
+//!
+//! An old store is upgraded by converting its records. A more recent one needs only a *switch* of its format, which
+//! locks older releases out. In SQL texts, `@name` is a table in the store's schema.
 
 use crate::address::without_password;
 use crate::binds::Binds;
@@ -38,8 +41,8 @@ const FACTS: &str = "SELECT current_setting('server_version_num')::int4, current
 /// The schema's version.
 pub(crate) const VERSION: &str = "SELECT coalesce(max(version), 0) FROM @migrations";
 
-/// Reads the oldest schema version that a release must know to use this store. A migration that does not set
-/// `oldest_program` admits no release that lacks it.
+/// Reads the oldest schema version that a release must know to use this store. A migration can name that version in
+/// `oldest_program`. If it does not, a release must know the migration itself.
 const OLDEST_PROGRAM: &str = "SELECT max(coalesce(oldest_program, version)) FROM @migrations";
 
 /// Reads the store's id and partition counts.
@@ -217,6 +220,7 @@ impl Report {
 
     /// Returns the present format and the remaining work of a store that [awaits its switch](Self::awaits_switch).
     pub fn pending_switch(&self) -> Option<(u32, &Remaining)> {
+        // Schemas from `WITH_LEASES` on need no conversion.
         let Contents::Store { version: version @ WITH_LEASES.., .. } = self.contents else { return None };
         Some((format_of(version.cast_signed()), self.upgrade.as_ref()?))
     }

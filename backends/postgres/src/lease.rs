@@ -66,8 +66,7 @@ pub(crate) const WITH_ROSTER: &str = concat!(
     FROM renewed AS r CROSS JOIN @leases AS l ORDER BY l.node"
 );
 
-/// Marks a node as dead whose lease has lapsed, or that is known to be gone.
-/// One without a lease is dead already.
+/// Marks a node as dead if its lease has expired or it is known to be gone. A node without a lease is dead already.
 ///
 /// `FOR KEY SHARE` skips a lease that a concurrent burial has deleted, and does not block a heartbeat.
 const BURY: &str = concat!(
@@ -95,6 +94,7 @@ pub(crate) async fn send(
     let pools = &store.pools;
     let lease = Duration::from_millis(ttl_ms);
 
+    // The first try uses the heartbeats' own connection, or the one for ownership if that login fails or is slow.
     let first = async {
         let pool = match tokio::time::timeout(lease / LOGIN_WAIT_DIVISOR, pools.heartbeats.connect_in_task()).await {
             Ok(Ok(())) => &pools.heartbeats,
@@ -111,7 +111,8 @@ pub(crate) async fn send(
     answer.unwrap_or_else(|| Err(StoreError::busy(format!("no response to a heartbeat within {ttl_ms} ms"))))
 }
 
-/// Makes one try. If the server may have lost commits, the node buries itself, so that it restarts and reloads.
+/// Sends one heartbeat. If the server may have lost commits, the node marks itself as dead, so that it restarts and
+/// reloads.
 async fn renew(
     store: &PostgresBackend,
     pool: &Pool,

@@ -17,7 +17,7 @@
 //! | `register_node` | 2 |
 //! | `take_partitions`, `take_given` | 2 |
 //! | every load, scan and list, also of many partitions | 1 |
-//! | `landed` | 1, and 1 more if every part was refused |
+//! | `landed`, which checks a commit whose response was lost | 1, and 1 more if every part was refused |
 //! | `prepare` | 7 when the schema is up to date |
 //!
 //! A statement needs one more round trip the first time that a connection prepares it. Behind a connection pooler,
@@ -25,9 +25,10 @@
 //!
 //! # Authority
 //!
-//! A partition's epoch and nonce decide who may write to it. Each committer of a node has a row in `heads`, which every
-//! commit locks and advances. A takeover locks all those rows of the nodes that lose a partition, so it never overlaps
-//! with their commits. `write` explains how a former owner's commit is detected.
+//! Only the node with a partition's current epoch and *nonce*, a random number of its owner, may write to it. Each
+//! committer of a node has a row in the table `heads`, which every commit locks and advances. A takeover locks all
+//! those rows of the nodes that lose a partition, so it never overlaps with their commits. `write` explains how a
+//! former owner's commit is detected.
 //!
 //! # Failures
 //!
@@ -116,6 +117,7 @@ pub struct PostgresBackend {
     counters: Arc<Counters>,
     /// Keeps the statements of commits for tests.
     recorder: Recorder,
+    /// True if the caller has promised that no other node uses the store.
     exclusive: bool,
     /// True if the last write failed because the store is full.
     full: AtomicBool,

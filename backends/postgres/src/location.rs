@@ -1,11 +1,12 @@
-//! Describes where the store is, so that it can be told from a copy.
+//! Builds a text that identifies where the store is, so that the original can be distinguished from a restored copy.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use leasehold_backend::StoreResult;
 use leasehold_backend::sql::{Column, corrupt};
 
-/// A restored dump gives the table a new object id, which shows a copy even behind the original's host name.
+/// Reads the database's name, and the object id of the table `meta`. Restoring a dump gives the table a new id, so a
+/// copy is recognised even if it has the original's host name.
 const TABLE: &str = "SELECT current_database() || ' ' || tableoid::text FROM @meta";
 
 /// Returns the configured servers, with the database and the id of one table.

@@ -1,7 +1,7 @@
-//! Pieces of SQL that find a row by its key, whatever the statistics say.
+//! Provides pieces of SQL that make PostgreSQL find a row through the right index, whatever its table statistics say.
 //!
-//! A plan may be made while a table is empty, and lasts while it grows. All plans of an empty table cost the same,
-//! so each statement must leave the planner only the good one:
+//! The server may plan a prepared statement while a table is empty, and keeps that plan while the table grows. On an
+//! empty table a full scan looks as cheap as a lookup. So each statement must leave the planner only the good plan:
 //!
 //! * A read looks each key up in a subquery with `LIMIT`, which cannot become a join.
 //! * An update or delete compares the first column of the key with `= ANY (ARRAY[…])`. With `=`, the planner may

@@ -23,8 +23,10 @@ const MARK: &str = "SELECT obj_description(p.oid, 'pg_proc') FROM pg_proc AS p \
 pub(crate) const UNMARK: &str =
     "SET LOCAL client_min_messages = warning; DROP FUNCTION IF EXISTS @reject_during_move() CASCADE";
 
-/// Gives the target of a move the source's id and original format. That format is derived from the migrations with the
-/// earliest time, so the migrations of later formats get a later time.
+/// Gives the target of a move the source's id and original format.
+///
+/// A store's original format is read from the migrations that share the earliest time. A new store has applied all of
+/// them at once, so this adds a millisecond to those that came after the source's original format.
 const ADOPT: &str = "WITH identity AS (UPDATE @meta SET store_id = ?) \
     UPDATE @migrations SET applied_at = applied_at + interval '1 millisecond' WHERE version > ?::int8";
 

@@ -37,7 +37,7 @@ const REGISTER: &str = concat!(
     INSERT INTO @leases (node, expires_at) SELECT node, expires_at FROM added"
 );
 
-/// When the server was started.
+/// Reads the server's start time in microseconds.
 const STARTED: &str = "SELECT floor(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::int8";
 
 /// All nodes.
@@ -47,7 +47,7 @@ const NODES: &str = "SELECT n.node, coalesce(l.expires_at, n.expires_at), n.dead
 /// All nodes of a schema before [`WITH_LEASES`].
 const OLDER_NODES: &str = "SELECT node, expires_at, dead FROM @nodes ORDER BY node";
 
-/// The unburied nodes of programs that do not know the newest format.
+/// The nodes that are not marked as dead, and whose release does not know the newest format.
 const OF_OLDER_PROGRAMS: &str = "SELECT n.node, coalesce(l.expires_at, n.expires_at), n.dead \
     FROM @nodes AS n LEFT JOIN @leases AS l ON l.node = n.node \
     WHERE NOT n.dead AND n.program < ?::int8 ORDER BY n.node";
@@ -120,7 +120,7 @@ pub(crate) async fn nodes_in(
     transaction.run(store.texts().get(statement), Binds::default()).await?.iter().map(parse::node).collect()
 }
 
-/// Returns the unburied nodes of programs that do not know the newest format.
+/// Returns the nodes that are not marked as dead, and whose release does not know the newest format.
 pub(crate) async fn of_older_programs(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,

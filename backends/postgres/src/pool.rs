@@ -1,4 +1,4 @@
-//! A bounded pool of connections for one purpose.
+//! Provides a bounded pool of PostgreSQL connections. A store has one for each purpose, such as commits or reads.
 //!
 //! A call first takes a permit, and then an idle connection or a new one. The connection returns to the pool only after
 //! a complete response. An idle connection may have died unnoticed, so reads and idempotent writes retry on a fresh
@@ -19,7 +19,8 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-/// Behind a pooler, a spare connection is closed after this long, because in session mode it keeps another client out.
+/// Behind a pooler such as `PgBouncer`, an unused connection is closed after this long. In the pooler's session mode,
+/// it would keep another client from getting a connection.
 const SPARE_FOR: Duration = Duration::from_secs(10);
 
 /// The rows of a statement, or `None` if its connection had ended while it was idle.
@@ -245,7 +246,8 @@ impl Pool {
         }
     }
 
-    /// Keeps a connection whose session is sound. Behind a pooler its transaction is still open, so it is dropped.
+    /// Returns a connection to the pool after a failed call, if it can be used again. Behind a pooler it is always
+    /// dropped, because its transaction is still open.
     fn keep_if_sound(&self, connection: Connection, failed: &Failed) {
         match failed.session() {
             Session::Sound if !connection.pooler => self.put_back(connection),

@@ -36,7 +36,8 @@ const SET_UP: &str = "INSERT INTO @meta \
 
 /// Brings the schema to a version that this program serves, and checks that the store belongs to this configuration.
 ///
-/// `new` is given if the store is the target of a move, and is used only if the store does not exist yet.
+/// `new` is given if `leasehold migrate --to` is moving data into this store. It is used only if the store does not
+/// exist yet.
 pub(crate) async fn prepare(
     store: &PostgresBackend,
     config: &PartitionConfig,
@@ -54,6 +55,7 @@ pub(crate) async fn prepare(
         return Err(obstacle.into());
     }
 
+    // Create a new store with all migrations. An existing one is left as it is for now.
     if contents == Contents::Missing {
         create(store, &mut transaction).await?;
     }
@@ -78,8 +80,9 @@ pub(crate) async fn prepare(
         tracing::warn!(remedy = risk.mend, "{}", risk.what);
     }
 
-    // This upgrade uses its own transactions on the same connection, so it must follow the commit.
-    // Only the oldest schemas are converted here. Later ones need only the switch.
+    // Only the oldest schemas have records to convert. Later ones can be served as they are, until their format is
+    // switched (see `switch.rs`). The conversion uses its own transactions on the same connection, so it must follow
+    // the commit.
     if version < WITH_LEASES {
         upgrade::run(store, config, &SystemClock::default()).await?;
     }

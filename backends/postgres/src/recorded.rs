@@ -1,11 +1,11 @@
-//! Defines the recorded commits that tests inspect.
+//! Defines what the PostgreSQL store records about each commit for tests, which inspect the SQL that it sends.
 
 use std::sync::Arc;
 
-/// The statement of a commit that went through, as it was sent.
+/// The statement of a successful commit, as it was sent.
 #[derive(Clone, Debug)]
 pub struct RecordedCommit {
-    /// The text.
+    /// The SQL text.
     pub text: Arc<str>,
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct RestartDetector(Mutex<Known>);
 struct Known {
     /// When the server was started.
     started: Option<i64>,
-    /// The node whose commit found an unexpected head.
+    /// The node whose commit found an unexpected commit count in `heads`.
     lost_by: Option<NodeId>,
 }
 
@@ -29,7 +29,7 @@ impl RestartDetector {
         *self.0.lock() = Known { started, lost_by: None };
     }
 
-    /// Records that a commit of this node found an unexpected head.
+    /// Records that a commit of this node found an unexpected commit count in `heads`.
     pub(crate) fn lost_by(&self, node: NodeId) {
         self.0.lock().lost_by = Some(node);
     }

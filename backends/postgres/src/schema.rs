@@ -31,7 +31,7 @@ pub(crate) const fn shutting_out(version: u32) -> Option<usize> {
     }
 }
 
-/// The first version with the table of kept records.
+/// The first version with the table `kept`, which stores the records that have no table of their own.
 pub(crate) const WITH_KEPT: u32 = 3;
 
 /// The first version with the table of leases. An older one must be converted.

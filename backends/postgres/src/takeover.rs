@@ -1,9 +1,9 @@
 //! Gives partitions to a node, and blocks all further commits of their previous owners.
 //!
-//! A takeover raises the counter `fence` in a node's row, and its copies in `heads`. Every commit
-//! [checks one of those copies](crate::write#authority), so the node's next commit fails. The takeover also writes the
-//! partitions' [packed claims](crate::write::packs) to their rows. In SQL texts, `@name` is a table in the store's
-//! schema.
+//! Each node's row has a counter, `fence`, and each of the node's committers has a copy of it in the table `heads`.
+//! Every commit [checks its copy](crate::write#authority). A takeover raises the counter and the copies, so the
+//! previous owner's next commit fails. The takeover also writes the partitions' [packed claims](crate::write::packs) to
+//! their rows. In SQL texts, `@name` is a table in the store's schema.
 //!
 //! One message takes the locks, does the work and commits. So the server holds no lock while it waits for the node: a
 //! frozen node blocks nobody, and a slow one has no deadline to miss. A message with several statements cannot have
@@ -19,14 +19,15 @@ use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use sqlx::Row as _;
 
-/// Keeps other takeovers away. It is a statement of its own, so that the next one sees the takeover before this one.
+/// Makes takeovers run one at a time. The lock is a separate statement, so that [`TAKE`] starts after any wait for it,
+/// and sees what the previous takeover has committed.
 const ONE_AT_A_TIME: &str = "SELECT FROM @meta FOR UPDATE";
 
 /// Gives the partitions that the query `{free}` selects to a node, if it is alive.
 ///
 /// It increments the `fence` of the taker and of each previous owner. The trigger `keep_heads` copies the fence to
-/// their heads, and so waits for their commits in flight. Only then is each node's time read, because those commits may
-/// have advanced it.
+/// their rows in `heads`, and so waits for their commits in flight. A partition also inherits the time of its previous
+/// owner's latest commit. That time is read only after the wait, because those commits may have advanced it.
 const TAKE: &str = "WITH given (node, nonce, floor) AS MATERIALIZED ({given}), \
     taker AS (UPDATE @nodes AS n SET fence = n.fence + 1 FROM given AS g \
         WHERE n.node = g.node AND NOT n.dead RETURNING n.node, n.time), \
@@ -99,8 +100,9 @@ impl Taker {
         // executions' rows, so that the new owner starts without a pack.
         let owned =
             format!("ARRAY(SELECT partition FROM @partitions WHERE partition = ANY ({wanted}) AND owner = '{node}')");
-        // A negative `commit_seq` in the node's row, which is locked by then, shows that the store has packs. In an
-        // older store the branch is skipped, so its tables need not exist.
+        // The migration that adds packs also adds a trigger that sets a node's `commit_seq` to -1. So a negative value
+        // in the node's row, which is locked by then, shows that the store has packs. In an older store the branch is
+        // skipped, so the table of packs need not exist.
         let text = format!(
             "{ONE_AT_A_TIME}; {take}; DO $$ BEGIN \
             IF (SELECT commit_seq < 0 AND NOT dead FROM @nodes WHERE node = '{node}') THEN {}; END IF; END $$",

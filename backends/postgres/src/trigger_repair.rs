@@ -17,8 +17,10 @@ const LOCK: &str = "LOCK TABLE @migrations IN EXCLUSIVE MODE; LOCK TABLE @nodes 
 /// Creates and enables the trigger `keep_heads`.
 const CREATE_KEEP_HEADS: &str = include_str!("keep_heads.sql");
 
-/// Makes up for the time without `keep_heads`: deletes the rows of removed nodes from `heads`, and adds a row for each
-/// committer of a node that has none. The last statement fires the trigger, which copies each node's fence to its rows.
+/// Repairs the table `heads`, which the trigger `keep_heads` maintains, after a time without that trigger.
+///
+/// It deletes the rows of removed nodes, and adds the five rows of each node that has none. The last statement fires
+/// the trigger, which copies each node's [fence counter](crate::write#authority) to its rows.
 const CATCH_UP: &str = "DELETE FROM heads AS h WHERE NOT EXISTS (SELECT FROM nodes AS n WHERE n.node = h.node); \
     INSERT INTO heads (node, committer, seq, fence, time) SELECT n.node, c, 0, 0, n.time \
     FROM nodes AS n, generate_series(0, 4) AS c WHERE NOT EXISTS (SELECT FROM heads AS h WHERE h.node = n.node); \

@@ -40,18 +40,18 @@ const MOVE: &str = "\
 #[async_impl]
 impl Upgrade for PostgresBackend {
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
-        // The first look locks nothing, so that waiting never disturbs a live node.
+        // Check first without a lock, so that an upgrade that has to wait never disturbs a live node.
         let mut transaction = self.long_transaction().await?;
         let early = self.answer_without_migrating(&mut transaction, gone).await?;
         transaction.commit().await?;
-        if let Some(unburied) = early {
-            return Ok(unburied);
+        if let Some(live_nodes) = early {
+            return Ok(live_nodes);
         }
 
         // Check again under the lock, because a node may have registered or another process may have migrated.
         let mut transaction = self.lock_nodes().await?;
         match self.answer_without_migrating(&mut transaction, gone).await? {
-            Some(unburied) => transaction.commit().await.map(|()| unburied),
+            Some(live_nodes) => transaction.commit().await.map(|()| live_nodes),
             None => {
                 // The check above has shown that this version has a migration that locks its nodes out.
                 let version = shutting_out(inspect::version(self, &mut transaction).await?).unwrap_or_default();
@@ -112,7 +112,8 @@ impl PostgresBackend {
         transaction: &mut Transaction<'_>,
         gone: &[NodeRow],
     ) -> StoreResult<Option<Vec<NodeRow>>> {
-        // The version is read last: if it is still old, so are the nodes.
+        // Read the nodes as the old schema stores them, and the version afterwards. If that version is still old, no
+        // other process has migrated meanwhile, so the nodes were read correctly.
         let mut unburied = ownership::nodes_in(self, transaction, WITH_LEASES - 1).await?;
         if shutting_out(inspect::version(self, transaction).await?).is_none() {
             return Ok(Some(Vec::new()));

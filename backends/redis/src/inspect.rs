@@ -165,22 +165,22 @@ impl Report {
     }
 }
 
-/// Inspects the servers and the store, without changing anything. With `keys`, it also counts the store's keys.
+/// Inspects the servers and the store, without changing anything. With `count_keys`, it also counts the store's keys.
 ///
 /// # Errors
 ///
 /// Those of [`RedisBackend::open`].
-pub async fn inspect(options: RedisOptions, config: &PartitionConfig, keys: bool) -> StoreResult<Report> {
+pub async fn inspect(options: RedisOptions, config: &PartitionConfig, count_keys: bool) -> StoreResult<Report> {
     // A single address is described even if it is a replica. From a list, the primary is chosen.
     let role = if options.urls.len() == 1 { Role::Any } else { Role::Primary };
     let store = RedisBackend::open_as(role, options).await?;
-    let report = report(&store, config, keys).await;
+    let report = report(&store, config, count_keys).await;
     store.close().await;
     report
 }
 
 /// Gathers the report: first the servers, then the clock, then the contents under the prefix.
-async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> StoreResult<Report> {
+async fn report(store: &RedisBackend, config: &PartitionConfig, count_keys: bool) -> StoreResult<Report> {
     let mut servers = Vec::new();
     let mut libraries = Vec::new();
     for primary in &store.connections.topology().primaries {
@@ -215,7 +215,8 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
             found = nodes::holdings(store, version, partitions).await;
         }
 
-        // An upgrade must wait for the live nodes that have not also registered for the newest format.
+        // An upgrade must wait for the live nodes of older releases. A node of this release also registers for the
+        // newest format, which tells it apart.
         let mut nodes = holdings.insert(found?).nodes.clone();
         nodes.retain(|row| version < SCHEMA_VERSION && row.lives_at(store_time));
         if (FORMAT_BEFORE_SWITCH..SCHEMA_VERSION).contains(&version) {
@@ -227,7 +228,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
     }
 
     let mark = if matches!(contents, Contents::Store { .. }) { store.mark().await? } else { None };
-    let keys = if keys { Some(keyspace::count(store, &mut servers).await?) } else { None };
+    let keys = if count_keys { Some(keyspace::count(store, &mut servers).await?) } else { None };
     let require_aof = store.options.require_aof && contents == Contents::Empty;
     Ok(Report {
         addresses: store.connections.addresses(),
@@ -323,6 +324,7 @@ async fn read_metadata(store: &RedisBackend) -> StoreResult<Contents> {
             _ => Contents::Foreign(format!("{} does not contain Leasehold's metadata", String::from_utf8_lossy(&key))),
         });
     };
+    // A newer store can still be used if it declares that it admits this release's format.
     if version > SCHEMA_VERSION && origin.maybe_number(OLDEST_PROGRAM, &oldest)?.unwrap_or(version) > SCHEMA_VERSION {
         return Ok(Contents::Newer(version));
     }
@@ -355,14 +357,14 @@ async fn find_key_without_store(store: &RedisBackend, config: &PartitionConfig) 
         let names = Kind::ALL.iter().map(|kind| store.keys.of(partition, *kind)).collect();
         (tag_of(partition), names)
     });
-    let places: Vec<(String, Vec<Vec<u8>>)> = std::iter::once(nodes).chain(partitions).collect();
+    let keys_by_tag: Vec<(String, Vec<Vec<u8>>)> = std::iter::once(nodes).chain(partitions).collect();
 
-    let calls = places.iter().map(|(tag, names)| {
+    let calls = keys_by_tag.iter().map(|(tag, names)| {
         let commands = names.iter().map(|name| redis::cmd("EXISTS").arg(name).clone()).collect();
         Call::new(tag, commands)
     });
     let answers = store.connections.calls(&SendOptions::READ, calls.collect()).await;
-    for ((_, names), answer) in places.iter().zip(answers) {
+    for ((_, names), answer) in keys_by_tag.iter().zip(answers) {
         for (name, found) in names.iter().zip(answer.read()?) {
             if Origin::new("key", &store.options.prefix).int(&found)? != 0 {
                 return Ok(Some(String::from_utf8_lossy(name).into_owned()));

@@ -4,7 +4,8 @@
 //! have the score 0, and are ordered by their bytes, because a score is a double and cannot hold every `i64`. A number
 //! in a member is 8 big-endian bytes with the sign bit flipped, which preserves its order.
 //!
-//! Ready executions form a queue for each lane and set of required capabilities, lowest rank first.
+//! Ready executions form a queue, or *group*, for each lane and set of required capabilities. An execution's *rank* is
+//! its position in that queue, lowest first, and normally follows from its priority and creation time.
 //!
 //! The first letter of a member of `{pN}:index` gives its type:
 //!
@@ -17,8 +18,9 @@
 //!
 //! Lease expiry is not indexed, because every renewal would have to update the index.
 //!
-//! A search derives a ready execution's creation time from its rank. Executions in a fair lane or a mailbox can be
-//! ranked by another time, and then also have a `w` entry.
+//! A search lists executions by creation time, which for a ready one it derives from the rank. Executions in a lane
+//! with fair scheduling or in a mailbox can be ranked by another time, so they also get a `w` entry.
+//!
 //! A page of search results costs two commands for each combination of partition, lane, capabilities and priority in
 //! use. It also reads all active executions.
 //!
@@ -183,7 +185,9 @@ const ACTIVE: u8 = b'a';
 const DUE: u8 = b'd';
 const WAITING: u8 = b'w';
 
-/// Returns the start of a blanked entry's member. A colon and the entry's bytes follow it.
+/// Returns the start of the member for a log entry that an erasure has moved to [`Kind::Blanked`].
+///
+/// `last` is the id of the entry's last event. A colon and the entry's bytes follow in the member.
 pub(crate) fn blanked_name(last: EventId) -> String {
     format!("{:020}-{:020}", last.epoch, last.number)
 }
@@ -306,7 +310,7 @@ pub(crate) fn members(execution: &Execution, id: Uuid) -> [Option<Vec<u8>>; 3] {
     let created = || [&[WAITING][..], &ordered(created_at.0), id.as_bytes()].concat();
     let hides_creation = matches!(queue, Queue::Ready { .. }) && execution.ranked_at() != created_at;
 
-    let place = match queue {
+    let of_state = match queue {
         Queue::Ready { rank } => {
             Some(ready_member(&group_name(&execution.lane_id, &execution.spec.requirements), rank, id))
         }
@@ -315,7 +319,7 @@ pub(crate) fn members(execution: &Execution, id: Uuid) -> [Option<Vec<u8>>; 3] {
         // Ended executions have a set of their own.
         Queue::Terminal { .. } => None,
     };
-    [place, index::stored_due(execution).map(|at| due_member(at, id)), hides_creation.then(created)]
+    [of_state, index::stored_due(execution).map(|at| due_member(at, id)), hides_creation.then(created)]
 }
 
 /// A range of a sorted set, as the arguments of `ZRANGEBYLEX`.

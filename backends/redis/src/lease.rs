@@ -4,13 +4,13 @@
 //! The runtime that opens a connection also drives it. Heartbeats may have a runtime of their own, so they open
 //! only their own connections. All other work runs as a task of the node's runtime.
 //!
-//! The checks look for replaced servers and for free memory. In a Cluster they reach every primary, so the
-//! heartbeat does not wait for them: the next one acts on their result.
+//! The checks look for primaries that were restarted or replaced, and for memory that has become free again. If a
+//! primary has changed, the node rejoins with a new id and reloads its partitions. In a Cluster the checks reach every
+//! primary, so the heartbeat does not wait for them: the next one acts on their result.
 //!
 //! A heartbeat is one function call on a dedicated connection. It can also return the list of nodes. If it is slow,
 //! further tries run beside it on new connections. While it cannot connect, it borrows the connection for registering
-//! nodes. If the checks find that a primary has been restarted or replaced, the node rejoins with a new id and reloads
-//! its partitions.
+//! nodes.
 
 use crate::connection::{Call, Channel, SendOptions, Wait};
 use crate::keys::SYSTEM_TAG;
@@ -43,6 +43,7 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
     // The checks also run after a failed heartbeat, because they may find the new primary.
     let checks = start_checks(store);
     let answer = answer?;
+    // The function returns nil if it has not renewed the lease.
     if answer == Value::Nil {
         return Ok(None);
     }
@@ -53,6 +54,7 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
         _ = timeout(lease / 6, checks).await;
     }
 
+    // A server was restarted or replaced. The node marks itself as dead, so that it rejoins and reloads.
     if store.connections.runs().have_changed() {
         tracing::warn!(%node, "the store may have lost commits in a restart or failover; restarting the node's engine");
         send_within_lease(store, lease, burial(store, node, true), store.wait()).await?;
@@ -97,8 +99,9 @@ async fn send_within_lease(
     Ok(answer?.pop().unwrap_or(Value::Nil))
 }
 
-/// Starts the checks, unless the last ones still run. None is needed while memory is not full and a replaced primary
-/// would make the heartbeat itself fail.
+/// Starts the checks, unless the last ones still run or none is needed.
+///
+/// They are needed while memory is full, and if a primary can be replaced without making the heartbeat fail.
 fn start_checks(store: &RedisBackend) -> Option<JoinHandle<()>> {
     if !store.connections.changes_silently() && !store.memory.is_full() {
         return None;

@@ -5,9 +5,9 @@
 //! # Model
 //!
 //! A partition is a fixed set of keys with one hash tag. One call of a Lua function checks the partition's *head* (its
-//! epoch, nonce and commit count) and applies its changes. The calls for one primary share a pipeline. The server knows
-//! no rules of the engine: this crate derives all writes, including index entries, and the function only checks and
-//! applies them.
+//! epoch, its owner's random number and its commit count) and applies its changes. The calls for one primary share a
+//! pipeline. The server knows no rules of the engine: this crate derives all writes, including index entries, and the
+//! function only checks and applies them.
 //!
 //! `docs/internals/stores/redis.md` lists the keys.
 //!
@@ -24,8 +24,9 @@
 //!
 //! [`Durability`] says which failures an acknowledged commit survives. The command that waits for the disk or for
 //! replicas ends the pipeline of commits. Commits have their own connection, so the wait delays no other call. If too
-//! few acknowledgements arrive, the outcome is unknown. A takeover waits in the same way, which covers all earlier
-//! writes, so a commit that is found afterwards is as durable as any other.
+//! few acknowledgements arrive, the outcome is unknown. The node then takes the partition again, and checks whether the
+//! commit was applied. That takeover waits in the same way, which covers all earlier writes. So a commit that turns out
+//! to be applied is as durable as any other.
 //!
 //! # Failures
 //!
@@ -37,8 +38,8 @@
 //! A server that was restarted or replaced may have lost commits. The next heartbeat then ends the node's lease, so
 //! that the node rejoins and reloads everything.
 //!
-//! When memory is full, parts that add executions, payloads or flows are rejected. All others use a function that may
-//! run without free memory, so running work can still finish, suspend and receive signals.
+//! When memory is full, commits that add executions, payloads or flows to a partition are rejected. All others use a
+//! function that may run without free memory, so running work can still finish, suspend and receive signals.
 
 mod address;
 mod commit;

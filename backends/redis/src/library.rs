@@ -111,7 +111,8 @@ impl Function {
         command
     }
 
-    /// Returns the call of a function about nodes, without arguments. It chooses among the keys by the store's format.
+    /// Returns the call of a function about nodes, without arguments. It passes the keys of all formats, and the
+    /// function picks the one for the store's format.
     pub(crate) fn about_nodes(self, keys: &Keys) -> redis::Cmd {
         // These keys list the nodes of formats 3 to 7. Each format's key is at the position of its number.
         let [.., third, fourth, fifth, sixth, seventh] = keys.older_nodes();
@@ -177,8 +178,8 @@ mod tests {
     use super::*;
     use leasehold_core::partition::fnv1a64;
 
-    /// Whoever changes `lua/` changes this pair: a library that was released
-    /// under a number stays what it was.
+    /// A released version of the library must never change. So after a change in `lua/`, raise `VERSION` and update
+    /// both values here.
     #[test]
     fn a_library_that_changes_takes_the_next_number() {
         let sum = fnv1a64(FILES.join("\n").as_bytes());

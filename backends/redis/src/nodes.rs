@@ -130,7 +130,7 @@ impl Ownership for RedisBackend {
         for _ in 0..TRIES {
             let living = living(self).await?;
             if !living.contains(&node) {
-                // This includes a node that was buried during an earlier round.
+                // This includes a node that was marked as dead during an earlier try.
                 return Ok(Vec::new());
             }
 
@@ -147,7 +147,7 @@ impl Ownership for RedisBackend {
             }
         }
 
-        // The last round may have taken partitions after this node was buried.
+        // The last try may have taken partitions after this node was marked as dead.
         if !taken.is_empty() && !living(self).await?.contains(&node) {
             return Ok(Vec::new());
         }
@@ -214,7 +214,7 @@ pub(crate) async fn holdings(store: &RedisBackend, version: u32, partitions: Par
     Ok(holdings)
 }
 
-/// Returns the nodes that are not buried.
+/// Returns the nodes that are not marked as dead.
 pub(crate) async fn living(store: &RedisBackend) -> StoreResult<BTreeSet<NodeId>> {
     Ok(store.nodes().await?.into_iter().filter(|row| !row.dead).map(|row| row.node).collect())
 }
@@ -226,7 +226,7 @@ pub(crate) struct Seen {
     pub(crate) epoch: Option<u64>,
 }
 
-/// Reads the heads of partitions.
+/// Reads the owner and the epoch of each partition.
 pub(crate) async fn owners(
     store: &RedisBackend,
     how: &SendOptions,
@@ -271,6 +271,9 @@ pub(crate) async fn take_free(
                 .ok_or_else(|| Origin::new("head", &seen.partition).corrupt("epoch", "the counter would overflow"))?,
         };
         let epoch = next.max(epoch_floor);
+
+        // The arguments are the owner and epoch that were seen, or empty for none, and then the new owner, epoch and
+        // nonce, which is the random number that the owner's commits must repeat.
         let mut call = Function::Take.call(&[&store.keys.of(seen.partition, Kind::Head)]);
         call.arg(seen.owner.map(|owner| owner.to_string()).unwrap_or_default());
         call.arg(seen.epoch.map(|epoch| epoch.to_string()).unwrap_or_default());

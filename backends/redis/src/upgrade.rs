@@ -79,7 +79,8 @@ impl Upgrade for RedisBackend {
     /// Finds the unconverted partitions, and also makes sure that no older node can commit to them any more.
     async fn unconverted(&self, config: &PartitionConfig) -> StoreResult<Vec<Partition>> {
         let partitions = unconverted(self, config).await?;
-        // A commit checks only its head. Changing the nonce fences off a frozen node that resumes during the upgrade.
+        // An older node may be frozen, and resume during the upgrade. Its commits are checked only against the
+        // partition's head. So overwrite the owner's random number (`nonce`) there, which makes them fail.
         self.write_batch(&partitions, &head_field(b"nonce", b"0")).await?;
         Ok(partitions)
     }
@@ -123,7 +124,7 @@ impl Upgrade for RedisBackend {
 
         // A finished execution gets a member in `Ended`. An open one gets the member for its state in `Index`, which is
         // the first of its members.
-        let place = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
+        let member_of = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
             Ok(execution) => {
                 let [queued, ..] = keys::members(&execution, execution.id.uuid());
                 let ended = keys::ended_member(&execution).map(|member| (Kind::Ended, member.to_vec()));
@@ -139,7 +140,7 @@ impl Upgrade for RedisBackend {
                 None
             }
         };
-        self.fill_set(partition, Kind::Execution, b"*", place).await?;
+        self.fill_set(partition, Kind::Execution, b"*", member_of).await?;
 
         self.write_batch(&[partition], &head_field(b"format", b"3")).await
     }
@@ -180,7 +181,7 @@ impl RedisBackend {
         if groups.kinds().next().is_none() {
             return Ok(());
         }
-        // On a restarted or replaced server, scan cursors are invalid and earlier turns may be lost.
+        // On a restarted or replaced server, scan cursors are invalid and earlier batches may be lost.
         if self.connections.runs().have_changed() {
             return Err(StoreError::busy(
                 "a server was restarted or replaced during the upgrade; run the upgrade again",

@@ -37,7 +37,7 @@ pub(crate) fn is_uncompiled(error: &sqlx::Error) -> bool {
     primary_code(error) == Some(code::ERROR)
 }
 
-/// Returns true when the system refused a `write`, so that a commit lacks its last frame.
+/// Returns true if the system has refused a `write`. A commit has then not written its last page to the log.
 pub(crate) fn is_failed_write(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(sqlx::error::DatabaseError::code);
     code.is_some_and(|code| code == code::IOERR_WRITE)
@@ -119,7 +119,7 @@ pub(crate) fn of_write(error: &sqlx::Error, committing: bool, rolled_back: bool)
     match classify(error) {
         Failure::Corrupt => damaged(error),
         _ if !rolled_back => StoreError::unknown(text),
-        // A commit that failed on a lock or for lack of space has not written its last frame, so it has no effect.
+        // A commit that failed on a lock or for lack of space has not written its last page, so it has no effect.
         Failure::Busy => StoreError::busy(text),
         Failure::Full => StoreError::full(text),
         Failure::Permanent => StoreError::permanent(text),

@@ -12,7 +12,8 @@
 //! # Authority
 //!
 //! File locks keep a second process out (`lock`). Each write first checks that the path still leads to the open file
-//! (`served`). As in every store, a partition's epoch and nonce decide who may write to it.
+//! (`served`). As in every store, a commit must have the partition's current epoch and *nonce*, a random number of its
+//! owner.
 //!
 //! # Failures
 //!
@@ -214,7 +215,8 @@ impl SqliteBackend {
     /// into the open database (see [`Wal::empty`]).
     async fn check_files(&self, writer: &mut Writer) -> Result<(), Changed> {
         let checked = self.served.check();
-        // Emptying the log would have to wait for a running backup, so it is then left to a later write or to `close`.
+        // `Changed::Name` means that a file was deleted, moved or replaced. Emptying the log would have to wait for a
+        // running backup, so it is then left to a later write or to `close`.
         if matches!(checked, Err(Changed::Name(_))) && !self.backups.is_running() && !self.displaced.swap(true, Relaxed)
         {
             self.empty_log(writer).await;

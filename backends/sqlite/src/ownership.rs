@@ -109,6 +109,7 @@ impl Ownership for SqliteBackend {
         let mut writer = self.writer().await?;
         let binds = Binds::of(&[&node.as_uuid()]);
         let answers = writer.run(Trip::new(TAKER, binds)).await?;
+        // The second answer is that of the `SELECT`.
         if answers.get(1).is_none_or(|alive| alive.rows.is_empty()) {
             // A dead node must not own partitions, because they would count as free.
             writer.roll_back().await;
@@ -123,6 +124,7 @@ impl Ownership for SqliteBackend {
             }
         };
 
+        // Write the new owner of each partition, and commit. A trip is one round trip to the writer's thread.
         let mut trips = writer.trips(&TAKE, taken.clone(), RowCount::Any, |taken, binds| {
             binds.partition(taken.partition);
             binds.int(taken.epoch.cast_signed());
@@ -138,7 +140,7 @@ impl Ownership for SqliteBackend {
     }
 }
 
-/// The partitions that have no live other owner, with their new epochs.
+/// Returns those of the partitions that no other live node owns, with their new epochs. It writes nothing.
 async fn free_partitions(
     writer: &mut Writer,
     node: NodeId,

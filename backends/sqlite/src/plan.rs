@@ -16,6 +16,7 @@ pub(crate) async fn plan(sql: &str) -> Vec<String> {
 
 /// Returns true if the plan scans a whole table of the schema.
 pub(crate) fn scans_a_table(plan: &[String]) -> bool {
+    // The single letters are the aliases that statements give to tables.
     let tables = "executions blobs blob_rows attempts idempotency lanes kept events inbox t e n i";
     plan.iter().any(|line| {
         let mut words = line.split(' ');

@@ -25,7 +25,8 @@ const RANDOM: &str = "SELECT randomblob(16)";
 /// Brings the schema up to date and checks that the store belongs to this
 /// configuration.
 ///
-/// `new` is given if the store is the target of a move, and is used only if the store does not exist yet.
+/// `new` is given if `leasehold migrate --to` is moving data into this store. It is used only if the store does not
+/// exist yet.
 pub(crate) async fn prepare(
     store: &SqliteBackend,
     config: &PartitionConfig,
@@ -61,20 +62,21 @@ async fn prepare_in(
 ) -> StoreResult<(Uuid, usize)> {
     writer.run_plain("BEGIN IMMEDIATE").await?;
     let mut version = schema_version(writer, store.path_text()).await?;
-    let known = match version {
+    let existing_id = match version {
         0 => None,
         _ => meta(writer, config, store.path_text()).await?,
     };
 
+    // An empty file gets all migrations now. An older store is upgraded by the caller.
     if version == 0 {
         version = MIGRATIONS.len();
         apply(writer, 0, version).await?;
     }
-    let mut store_id = match known {
+    let mut store_id = match existing_id {
         Some(store_id) => store_id,
         None => set_up(store, writer, config).await?,
     };
-    if let Some(new) = new.filter(|_| known.is_none()) {
+    if let Some(new) = new.filter(|_| existing_id.is_none()) {
         mark::adopt(writer, new).await?;
         store_id = new.identity.store_id;
     }

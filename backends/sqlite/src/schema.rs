@@ -24,7 +24,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
 /// The version during the upgrade from format 1: older programs are shut out, and records are being converted.
 pub(crate) const UPGRADING: usize = 4;
 
-/// The first version with the table of kept records.
+/// The first version with the table `kept`, which stores the records that have no table of their own.
 pub(crate) const WITH_KEPT: u32 = 3;
 
 /// Lists the partitions that hold waitpoints or signals of format 1, whose names start with a byte from 2 to 5.

@@ -60,12 +60,14 @@ pub(crate) struct Served {
     /// True if the last [`Self::check_index`] has failed, so that [`Self::check`] must look at the index too.
     index_lost: AtomicBool,
     descriptor: Arc<Descriptor>,
-    /// The last [`progress`] of the header, or `None` once the file was found to be overwritten.
+    /// The schema cookie and page count that were last read from the header (see [`progress`]), or `None` once the file
+    /// was found to be overwritten.
     progress: Mutex<Option<(u32, u32)>>,
 }
 
 impl Served {
-    /// Notes the files. A connection must have read the database, and stay open.
+    /// Records which files the paths lead to now. A connection must have read the database, which creates the log and
+    /// its index, and must stay open.
     pub(crate) fn note(path: &Path, descriptor: Arc<Descriptor>) -> io::Result<Self> {
         let named = |ending, called| {
             let path = beside(path, ending);
@@ -113,7 +115,7 @@ impl Served {
         let now = read()?;
         // The pair never decreases in the same database, so a lower one means that another file was copied over it.
         if now != *last {
-            // A checkpoint may have been writing the header during the first read.
+            // Read again, because a checkpoint may have been writing the header during the first read.
             *last = read()?.filter(|now| *now >= before);
         }
         last.map(drop).ok_or(Changed::Contents)

@@ -13,8 +13,8 @@
 //! A checkpoint writes each page once, however many commits have changed it. So a longer log writes less in total.
 //!
 //! A long read transaction keeps the log from restarting, so it grows. Above the size limit, the store tries a
-//! checkpoint after a commit, at most once a second. Until one copies everything, the store reports that it is full. A
-//! running backup is exempt, because it ends by itself.
+//! checkpoint after a commit, at most once a second. Until one copies everything, the store reports that it is full. It
+//! does not do so during a backup, whose read transaction ends by itself.
 //!
 //! A store is *quiet* when it has had few commits for a second, and then copies its whole log ([`Wal::copy_all`]). When
 //! a store opens, [`reserve`] preallocates the log, which makes commits faster.
@@ -47,7 +47,7 @@ const COPY: &str = "PRAGMA wal_checkpoint(PASSIVE)";
 /// Copies the whole log and cuts its file to nothing.
 const EMPTY: &str = "PRAGMA wal_checkpoint(TRUNCATE)";
 
-/// Counts the frames and copies none.
+/// Counts the log's *frames*, each of which holds one page, and copies none.
 const COUNT: &str = "PRAGMA wal_checkpoint(NOOP)";
 
 /// The most pages that the writer of a quiet store copies itself. For more, the [`Copier`] runs first.
@@ -163,6 +163,8 @@ impl Wal {
         let pages = self.pages.fetch_add(pages, Relaxed) + pages;
 
         match self.stage.load(Relaxed) {
+            // The log is long enough, so start a checkpoint: in the background if SQLite allows that, and otherwise
+            // here.
             IDLE if pages >= self.long_pages => {
                 self.pages.store(0, Relaxed);
                 if self.copies_beside {
@@ -183,6 +185,7 @@ impl Wal {
                     self.copy(writer, COPY).await;
                 }
             }
+            // The background checkpoint has ended, so copy what it has left.
             REMAINDER_DUE => {
                 self.copy(writer, COPY).await;
                 self.stage.store(IDLE, Relaxed);
@@ -227,6 +230,7 @@ impl Wal {
         }
 
         if self.copies_beside {
+            // If much is left, copy most of it on the other connection first, so that the writer is held only briefly.
             let counted = writer.lock().await.checkpoint(COUNT).await.map(|row| progress(&row));
             if counted.is_ok_and(|(frames, copied)| frames - copied > QUIET_PAGES)
                 && let Err(error) = self.copier.run().await

@@ -343,7 +343,7 @@ struct Failed {
     unexpected: bool,
 }
 
-/// The driver's error, with the text of the trip that caused it.
+/// The error from sqlx, with the text of the trip that caused it.
 struct SentError {
     sql: Arc<str>,
     source: sqlx::Error,

@@ -1,5 +1,8 @@
-//! A small engine: it decides commands through the core and commits what they
-//! change.
+//! Provides [`Engine`], a minimal stand-in for a node, with which tests write realistic data to a store.
+//!
+//! It decides commands with the core's rules on its own copy of the records. A test collects the resulting changes,
+//! each paired with the index of its partition, and commits them as a batch. The engine keeps the epochs and commit
+//! counts that the store [expects](Expected) in each batch. There are no actors and no background tasks.
 
 use crate::TestStore;
 use bytes::Bytes;
@@ -27,7 +30,7 @@ pub const TTL_MS: u64 = 10_000;
 /// Records of one partition.
 type Records = HashMap<RecordKey, Record>;
 
-/// One node on one store. It names flow partitions by their index.
+/// One node on one store. It uses only the partitions of executions and flows, and names them by their index.
 pub struct Engine<B: Backend> {
     /// The store.
     pub store: Arc<B>,
@@ -35,39 +38,42 @@ pub struct Engine<B: Backend> {
     pub clock: Arc<ManualClock>,
     /// The committing node.
     pub node: NodeId,
-    /// Of the last takeover.
+    /// The random number that the last [`Self::take`] has stored with its partitions. Their commits must repeat it.
     pub nonce: u64,
-    /// Batches that were answered.
+    /// The number of batches that the store has answered, which is the sequence number of the next one.
     pub batches: u64,
-    /// Commits of each partition under its epoch.
+    /// The number of commits of each partition in its current epoch.
     pub seqs: HashMap<u16, u64>,
-    /// Of the partitions that were taken.
+    /// The epoch of each partition that was taken.
     pub epochs: HashMap<u16, u64>,
+    /// The nonce with which each partition was taken.
     nonces: HashMap<u16, u64>,
     entropy: SeededEntropy,
+    /// The number of each partition's next event.
     events: HashMap<u16, u64>,
+    /// The engine's own copy of the records, including changes that were decided but not committed.
     records: HashMap<u16, Records>,
 }
 
 impl<B: Backend> Engine<B> {
-    /// A node that owns the partitions 0 to 7 of the store at a fresh place.
-    pub async fn at<P: TestStore<Store = B>>(place: &P) -> Self {
-        Self::with(place, 1, &(0..8).collect::<Vec<_>>()).await
+    /// Opens and prepares the store, and returns a node that owns the partitions 0 to 7.
+    pub async fn at<P: TestStore<Store = B>>(test_store: &P) -> Self {
+        Self::with(test_store, 1, &(0..8).collect::<Vec<_>>()).await
     }
 
-    /// A node that owns the given partitions of the store at a place.
-    pub async fn with<P: TestStore<Store = B>>(place: &P, seed: u64, partitions: &[u16]) -> Self {
+    /// Opens and prepares the store, and returns a node that owns the given partitions. `seed` determines its id.
+    pub async fn with<P: TestStore<Store = B>>(test_store: &P, seed: u64, partitions: &[u16]) -> Self {
         let clock = Arc::new(ManualClock::new(START));
-        Self::on(place.open(&clock).await, clock, seed, partitions).await
+        Self::on(test_store.open(&clock).await, clock, seed, partitions).await
     }
 
-    /// A node that owns the given partitions of a store that is open.
+    /// Acts as [`Self::with`] on a store that is already open.
     pub async fn on(store: Arc<B>, clock: Arc<ManualClock>, seed: u64, partitions: &[u16]) -> Self {
         store.prepare(&PartitionConfig::default()).await.unwrap();
         Self::join(store, clock, seed, partitions).await
     }
 
-    /// A node that owns the given partitions of a store that is prepared.
+    /// Registers a node on a prepared store, and takes those of the given partitions that no live node owns.
     pub async fn join(store: Arc<B>, clock: Arc<ManualClock>, seed: u64, partitions: &[u16]) -> Self {
         let entropy = SeededEntropy::new(seed);
         let node = NodeId::from_uuid(entropy.uuid());
@@ -105,8 +111,7 @@ impl<B: Backend> Engine<B> {
         self.store.inbox(None, 100).await.unwrap().into_iter().map(|entry| entry.execution).collect()
     }
 
-    /// Takes partitions under a fresh nonce. What the engine knows of their
-    /// records stays.
+    /// Takes partitions with a new nonce, and an epoch of at least 1000. The engine keeps its copy of their records.
     pub async fn take(&mut self, partitions: &[u16]) {
         self.nonce = self.entropy.next_u64();
         let partitions: Vec<_> = partitions.iter().copied().map(Partition::flow).collect();
@@ -119,7 +124,7 @@ impl<B: Backend> Engine<B> {
         }
     }
 
-    /// Looks away: another node wrote what these partitions hold.
+    /// Drops the engine's own copy of the records, so that later commands are decided as if none existed.
     pub fn forget_records(&mut self) {
         self.records.clear();
     }
@@ -130,7 +135,7 @@ impl<B: Backend> Engine<B> {
         records.insert(RecordKey::Execution(execution.id.uuid()), Record::Execution(execution));
     }
 
-    /// A new id.
+    /// Returns a new execution id in this partition.
     pub fn id(&self, partition: u16) -> ExecutionId {
         ExecutionId::from_parts(partition, self.entropy.ordered_uuid(self.clock.now().0))
     }
@@ -143,7 +148,9 @@ impl<B: Backend> Engine<B> {
         }
     }
 
-    /// Decides a command and takes its changes over.
+    /// Decides a command and applies it to the engine's own copy, without committing it.
+    ///
+    /// Returns the index of the command's partition, its changes and its outcome.
     pub fn decide<O: Operation>(&mut self, operation: O) -> (u16, ChangeSet, O::Outcome) {
         let command = operation.into_command();
         let partition = command.subject().partition(&PartitionConfig::default()).index;
@@ -196,7 +203,8 @@ impl<B: Backend> Engine<B> {
         (partition, changes)
     }
 
-    /// Merges changes into a batch at the engine's present heads.
+    /// Merges changes into a batch with one part per partition, under the epochs and commit counts that the engine has
+    /// now.
     pub fn batch(&mut self, changes: Vec<(u16, ChangeSet)>) -> Batch {
         let mut merged: BTreeMap<u16, Merged> = BTreeMap::new();
         for (partition, changes) in changes {
@@ -220,14 +228,14 @@ impl<B: Backend> Engine<B> {
         Batch { node: self.node, seq: self.batches, parts }
     }
 
-    /// Commits changes that must go through.
+    /// Commits changes, and panics unless the store applies them all.
     pub async fn commit(&mut self, changes: Vec<(u16, ChangeSet)>) {
         let batch = self.batch(changes);
         let outcomes = self.send(&batch).await.unwrap();
         assert!(outcomes.iter().all(|outcome| *outcome == PartOutcome::Applied), "{outcomes:?}");
     }
 
-    /// Sends a batch and counts its parts that went through.
+    /// Sends a batch, and advances the commit count of each partition whose part was applied.
     pub async fn send(&mut self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
         let outcomes = self.store.commit(batch).await?;
         self.batches += 1;
@@ -239,7 +247,7 @@ impl<B: Backend> Engine<B> {
         Ok(outcomes)
     }
 
-    /// Creates an execution in each of the given partitions.
+    /// Creates and commits one execution for each listed partition. For example, `[1; 5]` makes five in partition 1.
     pub async fn created(&mut self, partitions: impl IntoIterator<Item = u16>) -> Vec<ExecutionId> {
         let ids: Vec<ExecutionId> = partitions.into_iter().map(|partition| self.id(partition)).collect();
         let changes = ids.iter().map(|id| self.create(*id)).collect();
@@ -248,12 +256,12 @@ impl<B: Backend> Engine<B> {
     }
 }
 
-/// The node that [`Engine::join`] makes of a seed.
+/// Returns the node id that [`Engine::join`] derives from this seed.
 pub fn engine_node(seed: u64) -> NodeId {
     NodeId::from_uuid(SeededEntropy::new(seed).uuid())
 }
 
-/// The plainest create.
+/// Returns a command that creates an execution in the lane `default`, without a policy or a key.
 pub fn create_command(id: ExecutionId) -> CreateExecution {
     CreateExecution {
         execution_id: id,

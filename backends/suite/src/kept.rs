@@ -1,4 +1,8 @@
-//! Records that are kept as bytes under a name: written, read back, listed.
+//! Tests how a store writes, loads and lists *kept* records, which it holds as opaque bytes under a name.
+//!
+//! Flows, signals and suspensions are stored this way. A name begins with a byte for the record's kind, and only some
+//! kinds can be listed. The tests make up such records and commit them directly through [`Engine`], mostly to partition
+//! 1. The functions below build a record whose ids are derived from a number.
 
 use crate::{Engine, START, TestStore};
 use leasehold_backend::prelude::*;
@@ -20,6 +24,7 @@ fn flow_id(number: u128) -> FlowId {
     FlowId::from_uuid(Uuid::from_u128(number))
 }
 
+/// Returns a flow. `number` determines its key, and the tests use `flow_kind` to tell its versions apart.
 fn flow(number: u128, flow_kind: &str) -> Record {
     let flow = Flow {
         flow_id: flow_id(number),
@@ -57,6 +62,7 @@ pub fn payload(number: u128, bytes: Vec<u8>) -> Record {
     })))
 }
 
+/// Returns a signal's idempotency key. `signal` determines the ids of both the signal and its execution.
 fn dedup(key: &str, signal: u128) -> Record {
     let dedup = SignalDedup {
         key: SignalDedupKey { waitpoint_id: WaitpointId::from_uuid(Uuid::max()), key: key.into() },
@@ -67,7 +73,7 @@ fn dedup(key: &str, signal: u128) -> Record {
     Record::Wait(WaitRecord::SignalDedup(Arc::new(dedup)))
 }
 
-/// A suspended execution, in the list of them.
+/// Returns an entry of the list of suspended executions, which is ordered by the time `since` and then by id.
 pub fn suspended(since: i64, number: u128) -> Record {
     let entry = Suspended {
         since: TimestampMs(since),
@@ -77,25 +83,28 @@ pub fn suspended(since: i64, number: u128) -> Record {
     Record::Wait(WaitRecord::Suspended(Arc::new(entry)))
 }
 
-/// The change that makes a record.
+/// Returns the change that inserts a record.
 pub fn made(record: Record) -> Change {
     Change { key: record.key(), old: None, new: Some(record) }
 }
 
+/// Returns the change that deletes a record.
 fn ended(record: Record) -> Change {
     Change { key: record.key(), old: Some(record), new: None }
 }
 
-/// Commits changes that no command makes.
+/// Commits these changes to a partition, without deciding a command.
 pub async fn write<B: Backend>(engine: &mut Engine<B>, partition: u16, changes: Vec<Change>) {
     engine.commit(vec![(partition, ChangeSet { changes, ..ChangeSet::default() })]).await;
 }
 
+/// Loads whatever is stored under the keys of these records.
 async fn load<B: Backend>(engine: &Engine<B>, partition: u16, records: &[Record]) -> Vec<Option<Record>> {
     let keys: Vec<RecordKey> = records.iter().map(Record::key).collect();
     engine.store.load(Partition::flow(partition), &keys, &[]).await.unwrap().records
 }
 
+/// Lists a page of one kind of record in partition 1.
 async fn list<B: Backend>(
     engine: &Engine<B>,
     kind: RecordKind,
@@ -106,12 +115,14 @@ async fn list<B: Backend>(
 }
 
 pub async fn kept_records_read_back_in_the_order_asked_for_among_others<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let id = engine.created([1]).await[0];
     let keyring = Record::Wait(WaitRecord::Keyring(Arc::new(Keyring::default())));
     let kept = [flow(2, "mail"), suspended(5, 1), dedup("ab", 1), dedup("a", 2), keyring, summary(2)];
     write(&mut engine, 1, kept.iter().cloned().map(made).collect()).await;
+
+    // Ask for them in another order, mixed with an execution and with records that were never written.
     let execution = Record::Execution(engine.execution(id));
     let [flow_2, suspended_5, dedup_ab, dedup_a, keyring, summary_2] = kept;
     let asked = [
@@ -127,6 +138,7 @@ pub async fn kept_records_read_back_in_the_order_asked_for_among_others<P: TestS
         suspended_5,
         payload(1, Vec::new()),
     ];
+    // These are the positions in `asked` of the records that were never written.
     let absent = [0, 3, 5, 10];
     let expected: Vec<Option<Record>> =
         asked.iter().enumerate().map(|(at, record)| (!absent.contains(&at)).then(|| record.clone())).collect();
@@ -136,8 +148,8 @@ pub async fn kept_records_read_back_in_the_order_asked_for_among_others<P: TestS
 }
 
 pub async fn a_kept_record_is_written_over_and_deleted<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let versions = [flow(1, "short"), flow(1, &"long".repeat(200)), flow(1, ""), flow(1, &"longer".repeat(2000))];
     write(&mut engine, 1, vec![made(versions[0].clone()), made(flow(2, "beside"))]).await;
     for [old, new] in versions.array_windows() {
@@ -153,8 +165,8 @@ pub async fn a_kept_record_is_written_over_and_deleted<P: TestStore>() {
 }
 
 pub async fn a_kept_record_made_and_deleted_in_one_batch_is_never_written<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let set = |change| (1, ChangeSet { changes: vec![change], ..ChangeSet::default() });
     engine.commit(vec![set(made(flow(1, "brief"))), set(ended(flow(1, "brief"))), set(made(flow(2, "stays")))]).await;
     assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, [flow(2, "stays")]);
@@ -162,8 +174,9 @@ pub async fn a_kept_record_made_and_deleted_in_one_batch_is_never_written<P: Tes
 }
 
 pub async fn the_largest_payload_of_a_signal_is_kept<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
+    // Each payload is 64 KiB of scrambled bytes.
     let bytes =
         |seed: u32| (0..65_536_u32).map(|at| (at.wrapping_mul(2_654_435_761) ^ seed).to_be_bytes()[1]).collect();
     let payloads: Vec<Record> = (0..20).map(|number| payload(number.into(), bytes(number))).collect();
@@ -172,10 +185,12 @@ pub async fn the_largest_payload_of_a_signal_is_kept<P: TestStore>() {
 }
 
 pub async fn kept_records_come_and_go_by_the_hundred<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let all: Vec<Record> = (0..700).map(|number| flow(number, "many")).collect();
     write(&mut engine, 1, all.iter().cloned().map(made).collect()).await;
+
+    // Delete the first 300, and change the other 400.
     let (leave, stay) = all.split_at(300);
     let changed = (300..).zip(stay).map(|(number, old)| Change {
         key: old.key(),
@@ -190,12 +205,14 @@ pub async fn kept_records_come_and_go_by_the_hundred<P: TestStore>() {
 }
 
 pub async fn a_part_that_fails_or_is_refused_writes_no_kept_record<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let ids = engine.created([1, 1]).await;
     write(&mut engine, 1, vec![made(flow(1, "old")), made(flow(2, "old"))]).await;
     let claim = engine.claim(ids[0]);
     engine.commit(vec![claim]).await;
+
+    // An update, a delete and an insert share one part with a second claim.
     let changes = vec![
         Change { key: flow(1, "").key(), old: Some(flow(1, "old")), new: Some(flow(1, "new")) },
         ended(flow(2, "old")),
@@ -204,17 +221,20 @@ pub async fn a_part_that_fails_or_is_refused_writes_no_kept_record<P: TestStore>
     let kept = ChangeSet { changes, ..ChangeSet::default() };
     let claim = engine.claim(ids[1]);
     let mut batch = engine.batch(vec![claim, (1, kept)]);
-    // An event has that number already.
+
+    // The part fails, because the first claim has already written event 1.
     batch.parts[0].first_event = 1;
     assert!(matches!(engine.send(&batch).await, Err(StoreError::Permanent { .. })));
     assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, [flow(1, "old"), flow(2, "old")]);
     assert_eq!(engine.store.scan_active(Partition::flow(1), None, 10).await.unwrap().len(), 1);
 
+    // With the right event number, the same part is applied.
     batch.parts[0].first_event = 2;
     assert_eq!(engine.send(&batch).await.unwrap(), [PartOutcome::Applied]);
     assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, [flow(1, "new"), flow(3, "new")]);
     assert_eq!(engine.store.scan_active(Partition::flow(1), None, 10).await.unwrap().len(), 2);
 
+    // Partition 1 is taken again before the next batch is sent, so only the part of partition 2 is applied.
     let of = |changes| ChangeSet { changes, ..ChangeSet::default() };
     let batch = engine.batch(vec![
         (1, of(vec![made(flow(9, "refused")), ended(flow(3, "new"))])),
@@ -227,8 +247,8 @@ pub async fn a_part_that_fails_or_is_refused_writes_no_kept_record<P: TestStore>
 }
 
 pub async fn a_listed_kind_comes_in_order_and_page_by_page<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let sorted =
         [suspended(i64::MIN, 3), suspended(-7, 1), suspended(0, 1), suspended(0, 2), suspended(i64::MAX, u128::MAX)];
     write(&mut engine, 1, [3, 0, 4, 2, 1].map(|at: usize| made(sorted[at].clone())).to_vec()).await;
@@ -248,10 +268,10 @@ pub async fn a_listed_kind_comes_in_order_and_page_by_page<P: TestStore>() {
 }
 
 pub async fn lists_hold_one_kind_of_one_partition<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     assert_eq!(list(&engine, RecordKind::Flow, None, 10).await, []);
-    // Names that open with the bytes next to those of the listed kinds.
+    // The names of these records begin with bytes close to those of the kinds that can be listed.
     let keyring = Record::Wait(WaitRecord::Keyring(Arc::new(Keyring::default())));
     let beside = [keyring, dedup("z", 1), summary(0), summary(u128::MAX)];
     write(&mut engine, 1, beside.into_iter().map(made).collect()).await;
@@ -270,8 +290,8 @@ pub async fn lists_hold_one_kind_of_one_partition<P: TestStore>() {
 }
 
 pub async fn no_list_is_longer_than_the_longest_page<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let all: Vec<Record> = (0..PAGE_MAX as u128 + 10).map(|number| suspended(0, number)).collect();
     write(&mut engine, 1, all.iter().cloned().map(made).collect()).await;
     let page = list(&engine, RecordKind::Suspended, None, usize::MAX).await;
@@ -281,14 +301,16 @@ pub async fn no_list_is_longer_than_the_longest_page<P: TestStore>() {
 }
 
 pub async fn a_list_that_does_not_exist_is_refused<P: TestStore>() {
-    let place = P::fresh();
-    let engine = Engine::at(&place).await;
-    let place_of_a_flow = flow(1, "").key();
+    let test_store = P::fresh();
+    let engine = Engine::at(&test_store).await;
+    let flow_key = flow(1, "").key();
     let lane = RecordKey::Lane(leasehold_core::ids::LaneId::new("default"));
+
+    // The first two kinds cannot be listed. The other two get a cursor of another kind.
     for (kind, after) in [
         (RecordKind::Summary, None),
         (RecordKind::Keyring, Some(RecordKey::Wait(WaitKey::Keyring))),
-        (RecordKind::Suspended, Some(place_of_a_flow)),
+        (RecordKind::Suspended, Some(flow_key)),
         (RecordKind::Flow, Some(lane)),
     ] {
         let refused = engine.store.scan_kept(Partition::flow(1), kind.into(), after.as_ref(), 10).await;
@@ -297,9 +319,9 @@ pub async fn a_list_that_does_not_exist_is_refused<P: TestStore>() {
 }
 
 pub async fn a_range_holds_the_records_of_one_execution<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
-    // The end of a range carries over the last bytes of these ids.
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
+    // A range ends at the next higher id. These ids test the carry into the next byte, and the highest id.
     let executions = [0xfe, 0xff, 0x100, u128::MAX];
     let of = |execution| ["a", "a\0", "ab", "b"].map(|key| dedup(key, execution));
     write(&mut engine, 1, executions.into_iter().flat_map(of).map(made).collect()).await;
@@ -317,12 +339,14 @@ pub async fn a_range_holds_the_records_of_one_execution<P: TestStore>() {
 
 pub async fn each_family_has_partitions_of_its_own<P: TestStore>() {
     use PartitionFamily::{Budget, Quota, System};
-    let place = P::fresh();
-    let Engine { store, node, .. } = Engine::with(&place, 1, &[]).await;
+    let test_store = P::fresh();
+    let Engine { store, node, .. } = Engine::with(&test_store, 1, &[]).await;
     let at = |family, index| Partition { family, index };
+    // A family is the type of data that a partition holds. These indexes are one past the last of their families.
     let beyond = [at(Budget, 32), at(Quota, 32), at(System, 1)];
     assert_eq!(store.take_partitions(node, 7, &beyond, 1).await.unwrap(), []);
 
+    // Take partitions of each family with the nonce 7, and build a batch that writes the same key to each.
     let all = [Partition::flow(0), at(Budget, 0), at(Budget, 31), at(Quota, 0), Partition::SYSTEM];
     let taken = store.take_partitions(node, 7, &all, 1).await.unwrap();
     assert!(taken.iter().map(|taken| taken.partition).eq(all));
@@ -334,9 +358,13 @@ pub async fn each_family_has_partitions_of_its_own<P: TestStore>() {
         changes: ChangeSet { changes: vec![made(record(taken.partition))], ..ChangeSet::default() },
     });
     let batch = Batch { node, seq: 0, parts: parts.collect() };
+
+    // Take the third partition again with another nonce, so that only its part is refused.
     store.take_partitions(node, 8, &all[2..3], 1).await.unwrap();
     let applied = [true, true, false, true, true];
     assert!(store.commit(&batch).await.unwrap().iter().map(|part| *part == PartOutcome::Applied).eq(applied));
+
+    // After a further takeover, the store still knows which parts were applied, and each partition has its own record.
     store.take_partitions(node, 9, &all, 1).await.unwrap();
     assert_eq!(store.landed(&batch).await.unwrap(), applied);
     for (partition, applied) in all.into_iter().zip(applied) {

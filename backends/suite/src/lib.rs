@@ -1,10 +1,15 @@
 //! Provides the tests that every store must pass.
 //!
-//! A backend's crate says in a [`TestStore`] how its tests come to a fresh store,
-//! and calls [`every_store!`], and [`whole_batches!`] where a batch goes
-//! through whole or not at all, and [`with_membership!`] where it serves a
-//! cluster. An SQL store also calls [`with_sql!`]. What only one store can do
-//! stays in its own crate and drives the same [`Engine`].
+//! A backend's crate implements [`TestStore`], which creates an empty store for each test, and passes that type to the
+//! macros that generate the tests:
+//!
+//! * [`every_store!`] is for all stores.
+//! * [`whole_batches!`] is for stores that commit the changes of several partitions in one transaction.
+//! * [`with_membership!`] is for stores that several nodes can share as a cluster.
+//! * [`with_sql!`] is for SQL stores.
+//!
+//! The tests write to the store through [`Engine`], a minimal stand-in for a node. A test that applies to only one
+//! store stays in that store's crate, and can use the same `Engine`.
 
 #[doc(hidden)]
 pub mod commits;
@@ -35,32 +40,33 @@ use leasehold_core::command::CreateExecution;
 use std::future::Future;
 use std::sync::Arc;
 
-/// A store that nobody else uses, for as long as this lives.
+/// The storage of one test, such as a file or a schema. Nobody else uses it while this value lives.
 pub trait TestStore: Sized {
-    /// Its kind.
+    /// The backend under test.
     type Store: Backend;
 
-    /// Another one.
+    /// Creates new, empty storage.
     fn fresh() -> Self;
 
-    /// Opens it; it follows the clock.
+    /// Opens a backend on this storage, which takes its time from `clock`.
     fn open(&self, clock: &Arc<ManualClock>) -> impl Future<Output = Arc<Self::Store>>;
 }
 
-/// A place whose store can be shared with an older program.
+/// A test store that can imitate older releases of Leasehold, for the tests of format upgrades.
 pub trait Older: TestStore {
-    /// Returns a fresh store, as a program of a format from 3 to 6 sets it up.
+    /// Returns a new store, as a release with this format sets it up. The format is from 3 to 7.
     fn of_format(format: u32) -> impl Future<Output = Self>;
 
-    /// Writes what that program writes to register a node. Returns false if the store refuses it.
+    /// Registers a node as a release with this format does. Returns false if the store refuses it.
     fn register_older(&self, format: u32, row: &NodeRow) -> impl Future<Output = bool>;
 }
 
-/// A place whose tables another program can write.
+/// A test store whose SQL tables another program can write.
 pub trait SqlTestStore: TestStore {
     /// A statement that makes the record of every execution unreadable.
     const DAMAGE_EXECUTIONS: &'static str;
-    /// Statements that each damage the kept record whose name ends in the byte `ab`. A sound one ends in `01`.
+    /// Statements that each damage the row of the table `kept` whose name ends in the byte `ab`. They must leave the
+    /// row whose name ends in `01` alone.
     const DAMAGE_KEPT: &'static [&'static str];
 
     /// Runs a statement on a connection of its own.
@@ -70,7 +76,7 @@ pub trait SqlTestStore: TestStore {
     fn leave_in_inbox(&self, create: &CreateExecution) -> impl Future<Output = ()>;
 }
 
-/// Makes each of the named functions of a module a test at a place.
+/// Generates a test for each named function of a module. `$place` is the [`TestStore`] type that they run on.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! tests_at {
@@ -83,7 +89,7 @@ macro_rules! tests_at {
     };
 }
 
-/// Generates the tests that every store must pass, for the given place.
+/// Generates the tests that every store must pass, for the given [`TestStore`].
 #[macro_export]
 macro_rules! every_store {
     ($place:ty) => {
@@ -161,7 +167,7 @@ macro_rules! every_store {
     };
 }
 
-/// Generates the tests for stores that apply a batch atomically, for the given place.
+/// Generates the tests for stores that apply a batch atomically, for the given [`TestStore`].
 #[macro_export]
 macro_rules! whole_batches {
     ($place:ty) => {
@@ -176,7 +182,7 @@ macro_rules! whole_batches {
     };
 }
 
-/// Generates the tests for stores that serve a cluster, for the given [`Older`] place.
+/// Generates the tests for stores that serve a cluster, for the given [`Older`] test store.
 #[macro_export]
 macro_rules! with_membership {
     ($place:ty) => {

@@ -1,4 +1,8 @@
-//! Scans and lists: their order, their places and their length.
+//! Tests a store's scans and lists: their order, their cursors and the length of their pages.
+//!
+//! A page continues after a cursor, which is the sort key of the previous page's last entry. Ready executions form one
+//! [group](ReadyGroup) for each lane and set of required capabilities. Within a group they are ordered by *rank*, which
+//! puts higher priorities first and then older executions. The tests write through [`Engine`], a stand-in for a node.
 
 use crate::{Engine, START, TestStore, create_command};
 use bytes::Bytes;
@@ -19,7 +23,7 @@ fn group(lane: &'static str, requirements: &[&str]) -> ReadyGroup {
     }
 }
 
-/// Creates an execution of a group.
+/// Creates a ready execution in partition 1, with this lane, these required capabilities and this priority.
 async fn create_in<B: Backend>(
     engine: &mut Engine<B>,
     lane: &'static str,
@@ -45,8 +49,8 @@ fn ids(executions: &[Arc<Execution>]) -> Vec<ExecutionId> {
 }
 
 pub async fn groups_are_listed_once_each_and_page_by_page<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     for (lane, requirements) in
         [("b", &[][..]), ("a", &["gpu"]), ("a", &[]), ("a", &["gpu"]), ("b", &["cpu", "disk"]), ("b", &["cpu"])]
     {
@@ -62,8 +66,8 @@ pub async fn groups_are_listed_once_each_and_page_by_page<P: TestStore>() {
 }
 
 pub async fn ready_executions_come_by_rank_and_from_their_own_group<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let late = create_in(&mut engine, "a", &[], 0).await;
     engine.clock.advance(5);
     let later = create_in(&mut engine, "a", &[], 0).await;
@@ -74,8 +78,8 @@ pub async fn ready_executions_come_by_rank_and_from_their_own_group<P: TestStore
     let page = engine.store.scan_ready(Partition::flow(1), &group, None, 100).await.unwrap();
     assert_eq!(ids(&page), [urgent, late, later]);
     assert_eq!(*page[0], *engine.execution(urgent));
-    let place = |execution: &Execution| Some((execution.rank(), execution.id.uuid()));
-    let rest = engine.store.scan_ready(Partition::flow(1), &group, place(&page[0]), 1).await.unwrap();
+    let cursor_of = |execution: &Execution| Some((execution.rank(), execution.id.uuid()));
+    let rest = engine.store.scan_ready(Partition::flow(1), &group, cursor_of(&page[0]), 1).await.unwrap();
     assert_eq!(ids(&rest), [late]);
     let claim = engine.claim(late);
     engine.commit(vec![claim]).await;
@@ -83,8 +87,8 @@ pub async fn ready_executions_come_by_rank_and_from_their_own_group<P: TestStore
 }
 
 pub async fn what_is_eligible_in_a_lane_comes_by_rank_across_requirements<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let mut expected = Vec::new();
     for requirements in [&["gpu"][..], &[], &["cpu"], &["gpu"], &[]] {
         expected.push(create_in(&mut engine, "a", requirements, 0).await);
@@ -98,8 +102,8 @@ pub async fn what_is_eligible_in_a_lane_comes_by_rank_across_requirements<P: Tes
 }
 
 pub async fn timers_come_by_time_and_go_with_their_cause<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let mut delayed = Vec::new();
     for after in [300, 100, 200] {
         let mut command = create_command(engine.id(1));
@@ -110,16 +114,16 @@ pub async fn timers_come_by_time_and_go_with_their_cause<P: TestStore>() {
     }
     engine.created([1]).await;
     delayed.sort();
-    let place = |entry: &leasehold_backend::DueEntry| (entry.due_at, entry.execution);
+    let cursor_of = |entry: &leasehold_backend::DueEntry| (entry.due_at, entry.execution);
     let all = engine.store.scan_due(Partition::flow(1), None, 100).await.unwrap();
-    assert_eq!(all.iter().map(place).collect::<Vec<_>>(), delayed);
+    assert_eq!(all.iter().map(cursor_of).collect::<Vec<_>>(), delayed);
     let rest = engine.store.scan_due(Partition::flow(1), Some(delayed[0]), 1).await.unwrap();
-    assert_eq!(rest.iter().map(place).collect::<Vec<_>>(), delayed[1..2]);
+    assert_eq!(rest.iter().map(cursor_of).collect::<Vec<_>>(), delayed[1..2]);
 }
 
 pub async fn active_executions_come_by_id_and_leave_when_they_end<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let mut created = engine.created([1; 5]).await;
     let claims = created.iter().map(|id| engine.claim(*id)).collect();
     engine.commit(claims).await;
@@ -133,8 +137,10 @@ pub async fn active_executions_come_by_id_and_leave_when_they_end<P: TestStore>(
 }
 
 pub async fn expired_leases_come_by_expiry_over_all_partitions<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
+
+    // The first execution is claimed 10 ms before the others, so its lease expires first. Each lease lasts 30 s.
     let created = engine.created([3, 1, 2, 1]).await;
     for id in &created {
         let claim = engine.claim(*id);
@@ -143,6 +149,7 @@ pub async fn expired_leases_come_by_expiry_over_all_partitions<P: TestStore>() {
             engine.clock.advance(10);
         }
     }
+
     let store = &engine.store;
     let now = engine.clock.now();
     assert_eq!(store.list_expired_leases(now, None, 100).await.unwrap(), []);
@@ -162,8 +169,8 @@ pub async fn expired_leases_come_by_expiry_over_all_partitions<P: TestStore>() {
 }
 
 pub async fn executions_of_a_partition_come_by_id<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let mut created = engine.created([1, 1, 2, 1]).await;
     created.retain(|id| id.partition() == 1);
     created.sort();
@@ -175,8 +182,8 @@ pub async fn executions_of_a_partition_come_by_id<P: TestStore>() {
 }
 
 pub async fn lanes_come_by_name_once_each<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     for lane in ["b", "a", "B", "b"] {
         create_in(&mut engine, lane, &[], 0).await;
     }
@@ -188,25 +195,27 @@ pub async fn lanes_come_by_name_once_each<P: TestStore>() {
 }
 
 pub async fn events_come_in_commit_order_across_epochs<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let created = engine.created([1, 1, 2]).await;
     let claims = created.iter().map(|id| engine.claim(*id)).collect();
     engine.commit(claims).await;
     engine.take(&[1]).await;
     let complete = engine.complete(created[0]);
     engine.commit(vec![complete]).await;
+
+    // The two claims are in the first epoch, 1000. The takeover begins the next one, whose numbers start at 1 again.
     let all = engine.store.read_events(Partition::flow(1), None, 100).await.unwrap();
-    let places: Vec<(u64, u64)> = all.iter().map(|event| (event.id.epoch, event.id.number)).collect();
-    assert_eq!(places, [(1000, 1), (1000, 2), (1001, 1)]);
+    let event_ids: Vec<(u64, u64)> = all.iter().map(|event| (event.id.epoch, event.id.number)).collect();
+    assert_eq!(event_ids, [(1000, 1), (1000, 2), (1001, 1)]);
     assert_eq!(all[2].event.execution_id, created[0]);
     assert_eq!(engine.store.read_events(Partition::flow(1), Some(all[0].id), 1).await.unwrap(), all[1..2]);
     assert_eq!(engine.store.read_events(Partition::flow(1), Some(all[1].id), 5).await.unwrap(), all[2..]);
 }
 
 pub async fn no_page_is_longer_than_the_longest<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     engine.created([1; PAGE_MAX + 10]).await;
     let page = engine.store.list_executions(Partition::flow(1), None, usize::MAX).await.unwrap();
     assert_eq!(page.len(), PAGE_MAX);
@@ -224,9 +233,11 @@ pub async fn no_page_is_longer_than_the_longest<P: TestStore>() {
 }
 
 pub async fn ended_executions_come_by_time_over_all_partitions<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let ids = engine.created([3, 1, 2, 2, 2, 2, 2, 2, 0, 5, 4]).await;
+
+    // Complete all but the last execution, up to four in the same millisecond.
     let mut ended = Vec::new();
     for together in ids[..10].chunks(4) {
         engine.clock.advance(1);
@@ -234,6 +245,7 @@ pub async fn ended_executions_come_by_time_over_all_partitions<P: TestStore>() {
         engine.commit(changes).await;
         ended.extend(together.iter().map(|id| Ended { completed_at: engine.clock.now(), execution_id: *id }));
     }
+
     ended.sort_unstable();
     assert_eq!(engine.store.list_ended(None, 100).await.unwrap(), ended);
     assert_eq!(engine.store.list_ended(None, 0).await.unwrap(), []);
@@ -241,6 +253,7 @@ pub async fn ended_executions_come_by_time_over_all_partitions<P: TestStore>() {
         assert_eq!(engine.store.list_ended(Some(*after), 3).await.unwrap(), ended[at + 1..(at + 4).min(10)]);
     }
 
+    // A replayed execution leaves the list.
     let execution_id = ended.remove(1).execution_id;
     let (partition, changes, _) = engine.decide(ReplayExecution::new(execution_id));
     engine.commit(vec![(partition, changes)]).await;

@@ -1,4 +1,7 @@
-//! Records, blobs and index entries, written and read back.
+//! Tests that a store reads back what was committed: records, index entries, and *blobs* (payloads and results).
+//!
+//! The tests write through [`Engine`], a stand-in for a node, mostly to partition 1. Its methods `create`, `claim` and
+//! `complete` only decide a command, and return the partition's index with the changes to commit.
 
 use crate::{Engine, START, TestStore, create_command};
 use bytes::Bytes;
@@ -17,6 +20,7 @@ fn payload(id: ExecutionId) -> BlobKey {
     BlobKey { execution: id.uuid(), kind: BlobKind::Payload }
 }
 
+/// Checks that the store's index entries for an execution are those that the core derives from its record.
 async fn index_is_as_derived<B: Backend>(engine: &Engine<B>, id: ExecutionId) {
     let stored = engine.store.stored_index(id).await.unwrap().unwrap();
     let derived = index_entries(&engine.execution(id));
@@ -26,7 +30,7 @@ async fn index_is_as_derived<B: Backend>(engine: &Engine<B>, id: ExecutionId) {
     assert_eq!(stored.due_at, derived.due_at);
 }
 
-/// An execution with an idempotency key and a policy that retries.
+/// Creates an execution with an idempotency key and a policy that retries after 10 ms.
 async fn keyed<B: Backend>(engine: &mut Engine<B>) -> ExecutionId {
     let id = engine.id(1);
     let mut command = create_command(id);
@@ -38,6 +42,7 @@ async fn keyed<B: Backend>(engine: &mut Engine<B>) -> ExecutionId {
     id
 }
 
+/// Decides the failure of a claimed execution's attempt.
 fn fail<B: Backend>(engine: &mut Engine<B>, id: ExecutionId) -> (u16, ChangeSet) {
     let fence = engine.execution(id).lease.as_ref().unwrap().fence();
     let (partition, changes, _) = engine.decide(FailExecution {
@@ -53,15 +58,16 @@ fn fail<B: Backend>(engine: &mut Engine<B>, id: ExecutionId) -> (u16, ChangeSet)
     (partition, changes)
 }
 
-/// Commits a change set that no command makes.
+/// Commits a change set to partition 1, without deciding a command.
 async fn commit_by_hand<B: Backend>(engine: &mut Engine<B>, changes: ChangeSet) {
     let batch: Batch = engine.batch(vec![(1, changes)]);
     engine.send(&batch).await.unwrap();
 }
 
 pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
+    // Fail an execution and claim its retry, which stores the first attempt as a record of its own.
     let id = keyed(&mut engine).await;
     let claim = engine.claim(id);
     engine.commit(vec![claim]).await;
@@ -78,6 +84,7 @@ pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: TestStore
     let attempt = attempt.expect("a retry closes the attempt before it");
     engine.commit(vec![(partition, changes)]).await;
 
+    // Ask for each kind of record, mixed with keys that do not exist.
     let keys = [
         RecordKey::Lane(LaneId::new("default")),
         RecordKey::Execution(Uuid::nil()),
@@ -104,6 +111,7 @@ pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: TestStore
             Record::Wait(_) | Record::Flow(_) | Record::Named(_) => panic!("not asked for: {record:?}"),
         }
     }
+
     assert_eq!(loaded.blobs[0], None);
     assert_eq!(loaded.blobs[1], Some(create_command(id).input_payload));
     assert_eq!(engine.store.list_attempts(id, None, 10).await.unwrap(), vec![attempt.clone()]);
@@ -114,14 +122,14 @@ pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: TestStore
 }
 
 pub async fn loading_nothing_gives_nothing<P: TestStore>() {
-    let place = P::fresh();
-    let engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let engine = Engine::at(&test_store).await;
     assert_eq!(engine.store.load(Partition::flow(1), &[], &[]).await.unwrap(), leasehold_backend::Loaded::default());
 }
 
 pub async fn many_keys_are_loaded_by_one_call<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let ids = engine.created([1; 700]).await;
     let keys: Vec<RecordKey> = ids.iter().rev().map(|id| RecordKey::Execution(id.uuid())).collect();
     let blobs: Vec<BlobKey> = ids.iter().map(|id| payload(*id)).collect();
@@ -129,22 +137,29 @@ pub async fn many_keys_are_loaded_by_one_call<P: TestStore>() {
     let found: Vec<RecordKey> = loaded.records.iter().flatten().map(Record::key).collect();
     assert_eq!(found, keys);
     assert!(loaded.blobs.iter().all(Option::is_some));
+
+    // One load may name at most 4,096 keys.
     let too_many = vec![RecordKey::Execution(Uuid::nil()); 5000];
     assert!(matches!(engine.store.load(Partition::flow(1), &too_many, &[]).await, Err(StoreError::Permanent { .. })));
 }
 
 pub async fn several_loads_are_answered_as_each_alone_but_for_long_blobs<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let ids = [keyed(&mut engine).await, engine.created([2]).await[0]];
     let create = create_command(ids[0]);
     let key = IdempotencyKey { namespace: create.namespace, key: "order-17".into() };
     let mut keys = vec![RecordKey::Idempotency(key), RecordKey::Lane(create.lane_id)];
     keys.extend(ids.map(|id| RecordKey::Execution(id.uuid())));
+
+    // Four loads ask for the same keys in the partitions 2, 1, 3 and 1. The payload just fits the size limit of the
+    // second load, and is one byte too long for the fourth.
     let mut wanted =
         [2, 1, 3, 1].map(|index| Wanted::new(Partition::flow(index), keys.clone(), ids.map(payload).into()));
     wanted[1].blob_bytes_max = Some(create.input_payload.len());
     wanted[3].blob_bytes_max = Some(create.input_payload.len() - 1);
+
+    // A single `load` has no size limit, so the payload is taken out of the fourth expected result.
     let mut alone = Vec::new();
     for one in &wanted {
         alone.push(engine.store.load(one.partition, &one.keys, &one.blobs).await.unwrap());
@@ -154,8 +169,8 @@ pub async fn several_loads_are_answered_as_each_alone_but_for_long_blobs<P: Test
 }
 
 pub async fn the_same_uuid_in_two_partitions_is_two_executions<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let one = engine.created([1]).await[0];
     let two = ExecutionId::from_parts(2, one.uuid());
     let create = engine.create(two);
@@ -167,8 +182,8 @@ pub async fn the_same_uuid_in_two_partitions_is_two_executions<P: TestStore>() {
 }
 
 pub async fn the_last_write_of_a_blob_in_a_batch_counts<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let (one, two) = (Uuid::from_u128(1), Uuid::from_u128(2));
     let write = |execution, bytes: Option<&'static [u8]>| BlobWrite {
         key: BlobKey { execution, kind: BlobKind::Result },
@@ -186,11 +201,13 @@ pub async fn the_last_write_of_a_blob_in_a_batch_counts<P: TestStore>() {
 }
 
 pub async fn deleted_records_of_every_kind_are_gone<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let id = keyed(&mut engine).await;
     let claim = engine.claim(id);
     engine.commit(vec![claim]).await;
+
+    // Store the attempt as a record of its own, so that there is a record of that kind to delete.
     let attempt = engine.execution(id).attempt.clone().unwrap();
     let attempt_key = RecordKey::Attempt(attempt.key());
     let change = Change { key: attempt_key.clone(), old: None, new: Some(Record::Attempt(attempt.into())) };
@@ -201,6 +218,8 @@ pub async fn deleted_records_of_every_kind_are_gone<P: TestStore>() {
         RecordKey::Idempotency(IdempotencyKey { namespace: Namespace::new("tests"), key: "order-17".into() }),
         RecordKey::Lane(LaneId::new("default")),
     ];
+
+    // Delete all four records and the payload.
     let loaded = engine.store.load(Partition::flow(1), &keys, &[]).await.unwrap();
     let changes =
         loaded.records.into_iter().map(|old| Change { key: old.as_ref().unwrap().key(), old, new: None }).collect();
@@ -213,16 +232,17 @@ pub async fn deleted_records_of_every_kind_are_gone<P: TestStore>() {
 }
 
 pub async fn a_record_made_and_deleted_in_one_batch_is_never_written<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
+    // An insert and a delete of the same record merge into a change with neither an old nor a new value.
     let change = Change { key: RecordKey::Execution(Uuid::from_u128(4)), old: None, new: None };
     commit_by_hand(&mut engine, ChangeSet { changes: vec![change], ..ChangeSet::default() }).await;
     assert_eq!(engine.store.list_executions(Partition::flow(1), None, 10).await.unwrap(), []);
 }
 
 pub async fn index_entries_follow_the_record_through_its_life<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     assert_eq!(engine.store.stored_index(engine.id(1)).await.unwrap(), None);
     let id = keyed(&mut engine).await;
     index_is_as_derived(&engine, id).await;
@@ -245,7 +265,7 @@ pub async fn index_entries_follow_the_record_through_its_life<P: TestStore>() {
     assert_eq!(engine.store.stored_index(id).await.unwrap().unwrap().queue, "terminal");
 }
 
-/// A field of a later program.
+/// A field that a later release might add to executions. This release does not know its tag, but must preserve it.
 #[derive(Debug, PartialEq, bincode::Encode, bincode::Decode)]
 struct Later([u8; 3]);
 
@@ -254,8 +274,8 @@ impl Extension for Later {
 }
 
 pub async fn an_unknown_tag_survives_the_life_of_an_execution<P: TestStore>() {
-    let place = P::fresh();
-    let mut engine = Engine::at(&place).await;
+    let test_store = P::fresh();
+    let mut engine = Engine::at(&test_store).await;
     let (id, later) = (engine.id(1), Later([0, 0xE1, 0xFF]));
     let (partition, mut changes) = engine.create(id);
     for change in &mut changes.changes {
@@ -264,6 +284,8 @@ pub async fn an_unknown_tag_survives_the_life_of_an_execution<P: TestStore>() {
         }
     }
     engine.commit(vec![(partition, changes)]).await;
+
+    // Before each step, continue from the stored record, and check that it still has the field.
     for step in ["claim", "fail", "replay", "claim", "complete", "read"] {
         let mut loaded = engine.store.load(id.home(), &[RecordKey::Execution(id.uuid())], &[]).await.unwrap();
         let Some(Some(Record::Execution(execution))) = loaded.records.pop() else { panic!("lost before {step}") };

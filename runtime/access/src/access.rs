@@ -1,10 +1,11 @@
 //! Authenticates requests, and writes the entries of the audit log.
 //!
-//! Each `resolve` method turns one kind of credentials into a [`Caller`]: a bearer token, a read token in a URL, a
-//! login cookie or a proxy's headers. [`Access::recheck`] tells a long call whether those credentials are still valid.
-//! `access/issue.rs` creates the cookies and read tokens.
+//! Each `resolve` method turns one kind of credentials into a [`Caller`]: a bearer token, a [read token](crate#terms)
+//! in a URL, a login cookie or a proxy's headers. [`Access::recheck`] tells a long call whether those credentials are
+//! still valid. `access/issue.rs` creates the cookies and read tokens.
 //!
-//! Each rotation of an API key's secret starts a new generation of that key.
+//! The *root key* is the server's own token, which may do everything. An API key's secret can be rotated, and its
+//! *generation* tells the successive secrets apart.
 
 mod issue;
 
@@ -49,7 +50,7 @@ pub struct AccessOptions {
     /// The store of API keys. Without one there are no API keys and no audit log, and cookies and read tokens are valid
     /// only in this process.
     pub keystore: Option<Arc<dyn Keystore>>,
-    /// Writes no audit.
+    /// Turns the audit log off.
     pub without_audit: bool,
 }
 
@@ -155,7 +156,7 @@ impl Access {
         self.0.token_digest.is_some()
     }
 
-    /// Returns the proxy that names people.
+    /// Returns the reverse proxy that authenticates people, if one is configured.
     pub fn proxy(&self) -> Option<&Proxy> {
         self.0.proxy.as_ref()
     }
@@ -187,12 +188,15 @@ impl Access {
             return resolved.await;
         };
 
-        // A hanging store must not use up the scrape's own timeout.
+        // Prefer a fresh check, but wait only briefly, so that a hanging store does not use up the scrape's own
+        // timeout.
         tokio::select! {
             biased;
             found = resolved => if !found.as_ref().is_err_and(EngineError::is_retryable) { return found },
             () = self.0.clock.sleep(PATIENCE) => {}
         }
+
+        // The store has failed or is too slow, so rely on the key's last known state.
         self.keys()?.note_scrape(key.id);
         self.finish_resolving(Caller::of_key(&key, generation), peer)
     }
@@ -241,8 +245,8 @@ impl Access {
             return Ok(());
         }
 
-        // Choose the row whose denial is reported. If the caller has a row's scope, that row's other objection is more
-        // useful than a missing scope.
+        // Choose the operation whose denial is reported. Prefer one whose scope the caller has, because the reason for
+        // refusing that one is more useful than a missing scope.
         let has_scope = |row: &&&Operation| caller.has(row.scope) || row.or_scope.is_some_and(|or| caller.has(or));
         let Some(row) = rows.iter().find(has_scope).or(rows.first()) else {
             return Err(Denial::ScopeMissing.error("no scope grants access to this route"));
@@ -309,10 +313,13 @@ impl Access {
     ///
     /// Returns the monotonic time at which to check again, or `None` if the credentials can never become invalid.
     pub(crate) async fn recheck(&self, caller: &Caller) -> EngineResult<Option<Duration>> {
+        // An API key must still be valid. Each lookup returns the time until which its answer may be trusted.
         let mut trusted_until = match caller.credential() {
             Some(credential) => Some(self.key(credential).await?.1),
             None => None,
         };
+
+        // A cookie's login must not have been logged out.
         if let Some(login) = caller.login() {
             let (ended, until) = self.0.logouts.of(caller.credential().map(|key| key.id)).await?;
             if ended.contains(login) {
@@ -321,6 +328,7 @@ impl Access {
             trusted_until = Some(trusted_until.map_or(until, |key| key.min(until)));
         }
 
+        // Credentials with an expiry must have time left, and are checked again at that expiry at the latest.
         let Some(end) = caller.expires_at() else { return Ok(trusted_until) };
         let checked_at = self.0.clock.monotonic();
         match end.since(self.now()) {
@@ -392,6 +400,7 @@ impl Access {
             return Err(unauthorized());
         }
 
+        // The holder's rights come from the key that has issued the cookie or token, which must still be valid.
         let issuer = match claims.issuer {
             Some(credential) => {
                 let (key, _) = self.key(credential).await?;

@@ -1,10 +1,10 @@
 //! Caches the lanes in which workers have declared each actor, for checking a tenant's messages.
 //!
-//! A tenant's message in a lane that no worker of the actor serves would never run, and would block the actor's
-//! mailbox.
+//! A tenant is a caller that is restricted to one namespace. If it sent a message in a lane that no worker of the actor
+//! serves, that message would never run, and would block the actor's mailbox.
 //!
-//! The catalogue of declared tasks has no index by actor across namespaces. So a node reads the whole catalogue, and
-//! keeps the lanes for up to a minute.
+//! Workers declare the tasks that they can run, including the methods of actors, in a catalogue. That catalogue has no
+//! index by actor across namespaces. So a node reads all of it, and keeps the lanes for up to a minute.
 
 use leasehold_contract::{Engine, EngineResult, ListTasks, TaskEntry};
 use leasehold_core::access::lane_owner;

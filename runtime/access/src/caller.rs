@@ -1,9 +1,11 @@
 //! Describes the sender of a request, and answers what it may do without reading the store.
 //!
-//! `caller/checks.rs` checks a [`Caller`] against the row of an operation. The checks that depend on the arguments are
-//! in [`crate::guarded`].
+//! `caller/checks.rs` checks a [`Caller`] against an operation's *row*, its entry in the table of operations. The
+//! checks that depend on the arguments are in [`crate::guarded`].
 //!
-//! A confined caller may use its private lanes, and the shared lanes that were granted to it.
+//! A *confined* caller is restricted to one namespace. It may use its *private* lanes, whose names begin with that
+//! namespace and a colon, and those other, *shared* lanes that it was given. The [crate's documentation](crate#terms)
+//! has the remaining terms.
 
 mod checks;
 
@@ -31,7 +33,7 @@ pub enum CallerKind {
     Anybody,
     /// It has an API key.
     Key,
-    /// A proxy or an application has named it.
+    /// It is a person whom a reverse proxy or the application has authenticated.
     Person,
     /// It has a read token.
     ReadToken,
@@ -90,10 +92,12 @@ struct Identity {
     expires_at: Option<TimestampMs>,
     /// The signed expiry of its cookie, which identifies the login among those of the same key.
     login: Option<TimestampMs>,
-    /// True if the caller stands for one person, and so votes only under its own name.
+    /// True if the caller stands for one person, and so answers requests for approval (*votes*) only under its own
+    /// name.
     is_personal: bool,
     permissions: Permissions,
-    /// A person's permissions in the namespace of each of their grants.
+    /// A person's permissions in the namespace of each of their grants. A grant gives a role to one of the proxy's
+    /// groups.
     granted: Vec<Permissions>,
 }
 
@@ -239,6 +243,7 @@ impl Caller {
     }
 
     /// Returns the holder of a cookie that this caller has issued, or with `token_target` the holder of a read token.
+    /// `until` is the expiry that was signed.
     pub(crate) fn with_claims(self, until: TimestampMs, token_target: Option<TokenTarget>) -> Self {
         self.with(|own| {
             own.expires_at = Some(own.expires_at.map_or(until, |end| end.min(until)));
@@ -361,7 +366,7 @@ impl Caller {
         self.owns_lane(lane) || self.lanes().contains(lane)
     }
 
-    /// Returns true if it may vote at a waitpoint, whose key names a person or a group.
+    /// Returns true if it may answer a request for approval at a waitpoint, whose key names a person or a group.
     ///
     /// `is_only` says that the wait has no other waitpoint, open or not. Anybody with the scope `approve` may then
     /// vote.

@@ -80,7 +80,7 @@ struct Entry {
     /// The time at which that read started.
     read_at: Option<Duration>,
     load: Option<Load>,
-    /// The last hour of use that this node has reported.
+    /// The last hour that this node has sent to the store as the key's time of last use.
     noted: Option<TimestampMs>,
     /// The time of the last warning about the key's old secret.
     warned_at: Option<Duration>,
@@ -124,6 +124,7 @@ impl Table {
             }
         }
 
+        // There is room unless the last `UNKNOWN_READS_MAX` reads all started within the past second.
         let oldest = self.unknown.iter().nth_back(UNKNOWN_READS_MAX - 1);
         let has_room = oldest.is_none_or(|(at, _)| *at + Duration::from_secs(1) <= now);
         self.unknown.extend(has_room.then_some((now, id)));
@@ -145,6 +146,7 @@ impl Keys {
 
     /// Returns a key as it was at most [`TRUST`] ago, or [`GRACE`] ago if the store does not answer.
     pub async fn get(self: &Arc<Self>, id: ApiKeyId) -> EngineResult<Found> {
+        // Unless the cache is fresh, choose a read to wait for, and the time at which to stop waiting.
         let (end, until) = {
             let mut table = self.table.lock();
             let now = self.clock.monotonic();
@@ -194,6 +196,8 @@ impl Keys {
                 return Ok(found);
             }
 
+            // The cached key does not fit. Wait for a running read, for the end of the pause between reads, or for a
+            // new read, and then look again.
             let end = {
                 let mut table = self.table.lock();
                 let now = self.clock.monotonic();

@@ -1,9 +1,9 @@
-//! Caches the lanes of recent leases, so that a confined worker's writes can be checked without a read.
+//! Caches the lanes of recent leases, so that the writes of a worker can be checked without a read.
+//!
+//! A worker whose API key is restricted to a namespace may write only to executions in that namespace's own lanes.
 //!
 //! An execution's id can be reused in another namespace. So the cache is keyed by the lease too, and is used only for
 //! calls that the engine rejects under any other lease.
-//!
-//! A confined worker may write only to executions in its private lanes.
 
 use leasehold_core::ids::{ExecutionId, LaneId, LeaseId};
 use parking_lot::Mutex;

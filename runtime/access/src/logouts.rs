@@ -1,8 +1,10 @@
-//! Caches the logouts of each key. They are read from the store when one of that key's cookies arrives.
+//! Remembers which dashboard logins have been ended by a logout.
 //!
-//! A login is identified by its issuer and its cookie's expiry. The issuer is an API key, or `None` for the root key.
+//! Login cookies are signed and not stored, so a logout must be recorded, or a copy of the cookie would stay valid. A
+//! login is identified by its cookie's expiry and its *issuer*. The issuer is the API key with which the user logged
+//! in, or `None` for the root key, the server's own token.
 //!
-//! Cookies are signed and not stored, so a logout must be recorded, or a copy of the cookie would stay valid.
+//! The logouts of a key are read from the store when one of its cookies arrives, and are then cached for 5 s.
 
 use crate::keys::{PATIENCE, READ_MAX, TRUST, cannot_verify};
 use leasehold_contract::{EngineError, EngineResult, Keystore};
@@ -34,11 +36,13 @@ impl Logouts {
         Self { store, clock, known: Mutex::default() }
     }
 
-    /// Returns the logouts of a key. During an outage the last read stays in use, so that the dashboard can still show
-    /// the outage.
+    /// Returns the logouts of a key, and the time until which they may be trusted.
+    ///
+    /// During an outage the last read stays in use, so that the dashboard can still show the outage.
     pub async fn of(&self, issuer: Option<ApiKeyId>) -> EngineResult<Known> {
         let last = self.known.lock().get(&issuer).cloned();
         let now = self.clock.monotonic();
+        // `patience` is the longest wait for the store. It is shorter if there is an earlier result to fall back on.
         let patience = match last {
             Some(fresh) if now < fresh.1 => return Ok(fresh),
             Some(_) => PATIENCE,
@@ -65,7 +69,9 @@ impl Logouts {
         Ok((logins, now + TRUST))
     }
 
-    /// Ends a login that this node has just checked.
+    /// Records a logout in the store and in the cache.
+    ///
+    /// This node must just have checked the login's cookie, so that the cache has an entry for the issuer.
     pub async fn add(&self, issuer: Option<ApiKeyId>, expires_at: TimestampMs, now: TimestampMs) -> EngineResult<()> {
         if let Some(store) = &self.store {
             store

@@ -1,14 +1,19 @@
 //! Signs and checks login cookies and read tokens. Neither is stored.
 //!
+//! A cookie (`lhc_`) keeps a user logged in to the dashboard. A *read token* (`lhr_`) lets a browser read one execution
+//! or one actor. These are their formats:
+//!
 //! ```text
 //! lhc_ISSUER.GENERATION.EXPIRY.SIGNATURE
 //! lhr_ISSUER.GENERATION.EXPIRY.EXECUTION.CREATION.SIGNATURE
 //! lhr_ISSUER.GENERATION.EXPIRY.actor.ADDRESS_AND_FIELDS.SIGNATURE
 //! ```
 //!
-//! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of the text before it.
-//!
-//! The generation counts the rotations of the key's secret.
+//! * The issuer is the id of an API key, or `root` for the server's own token.
+//! * The generation counts the rotations of that key's secret.
+//! * The expiry and the execution's creation time are Unix times in milliseconds.
+//! * An actor's address and fields are a JSON array in base64.
+//! * The signature is an HMAC-SHA256 of the text before it.
 
 use crate::caller::{Credential, TokenTarget};
 use base64::Engine as _;

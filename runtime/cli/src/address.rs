@@ -1,8 +1,9 @@
-//! Tells the addresses of this machine from those of others.
+//! Decides whether a server's URL points to this machine or to another one.
 
 use std::net::IpAddr;
 
-/// Returns true if an address names this machine by loopback.
+/// Returns true if the URL's host is a loopback address, an unspecified one such as `0.0.0.0`, `localhost` or a name
+/// that ends in `.localhost`.
 pub(crate) fn is_on_this_machine(url: &str) -> bool {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let host = rest.strip_prefix('[').map_or_else(|| rest.split([':', '/']).next(), |rest| rest.split(']').next());

@@ -1,4 +1,4 @@
-//! `leasehold api-key` and `audit`: the keys of callers, and what they have changed.
+//! `leasehold api-key`, which manages API keys, and `leasehold audit`, which lists the changes that callers have made.
 
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
@@ -198,13 +198,14 @@ impl ApiKeyArgs {
 }
 
 impl Terms {
+    /// Builds the request of `update`. It changes only the settings that are given as options or named in `unset`.
     async fn changes(&self, server: &Server, key: &str, unset: &[Term]) -> Result<UpdateApiKey, CliError> {
         let (given, mut args) = (self.args(server).await?, UpdateApiKey::new(key.trim()));
         let changes = |term, is_given: bool| is_given || unset.contains(&term);
         args.lanes = changes(Term::Lane, !self.lane.is_empty()).then_some(given.lanes);
         args.groups = changes(Term::Group, !self.group.is_empty()).then_some(given.groups);
         args.personal = changes(Term::Personal, given.personal).then_some(given.personal);
-        // A new budget must not drop the quota policy, nor the other way round.
+        // `--limit` names both budgets and quota policies. Giving only one kind must leave the other kind unchanged.
         args.budget_ids = changes(Term::Limit, !given.budget_ids.is_empty()).then_some(given.budget_ids);
         (args.quota_policy_id, args.expires_in_ms) = (given.quota_policy_id, given.expires_in_ms);
         (args.max_priority, args.max_retention_ms) = (given.max_priority, given.max_retention_ms);
@@ -217,13 +218,15 @@ impl Terms {
         Ok(args)
     }
 
-    /// Asks the server whether each limit is a budget or a quota policy.
+    /// Converts the options to the fields of a request.
     async fn args(&self, server: &Server) -> Result<CreateApiKey, CliError> {
         let mut args = CreateApiKey::default();
         (args.lanes, args.expires_in_ms) = (self.lane.clone(), self.expires.map(millis));
         (args.max_priority, args.max_retention_ms) = (self.max_priority, self.max_retention.map(millis));
         args.groups = self.group.iter().map(|group| group.trim().to_owned()).collect();
         args.personal = self.personal || !self.group.is_empty();
+
+        // A `--limit` can name a budget, a quota policy or both, so ask the server which of them exist.
         for id in self.limit.iter().map(|id| id.trim()) {
             let budget_id = BudgetId::resolve(id)?;
             let quota_policy_id = QuotaPolicyId::named(id);
@@ -245,7 +248,7 @@ impl Terms {
     }
 }
 
-/// Prints only the secret as data, so that a shell can keep it.
+/// Prints the secret to stdout and everything else to stderr, so that a script can capture the secret.
 fn show_issued(issued: &ApiKeyIssued, as_json: bool) {
     let ApiKeyIssued { secret, key, private_lanes, warnings, .. } = issued;
     if as_json {
@@ -312,9 +315,10 @@ fn list(keys: &[ApiKeyView], as_json: bool) {
     output::data(&table.to_string());
 }
 
+/// Runs `leasehold audit`. `fields` has the command's options as JSON.
 pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
     let mut args: ListAudit = typed(&fields)?;
-    // The audit has the plain spelling of an id.
+    // An execution id has several spellings, and the audit log stores the plain one.
     args.target = args.target.map(|target| target.trim().parse::<ExecutionId>().map_or(target, |id| id.plain()));
     let names_operation = args.operation.is_some();
     let page = server.ask(server.engine.list_audit(args)).await?;

@@ -33,7 +33,7 @@ impl ApproveArgs {
     pub(crate) async fn run(&self, signal_name: &str) -> Result<(), CliError> {
         let (id, server) = (execution_id(&self.id)?, self.connection.server()?);
         let waitpoint_id = match &self.waitpoint {
-            // An id may be that of a closed waitpoint, of which the server knows more.
+            // Pass an id on unchecked. Its waitpoint may be closed, which the server can explain better.
             Some(id) if id.parse::<WaitpointId>().is_ok() => id.clone(),
             named => {
                 let open = waits::open_waitpoints(&server, id).await?;
@@ -49,6 +49,7 @@ impl ApproveArgs {
             }
         };
 
+        // Only a personal API key has `groups`, and it always votes under its own name.
         let caller = server.ask(Box::pin(server.engine.whoami())).await?;
         let by = if caller.groups.is_some() { caller.name } else { self.by.clone() };
 
@@ -85,7 +86,7 @@ const fn effect(answer: &SignalOutcome) -> &'static str {
     }
 }
 
-/// Returns the place of this key among those of the open waitpoints, or of the only one there is.
+/// Returns the index of `key` among the keys of the open waitpoints. Without a `key`, exactly one must be open.
 fn pick(keys: &[&str], key: Option<&str>) -> Result<usize, CliError> {
     let found: Vec<_> = (0..keys.len()).filter(|place| key.is_none_or(|key| keys[*place] == key)).collect();
     if let [only] = found[..] {

@@ -1,4 +1,4 @@
-//! Parses the arguments of the process.
+//! Parses the command line, and completes it from the environment and the *profile*, a saved connection to a server.
 
 use crate::codec::ProfileCodec;
 use crate::connection::Connection;
@@ -12,7 +12,8 @@ use clap::{CommandFactory, FromArgMatches};
 impl Cli {
     /// Returns the command of this process, completed from the environment and its profile.
     ///
-    /// Exits on wrong usage, if the profile cannot be used, or if a person declines to change a protected one.
+    /// Exits on wrong usage, if the profile cannot be used, or if the user does not confirm a change to the server of a
+    /// protected profile.
     pub fn read() -> Command {
         let mut arguments: Vec<_> = std::env::args_os().collect();
         let listed = help::Listed::take(&mut arguments);
@@ -23,7 +24,7 @@ impl Cli {
         match &mut command {
             Command::Client(command) => connect(command.connection(), profile, &intent, true),
             Command::Dashboard(args) => connect(&mut args.connection, profile, &intent, true),
-            // The checks read no user data, and must work although a key file is missing.
+            // `doctor` needs no codec. It reads no user data, and must work even if a codec's key file is missing.
             Command::Doctor(args) => connect(&mut args.connection, profile, &intent, false),
             _ if profile.is_some() => {
                 misuse(&format!("`{}` does not connect to a server, so it does not accept --profile", intent.words));
@@ -37,7 +38,8 @@ impl Cli {
     }
 }
 
-/// Chooses the server of a command, or exits. `profile` is the option before the command's words.
+/// Chooses the server of a command, or exits. `profile` is a `--profile` that was given before the subcommand. The
+/// profile's codec is opened only if `needs_codec` is true.
 fn connect(connection: &mut Connection, profile: Option<String>, intent: &Intent, needs_codec: bool) {
     connection.profile = connection.profile.take().or(profile);
     if connection.profile.is_some() && !connection.url.is_empty() {

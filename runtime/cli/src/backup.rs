@@ -49,6 +49,7 @@ impl BackupArgs {
         Ok(())
     }
 
+    /// Fails if the backup file exists, or if a leftover SQLite log has its name.
     fn check_free(&self) -> Result<(), CliError> {
         let refuse =
             |path: &Path, cause| Err(CliError::Failed(format!("{} {cause}; choose another file name", path.display())));
@@ -65,6 +66,7 @@ impl BackupArgs {
         Ok(())
     }
 
+    /// Downloads the copy to a temporary file, syncs it and renames it. Returns its size in bytes.
     async fn save(&self) -> Result<u64, CliError> {
         let folder = self.file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let partial = tempfile::Builder::new().prefix(".leasehold-backup-").suffix(".partial").tempfile_in(folder);
@@ -79,10 +81,12 @@ impl BackupArgs {
         Ok(bytes)
     }
 
+    /// Writes the server's copy to `out`, checks that it is complete, and returns its size in bytes.
     async fn download(&self, mut out: impl Write) -> Result<u64, CliError> {
         let server = self.connection.server()?;
         progress::show("waiting for the server to copy the database");
         let mut download = server.download(Request::post("/v1/admin/backup").deadline(COPY_DEADLINE)).await?;
+
         let incomplete = |cause: String| CliError::Failed(format!("no backup was saved: {cause}"));
         let (mut header, mut bytes) = (Vec::new(), 0);
         while let Some(chunk) =
@@ -94,7 +98,9 @@ impl BackupArgs {
             progress::show_share(bytes >> 20, declared_size(&header).unwrap_or(0) >> 20, "MiB");
         }
         out.flush().map_err(|error| self.unwritable(&error))?;
-        // A proxy may drop the announced length, or answer with a page of its own.
+
+        // Compare with the size in SQLite's own header, because a proxy may drop `Content-Length` or send a page of its
+        // own.
         if declared_size(&header) != Some(bytes) {
             return Err(incomplete(format!("the {bytes} bytes from {} are not a complete SQLite file", server.url())));
         }
@@ -110,6 +116,7 @@ impl BackupArgs {
 fn declared_size(header: &[u8]) -> Option<u64> {
     let fields: &[u8; 16] = header.strip_prefix(b"SQLite format 3\0")?.first_chunk()?;
     let page_bytes = match u16::from_be_bytes(*fields.first_chunk()?) {
+        // This size does not fit in two bytes, so SQLite stores it as 1.
         1 => 65_536,
         bytes => u64::from(bytes),
     };

@@ -1,4 +1,4 @@
-//! `leasehold bulk`: previews a change of many executions, starts it and follows it.
+//! `leasehold bulk`: previews a change to many executions, starts it as a job on the server, and shows its progress.
 
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -147,7 +147,8 @@ impl Change {
         let mut order = StartBulk { action, filter, priority, reason, dry_run: false, bulk_id: None };
         let preview = preview(server, order.clone()).await?;
 
-        // Work that arrives while the operator reads the preview stays out.
+        // Restrict the job to the time before the preview, so that it leaves out work that arrives while the operator
+        // reads.
         let seen_until = preview.created_at.0.plus(1);
         order.filter.until = Some(Rfc3339(preview.filter.until.map_or(seen_until, |at| at.0.min(seen_until))));
         order.filter.state.clone_from(&preview.filter.state);
@@ -204,7 +205,8 @@ async fn preview(server: &Server, mut order: StartBulk) -> Result<BulkReport, Cl
     Ok(all)
 }
 
-/// Waits for the end of a job. `expected` is the count of its preview.
+/// Shows a job's progress until it ends. `expected` is the number of matches in its preview. `is_quiet` suppresses the
+/// messages that replace a live progress line.
 async fn follow(server: &Server, id: BulkId, expected: Option<u64>, is_quiet: bool) -> Result<BulkReport, CliError> {
     loop {
         let args = DescribeBulk { bulk_id: id, wait_ms: Some(if progress::is_shown() { 500 } else { 2000 }) };
@@ -229,7 +231,7 @@ async fn follow(server: &Server, id: BulkId, expected: Option<u64>, is_quiet: bo
     }
 }
 
-/// Shows a report, and fails if the job left a match undone.
+/// Shows a report, and fails if the job was stopped, failed, or had changes refused.
 fn judge(report: &BulkReport, as_json: bool) -> Result<(), CliError> {
     render::show(report, as_json);
     if report.incomplete_flows > 0 && !as_json {

@@ -1,4 +1,4 @@
-//! `leasehold whoami` and `read-token`: the caller's rights, and a share of them for a browser.
+//! `leasehold whoami`, which shows the caller's permissions, and `read-token`, which lets a browser read one execution.
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
@@ -65,6 +65,7 @@ pub struct ReadTokenArgs {
     pub(crate) connection: Connection,
 }
 
+/// Parses the token's lifetime.
 fn life(text: &str) -> Result<Duration, String> {
     let life = leasehold_input::duration(text).map_err(|error| error.to_string())?;
     let is_allowed = (Duration::from_secs(1)..=Duration::from_hours(24)).contains(&life);

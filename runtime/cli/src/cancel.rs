@@ -1,4 +1,4 @@
-//! `leasehold cancel`: end an execution that has not ended.
+//! `leasehold cancel`: cancels executions that have not finished.
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
@@ -33,7 +33,9 @@ impl CancelArgs {
         let (execution_id, server) = (execution_id(&id)?, self.connection.server()?);
         let (reason, source) = (self.reason.clone(), CommandSource::OperatorOverride);
         let if_replays = match self.if_replays {
-            // An emergency stop must work even if the key may not read. The cancel reports any other error itself.
+            // Make the cancel conditional on the current number of replays, so that it cannot hit a later replay.
+            // Ignore a failure of this read: an emergency stop must work even if the API key may not read, and the
+            // cancel reports any other error itself.
             None => replay::replays(&server, execution_id).await.ok(),
             given => given,
         };

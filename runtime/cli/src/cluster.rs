@@ -1,4 +1,4 @@
-//! `leasehold cluster`: the arguments; the binary carries it out.
+//! Defines the arguments of `leasehold cluster`. The binary implements the command.
 
 use clap::{Args, Subcommand};
 use leasehold_core::partition::{Partition, PartitionKey};
@@ -72,6 +72,7 @@ pub enum ClusterCommand {
     },
 }
 
+/// Parses a partition such as `fp:7`. A bare number is a partition of executions, whose prefix is `fp`.
 fn partition(text: &str) -> Result<Partition, &'static str> {
     let text = text.trim().trim_matches(['{', '}']).to_ascii_lowercase();
     let (family, index) = text.split_at(text.find(|c: char| c.is_ascii_digit()).unwrap_or(0));

@@ -15,10 +15,10 @@ use std::sync::{Arc, OnceLock};
 /// The default address of a server.
 const DEFAULT_URL: &str = "http://127.0.0.1:7420";
 
-/// The most bytes of a value that is read for a codec's folder.
+/// The size limit of a value if the profile's codec moves large values to a folder.
 const LARGE_BYTES_MAX: usize = 64 << 20;
 
-/// The address and token of the configured server, or the fault in the configuration.
+/// The address and token of the configured server, or the error in the configuration.
 pub type Configured = Result<(String, Option<String>), String>;
 
 /// Which server is asked, and how its answers are shown.
@@ -101,7 +101,7 @@ impl Connection {
         self.codec.as_ref().is_some_and(|codec| codec.has_folder)
     }
 
-    /// Returns the most bytes of a value for which the engine has this limit.
+    /// Returns the size limit of a value. That is the engine's `limit`, unless a codec moves large values to a folder.
     pub(crate) fn bytes_max(&self, limit: usize) -> usize {
         if self.has_folder() { LARGE_BYTES_MAX } else { limit }
     }

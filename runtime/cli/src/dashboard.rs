@@ -1,4 +1,4 @@
-//! `leasehold dashboard`: the arguments; the binary carries it out.
+//! Defines the arguments of `leasehold dashboard`. The binary implements the command.
 
 use crate::connection::{Configured, Connection};
 use crate::error::CliError;

@@ -1,4 +1,4 @@
-//! `leasehold demo`: the arguments; the binary carries it out.
+//! Defines the arguments of `leasehold demo`. The binary implements the command.
 
 use clap::Args;
 use std::fmt;

@@ -1,7 +1,11 @@
-//! Builds the commands of the derived operations from their rows and the schemas of their arguments.
+//! Generates CLI commands from the table of operations, for the operations that have no hand-written command.
 //!
-//! A parameter of the path is positional. Every other argument is an option. A row with several words joins the group
-//! of those before its last. A hand-written command hides the rows that begin with its word.
+//! Each operation is one *row* of that table (`leasehold_operations`). The row's `cli` gives the *words* of its
+//! command, such as `quota key set`, and the JSON schema of its arguments gives the options.
+//!
+//! * A parameter of the HTTP path is a positional argument. Every other argument is an option.
+//! * A command of several words is a subcommand: `quota key set` is in the group `quota key`.
+//! * A hand-written command hides all rows that begin with its name.
 
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
@@ -24,17 +28,21 @@ use std::sync::OnceLock;
 /// Calls an operation with these fields and prints its answer, as JSON if the flag is set.
 type Run = fn(Server, Value, bool) -> BoxFuture<'static, Result<(), CliError>>;
 
+/// An operation, with what is needed to build and run its command.
 #[derive(Debug)]
 struct Row {
     operation: &'static Operation,
     /// The lines of its doc comment.
     help: &'static [&'static str],
+    /// Builds its arguments, given the names of the positional ones.
     arguments: fn(&[&str]) -> Vec<Arg>,
+    /// Returns the type of its response, which selects any special handling.
     outcome: fn() -> TypeId,
+    /// For an operation that streams its response, the function that prints each item.
     follow: Option<Run>,
 }
 
-/// Returns the command of an outcome that has a layout of its own.
+/// Returns the function that runs and prints an operation, if this type of response has its own layout.
 fn layout(outcome: TypeId) -> Option<Run> {
     let layouts: [(TypeId, Run); _] = [
         (TypeId::of::<SearchPage>(), |server, fields, as_json| Box::pin(search::search(server, fields, as_json))),
@@ -48,6 +56,7 @@ fn layout(outcome: TypeId) -> Option<Run> {
     layouts.into_iter().find_map(|(laid_out, run)| (laid_out == outcome).then_some(run))
 }
 
+/// Builds `Row::follow`, which only a `feed` operation has.
 macro_rules! follow {
     (feed $trait:ident $name:ident) => {
         Some(|server, fields, as_json| {
@@ -67,7 +76,8 @@ macro_rules! follow {
     };
 }
 
-/// Describes a row whose types are its JSON. No other row has a generated command.
+/// Builds the `Row` of an operation whose argument and response types are also its JSON. Any other operation gets
+/// `None`, and has no generated command.
 macro_rules! row {
     ($(sent_by_hand)?; $kind:ident $trait:ident::$name:ident(args: $args:ty) -> $outcome:ty, $help:expr) => {
         Some(Row {
@@ -83,6 +93,7 @@ macro_rules! row {
     };
 }
 
+/// Receives the whole table from `operations!`, and calls `row!` for each operation.
 macro_rules! rows {
     ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
         $(#[doc = $doc:literal])+ $(#[doc(hidden)])? $kind:ident $name:ident $parameters:tt -> $outcome:ty:
@@ -98,7 +109,7 @@ const ROWS: &[Option<Row>] = {
     leasehold_operations::operations!(rows)
 };
 
-/// The fields that make a repeat safe and have another name than `idempotency_key`.
+/// The idempotency keys whose field has another name. Their option is still called `--idempotency-key`.
 const KEYS: &[(&Operation, &str)] =
     &[(named("report_usage_admin"), "dedup_key"), (named("reserve_budget"), "key"), (named("settle_budget"), "key")];
 
@@ -114,7 +125,7 @@ const REMARKS: &[(&str, &str)] = &[
     ("describe-lane", "The command reads every partition's index, so do not call it in a tight loop."),
 ];
 
-/// The commands that take `--output`, each with the id of its items.
+/// The commands that take `--output`, each with the field that identifies an item of its list.
 const LISTS: &[(&str, &str)] = &[
     ("search", "execution_id"),
     ("approvals", "execution_id"),
@@ -126,13 +137,13 @@ const LISTS: &[(&str, &str)] = &[
     ("quota key list", "key"),
 ];
 
-/// The commands that take `--watch`.
+/// The commands that take `--watch`, each with how often it refreshes.
 const PACES: &[(&str, Pace)] = &[("search", Pace::Fast), ("errors", Pace::Fast), ("approvals", Pace::Slow)];
 
 /// The commands that take `--stdin` in place of an execution id.
 const FOR_EACH: [&str; 3] = ["explain", "hold", "release-hold"];
 
-/// Returns true for an option that a handle makes needless.
+/// Returns true for an option that identifies a lease. `--handle`, the token from a claim, can replace all of these.
 fn is_of_lease(argument: &Arg) -> bool {
     !argument.is_positional() && ["execution_id", "lease_epoch", "fence"].contains(&argument.get_id().as_str())
 }
@@ -152,7 +163,7 @@ impl Row {
         })
     }
 
-    /// Returns its entry in a table by the words of commands.
+    /// Looks this command up in one of the tables above.
     fn entry<T: Copy>(&self, table: &[(&str, T)]) -> Option<T> {
         table.iter().find_map(|(words, entry)| (self.operation.cli == Some(*words)).then_some(*entry))
     }
@@ -161,6 +172,7 @@ impl Row {
         self.operation.cli.is_some_and(|words| FOR_EACH.contains(&words))
     }
 
+    /// Builds the command with its options and help. `word` is the last word of its name.
     fn command(&self, word: &'static str) -> Command {
         let mut command = Command::new(word).args(self.arguments());
         if self.takes_stdin() {
@@ -180,6 +192,7 @@ impl Row {
         Connection::augment_args(command).about(about).long_about(help.join("\n"))
     }
 
+    /// Reads `--watch` and `--output`, if this command takes them.
     fn modes(&self, matches: &ArgMatches) -> Result<Modes, Error> {
         let mut modes = Modes::default();
         if let Some(pace) = self.entry(PACES) {
@@ -191,17 +204,20 @@ impl Row {
         Ok(modes)
     }
 
-    /// Returns the parameters of its path, and the one field by which `find` finds.
+    /// Returns the names of the positional arguments: the parameters of the HTTP path, and the key for `leasehold
+    /// find`.
     fn positionals(&self) -> Vec<&'static str> {
         let key = (self.operation.name == "find_execution").then_some("idempotency_key");
         self.operation.path_parameters().chain(key).collect()
     }
 
+    /// Builds the arguments from the schema, and then adjusts the names and requirements of a few.
     fn arguments(&self) -> Vec<Arg> {
         let mut arguments = (self.arguments)(&self.positionals());
         if self.operation.lease_fields.is_some() {
             arguments.push(handle());
         }
+
         let key = KEYS.iter().find(|(operation, _)| operation.name == self.operation.name).map(|(_, field)| *field);
         let renamed = |argument: Arg| match key {
             Some(field) if argument.get_id() == field => {
@@ -222,7 +238,7 @@ impl Row {
     }
 }
 
-/// The sentence of each word that opens a group.
+/// The help text of each group of subcommands.
 const GROUPS: &[(&str, &str)] = &[
     ("budget", "Limit what executions spend, such as tokens or money"),
     ("quota", "Limit how many executions start in a window or run at once"),
@@ -269,6 +285,7 @@ impl DerivedCommand {
         if let Some(id) = execution_id {
             fields["execution_id"] = id.into();
         }
+        // A retention rule deletes data, so ask for confirmation.
         if self.row.operation.cli == Some("retention set") && !self.connection.yes {
             retention::confirm(&self.connection, &fields).await?;
         }
@@ -277,6 +294,7 @@ impl DerivedCommand {
             return run(server, fields, as_json).await;
         }
 
+        // Make the call, and add a hint to two common errors.
         let call = server.engine.call::<Box<RawValue>>(Call::with_arguments(self.row.operation, &fields));
         let answer = server.ask(Box::pin(call)).await.inspect_err(|error| {
             let is_missing = error.refusal().is_some_and(|refusal| refusal.code() == "execution_not_found");
@@ -296,12 +314,15 @@ impl DerivedCommand {
         if self.row.operation.name == "find_execution" && !as_json {
             search::note_earlier_holders(&answer)?;
         }
+        // Fail if the response shows that the quota policy does not exist.
         limits::require_quota((self.row.outcome)(), &answer)?;
 
+        // An operation with a cursor returns a page, whose output names the option that continues the list.
         match self.row.arguments().iter().filter_map(Arg::get_long).find(|long| ["cursor", "after"].contains(long)) {
             Some(option) => render::page(&answer, option, as_json),
             None => render::show(&answer, as_json),
         }
+        // Exit with an error if the response says that a budget's hard limit would be exceeded.
         limits::require_room((self.row.outcome)(), &answer)
     }
 }
@@ -329,7 +350,8 @@ impl FromArgMatches for DerivedCommand {
     }
 }
 
-/// The words of the hand-written commands. Clap asks a flattened variant first, so it must decline these.
+/// The names of the hand-written commands. Clap asks this flattened variant first whether it has a subcommand, so
+/// `has_subcommand` must return false for these.
 static TAKEN: OnceLock<Vec<String>> = OnceLock::new();
 
 impl Subcommand for DerivedCommand {

@@ -1,4 +1,4 @@
-//! `leasehold dev`: the arguments; the binary carries it out.
+//! Defines the arguments of `leasehold dev`. The binary implements the command.
 
 use clap::Args;
 use std::ffi::OsString;

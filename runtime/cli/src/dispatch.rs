@@ -72,6 +72,7 @@ impl ClientCommand {
         }
     }
 
+    /// Returns the command's `--watch` and `--output` options.
     pub(crate) fn modes(&self) -> Modes {
         match self {
             Self::Inspect(args) => args.modes(),
@@ -87,7 +88,7 @@ impl ClientCommand {
         }
     }
 
-    /// Runs the command once, without its modes.
+    /// Runs the command once. `modes::run` applies `--watch` and `--output` around this.
     pub(crate) fn dispatch(&mut self) -> BoxFuture<'_, Result<(), CliError>> {
         match self {
             Self::Submit(args) => Box::pin(args.run()),

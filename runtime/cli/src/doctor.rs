@@ -131,6 +131,7 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
         Err(error) => return vec![Finding::failure("http", error.to_string(), "check --url, --token and --ca-file")],
     };
 
+    // Check every address. The remaining checks use the first server that answers.
     let mut findings = Vec::from_iter(access::plain_token(all.urls(), args.connection.token.as_deref()));
     let mut first = None;
     for server in all.each() {
@@ -150,6 +151,7 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
         access::expiring_keys(&server),
         work::findings(&server),
     );
+    // If even the engine check fails, the other reads would only repeat its error, so leave them out.
     let answers = engine.verdict == Verdict::Ok;
     findings.extend([engine, clock]);
     findings.extend(retention.into_iter().chain(schedules).chain(keys).chain(work).filter(|_| answers));

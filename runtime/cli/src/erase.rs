@@ -1,4 +1,6 @@
-//! `leasehold erase`: removes the users' values from ended executions, and lists the copies.
+//! `leasehold erase`: removes the users' values from finished executions.
+//!
+//! It also lists their *copies*: other executions that may contain the same data, and that it does not erase.
 
 use crate::bulk::Filter;
 use crate::connection::Connection;
@@ -33,15 +35,15 @@ pub struct EraseArgs {
     pub connection: Connection,
 }
 
-/// The executions of an erasure.
+/// The executions to erase.
 pub(crate) enum Chosen {
-    /// These, if they lie in the namespace.
+    /// These executions. If a namespace is given, they must be in it.
     Ids(Vec<ExecutionId>, Option<Namespace>),
     /// The matches of a search, up to its limit.
     Found(Box<SearchExecutions>),
 }
 
-/// The sum of the answers.
+/// The combined results of all calls.
 #[derive(Default)]
 pub(crate) struct Report {
     dry_run: bool,
@@ -61,13 +63,16 @@ impl EraseArgs {
             && search.error.is_some()
             && !self.dry_run
         {
-            // An erasure blanks the error first, so the filter no longer finds one that was interrupted.
+            // First finish any interrupted erasures. An erasure removes the error first, so `--error` no longer matches
+            // those executions. They are found by the tag that marks them as erased.
             let mut begun = search.clone();
             begun.error = None;
             begun.limit = None;
             begun.tag = Some(format!("{}={}", ERASED_TAG.0, ERASED_TAG.1));
             run(&server, &Chosen::Found(begun), false, as_json).await?;
         }
+
+        // Preview the erasure, and ask for confirmation.
         if self.dry_run || !self.connection.yes {
             let preview = run(&server, &chosen, true, as_json).await?;
             if preview.erased.is_empty() && !self.dry_run {
@@ -84,6 +89,7 @@ impl EraseArgs {
         run(&server, &chosen, false, as_json).await?.finish(as_json)
     }
 
+    /// Reads the selection from the arguments, which must give either ids or a filter.
     async fn chosen(&self, server: &Server) -> Result<Chosen, CliError> {
         let mut search: SearchExecutions = typed(&self.filter.0.resolve(server).await?)?;
         if !self.ids.is_empty() {
@@ -96,14 +102,15 @@ impl EraseArgs {
         if search.bulk_filter().filter()? == leasehold_core::search::Filter::default() {
             return Err(invalid("ID", "pass execution ids or at least one filter, such as --tag app.customer=42"));
         }
-        // Work that ends while the operator reads the preview stays out.
+        // Limit the search to the present, so that it leaves out work that finishes while the operator reads the
+        // preview.
         let now = server.now().await?.plus(1);
         search.until = Some(Rfc3339(search.until.map_or(now, |until| until.0.min(now))));
         Ok(Chosen::Found(Box::new(search)))
     }
 }
 
-/// Erases the chosen executions, or only looks at them.
+/// Erases the chosen executions. With `dry_run`, it only reports what it would erase.
 pub(crate) async fn run(server: &Server, chosen: &Chosen, dry_run: bool, as_json: bool) -> Result<Report, CliError> {
     let mut report = Report { dry_run, ..Report::default() };
     match chosen {
@@ -121,7 +128,8 @@ pub(crate) async fn run(server: &Server, chosen: &Chosen, dry_run: bool, as_json
                 let page = server.ask(server.patient().search_executions(search.clone())).await?;
                 let ids: Vec<_> = page.items.iter().map(|found| found.execution_id).collect();
                 for ids in ids.chunks(ERASE_IDS_MAX) {
-                    // The search has checked the namespace, and copies in others must be listed too.
+                    // Pass no namespace. The search has already checked it, and copies in other namespaces must be
+                    // listed too.
                     report.add(server, ids, None).await?;
                 }
                 room = room.saturating_sub(ids.len() as u32);
@@ -189,7 +197,7 @@ impl Report {
         }
     }
 
-    /// Shows it, and fails if a chosen execution keeps its values or is unknown.
+    /// Shows the report, and fails if a chosen execution was not erased or does not exist.
     pub fn finish(&self, as_json: bool) -> Result<(), CliError> {
         self.show(as_json);
         match (self.not_settled.len(), self.not_found.len()) {

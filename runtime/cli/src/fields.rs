@@ -1,4 +1,7 @@
 //! Turns the fields of a JSON schema into arguments of a command, and what was typed back into JSON.
+//!
+//! The generated commands (`derived.rs`) get their options this way. [`arguments`] builds the options, [`Given`]
+//! collects what the user typed, and [`typed`] converts that to an operation's arguments.
 
 use crate::error::CliError;
 use crate::server::Server;
@@ -12,10 +15,10 @@ use std::error::Error;
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
-/// The fields that hold a limit of a quota. Those of its total begin with `total_`.
+/// The fields that hold a limit of a quota. The same limits across all quota keys have the prefix `total_`.
 const QUOTA_LIMITS: [&str; 2] = ["max_concurrent", "max_requests_per_window"];
 
-/// The spelling of one value.
+/// The way in which a value is typed on the command line.
 #[derive(Clone, Debug)]
 enum Form {
     Text,
@@ -24,12 +27,16 @@ enum Form {
     /// A quota's limit. The API writes "no limit" as 0, which people would type to allow nothing.
     Limit,
     Json,
+    /// One of these words.
     Word(Vec<String>),
+    /// A duration with a unit, such as `5m`, which is sent in milliseconds.
     Duration,
     Milliseconds,
-    /// The sign is that of a duration without `in` or `ago`.
+    /// A point in time. The number says how a bare duration such as `2h` is read: -1 as "2h ago", and 1 as "in 2h".
     Time(i64),
+    /// An item of a list. The option may be repeated.
     List(Box<Form>),
+    /// An entry of a map, typed as `KEY=VALUE`. The option may be repeated.
     Entry(Box<Form>),
 }
 
@@ -42,6 +49,7 @@ enum Typed {
 }
 
 impl Form {
+    /// Chooses the form of a field from its name and schema. `types` has the schemas that a `$ref` can name.
     fn of(name: &str, schema: &Value, types: &Map<String, Value>) -> Self {
         let schema = essence(schema);
         let inner = |schema| Box::new(Self::of("", schema, types));
@@ -62,6 +70,7 @@ impl Form {
         }
     }
 
+    /// Converts typed text to JSON.
     fn value(&self, text: &str) -> Result<Value, Box<dyn Error + Send + Sync>> {
         Ok(match self {
             Self::Text | Self::Word(_) => text.into(),
@@ -85,6 +94,7 @@ impl Form {
         })
     }
 
+    /// Like [`Self::value`], but also accepts a time relative to now.
     fn read(&self, text: &str) -> Result<Typed, Box<dyn Error + Send + Sync>> {
         let Self::Time(bare) = *self else { return self.value(text).map(Typed::Value) };
         let (sign, span) = match (text.strip_prefix("in "), text.strip_suffix("ago")) {
@@ -93,13 +103,15 @@ impl Form {
             (_, Some(span)) => (-1, span),
             _ => (bare, text),
         };
-        // A duration also reads as `09:00:00`, which people mean as a time of day.
+        // Require a unit at the end. Otherwise `09:00:00` would parse as a duration, although people mean a time of
+        // day.
         match leasehold_input::duration(span).ok().filter(|_| span.trim().ends_with(char::is_alphabetic)) {
             Some(span) => Ok(Typed::FromNow(sign * i64::try_from(span.as_millis())?)),
             None => Ok(Typed::Value(self.value(text).map_err(|error| format!("{error}, or `2h ago`"))?)),
         }
     }
 
+    /// Gives an argument the parser and the placeholder of this form.
     fn shape(self, argument: Arg) -> Arg {
         let argument = match &self {
             Self::Word(words) => {
@@ -112,7 +124,7 @@ impl Form {
             }
             Self::Number | Self::Milliseconds => argument.value_name("N").allow_negative_numbers(true),
             Self::Limit => {
-                // The description's last sentence explains the API's 0.
+                // Cut off the last sentence of the help. It explains the API's 0, which the CLI does not accept.
                 let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
                 argument.value_name("N|unlimited").help(help.split(". 0 ").next().unwrap_or_default().to_owned())
             }
@@ -128,7 +140,7 @@ impl Form {
     }
 }
 
-/// The time of a hand-written option, in the spellings of the derived ones.
+/// A time in an option of a hand-written command. It accepts the same text as the generated options.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum When {
     At(TimestampMs),
@@ -173,7 +185,8 @@ fn has(value: &Value, word: &str) -> bool {
     value == word || value.as_array().is_some_and(|words| words.iter().any(|listed| listed == word))
 }
 
-/// Opens the id of a duration's option, since its field also has one for milliseconds.
+/// The prefix of the clap id of a duration's option. A field such as `age_ms` has two options, `--age 5m` and the
+/// hidden `--age-ms 300000`, which need different ids.
 const SPOKEN: &str = "spoken ";
 
 /// Returns an argument for each field of `T`. Those that are `positional` come in that order.
@@ -189,6 +202,7 @@ pub(crate) fn handle() -> Arg {
     Form::Text.shape(Arg::new("handle").long("handle").value_name("HANDLE").help(help))
 }
 
+/// Builds the arguments for the properties of a schema.
 fn of_schema(schema: &RefOr<Schema>, types: Vec<(String, RefOr<Schema>)>, positional: &[&str]) -> Vec<Arg> {
     let (schema, mut arguments) = (json!(schema), Vec::new());
     let types = types.into_iter().map(|(name, schema)| (name, json!(schema))).collect();
@@ -199,6 +213,7 @@ fn of_schema(schema: &RefOr<Schema>, types: Vec<(String, RefOr<Schema>)>, positi
         let argument =
             Arg::new(name).value_name(name.to_uppercase()).help(help.trim_end_matches('.').replace('\n', " "));
 
+        // An option drops the suffix `-ms` or `-id`, unless another field already has that shorter name.
         let short =
             |suffix| long.strip_suffix(suffix).filter(|short| schema["properties"][short.replace('-', "_")].is_null());
         let argument = match (positional.iter().position(|one| one == name), short("-ms"), short("-id")) {
@@ -246,6 +261,7 @@ impl Given {
         Ok(self.at(if is_relative { server.now().await?.0 } else { 0 }))
     }
 
+    /// Builds the JSON object, with relative times counted from `now`. Repeated options merge into one list or map.
     fn at(&self, now: i64) -> Value {
         let mut fields = json!({});
         for (name, typed) in &self.0 {

@@ -1,6 +1,9 @@
-//! Prints the frames of an execution as they come, and then its end.
+//! Implements `leasehold tail ID`: prints the output that a handler streams, and then the execution's final state.
 //!
-//! Payloads go to standard output: unchanged into a pipe or file, with control characters escaped on a terminal.
+//! The output arrives in chunks called *frames*. Their payloads go to standard output: unchanged into a pipe or file,
+//! and with control characters escaped on a terminal. Status messages go to standard error.
+//!
+//! A retry makes earlier output obsolete. The *final text* is the output without those obsolete parts.
 
 use crate::connection::Connection;
 use crate::error::CliError;
@@ -14,6 +17,7 @@ use leasehold_core::state::PublicState;
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, IsTerminal, Write};
 
+// The note that is printed when the frames of another attempt begin.
 const SEVERAL: &str = "the output continues with another attempt; \
     use --text for only the final text, or --last-attempt for only the last attempt";
 
@@ -25,11 +29,13 @@ pub(crate) enum Choice {
     Text,
 }
 
-/// Follows an execution to its end. Any end but `completed` is an error, and so is a gap among durable payloads.
+/// Prints an execution's output until it finishes. Fails if it does not complete, or if durable frames were deleted
+/// before they could be read.
 pub(crate) async fn follow(connection: &Connection, id: ExecutionId, choice: Choice) -> Result<(), CliError> {
     let (engine, mut args) = (connection.server()?.for_feeds(), FollowExecution::new(id));
     if choice == Choice::LastAttempt {
-        // Any attempt but the last may be followed by another, and output cannot be taken back.
+        // Printed output cannot be taken back, and only a finished execution has a known last attempt. So discard the
+        // frames until it has finished, and leave the cursor at the start of its last attempt.
         loop {
             let execution = engine.describe_execution(id).await?.ok_or_else(EngineError::execution_not_found)?;
             args.cursor = Some(format!("{}:0-0", execution.total_attempt_count.saturating_sub(1)));
@@ -52,6 +58,7 @@ pub(crate) async fn follow(connection: &Connection, id: ExecutionId, choice: Cho
             view.show(&followed.item)?
         };
 
+        // Track whether the terminal's line is unfinished, so that a note can start on a new line.
         mid_line = bytes.last().map_or(mid_line, |last| is_terminal && *last != b'\n');
         match out.write_all(&bytes).and_then(|()| out.flush()) {
             Ok(()) => {}
@@ -80,16 +87,18 @@ pub(crate) async fn follow(connection: &Connection, id: ExecutionId, choice: Cho
     }
 }
 
-/// Turns items into output and notes.
+/// Turns the items of the feed into bytes for standard output and notes for standard error.
 #[derive(Default)]
 struct View {
+    /// True if frames are printed as they arrive. With `--text`, only the final text is printed.
     is_live: bool,
     /// Absent for a pipe or a file.
     screen: Option<Screen>,
-    /// Present if the end may write the final text.
+    /// Collects the final text. Absent if it is never printed, which is the case for live output into a pipe or file.
     transcript: Option<Transcript>,
-    /// The payloads that were written as they came: their size, and their steps.
+    /// The total size of the payloads that were printed as they arrived.
     live_bytes: usize,
+    /// The steps that produced those payloads.
     live_steps: BTreeSet<String>,
     written: Written,
 }
@@ -123,6 +132,8 @@ impl View {
         if is_another {
             output::note(SEVERAL);
         }
+
+        // This frame marks the earlier output of a retried step as obsolete.
         if frame.frame_type == STEP_RETRY {
             let step = frame.correlation_id.as_ref().and_then(|step| self.live_steps.take(step));
             let note = step.map(|step| {
@@ -136,7 +147,7 @@ impl View {
         Ok((self.escaped(bytes), None))
     }
 
-    /// Returns the final text, unless all of it and nothing else has been written.
+    /// Returns the final text, or nothing if the live output already was exactly that text.
     fn final_text(&mut self) -> Vec<u8> {
         let text = self.transcript.as_ref().map(Transcript::bytes).filter(|text| text.len() != self.live_bytes);
         let heading = if self.is_live { "--- the final text ---\n" } else { "" };
@@ -150,22 +161,24 @@ impl View {
         }
     }
 
+    /// Returns the incomplete character that `screen` still holds, escaped.
     fn rest(&mut self) -> Vec<u8> {
         self.screen.as_mut().map(Screen::rest).unwrap_or_default().into_bytes()
     }
 }
 
-/// Counts the gaps of the output. Patches and best-effort frames are meant to be dropped, so theirs do not count.
+/// Counts the durable frames that are missing from the output. Summary patches and best-effort frames are expected to
+/// be dropped, so they do not count.
 #[derive(Default)]
 struct Written {
     attempt: Option<AttemptIndex>,
-    /// The place of the attempt's next durable frame.
+    /// The expected number (`place`) of the attempt's next durable frame.
     next: u64,
     missing: u64,
 }
 
 impl Written {
-    /// Returns true if the frame follows those of another attempt.
+    /// Counts any frames that are missing before this one. Returns true if the previous frame was from another attempt.
     fn count(&mut self, frame: &StreamFrame) -> bool {
         let is_another = self.attempt.replace(frame.attempt_index).is_some_and(|last| last != frame.attempt_index);
         if is_another {
@@ -211,6 +224,7 @@ fn harmless(text: &str) -> String {
     text.split('\n').map(line).collect::<Vec<_>>().join("\n")
 }
 
+/// Returns the status message for an item, if it has one.
 fn remark(item: &FollowItem) -> Option<String> {
     Some(match item {
         FollowItem::Frame(patch) => format!("summary: {}", patch.payload),

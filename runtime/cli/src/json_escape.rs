@@ -31,6 +31,8 @@ pub(crate) fn unescape(json: &str) -> String {
             plain.push(c);
         } else if let Some(control) = decode(chars.as_str()) {
             plain.push(control);
+
+            // Skip the five characters of `uXXXX`.
             chars.nth(4);
         } else {
             plain.push(c);

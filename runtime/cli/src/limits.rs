@@ -1,4 +1,8 @@
-//! Resolves the names of budgets and quotas, and turns answers that mean "no" into errors.
+//! Adds special handling for budgets and quotas to the commands that `derived.rs` generates.
+//!
+//! Those commands accept a limit's name in place of its id, and fail if the server's answer means "no". They all pass
+//! through these functions, which recognise an operation by `outcome`, the type of its answer. For example, the
+//! operations that create a limit return `LimitAnswer`.
 
 use crate::error::CliError;
 use crate::refusal::ClientError;
@@ -15,7 +19,8 @@ use std::any::TypeId;
 /// The fields of derived commands that hold the id of a limit.
 const ID_FIELDS: [&str; 5] = ["budget_id", "budget", "quota_policy_id", "quota", "slot_of"];
 
-/// Shows that an argument takes a name too. A create needs no further one for its name.
+/// Changes the help of an id argument to show that it also accepts a name. Returns `None` for the separate `name`
+/// argument of a create, because the id argument replaces it.
 pub(crate) fn offer_name(outcome: TypeId, argument: Arg) -> Option<Arg> {
     let (field, creates) = (argument.get_id().as_str(), outcome == TypeId::of::<LimitAnswer>());
     match (ID_FIELDS.contains(&field), creates) {
@@ -26,7 +31,7 @@ pub(crate) fn offer_name(outcome: TypeId, argument: Arg) -> Option<Arg> {
     }
 }
 
-/// Replaces the names of limits by their ids. A create also passes its name on.
+/// Replaces the names of limits with their ids. For a create, it also stores the name in the field `name`.
 pub(crate) fn resolve_names(outcome: TypeId, mut fields: Value) -> Result<Value, CliError> {
     for field in ID_FIELDS {
         let Some(given) = fields[field].as_str().map(str::to_owned) else { continue };
@@ -48,7 +53,7 @@ fn read(answer: &RawValue) -> Result<Value, CliError> {
     Ok(serde_json::from_str(answer.get()).map_err(|error| ClientError::Garbled(error.to_string()))?)
 }
 
-/// Fails for the answer that shows no quota policy.
+/// Fails with "not found" if the command has read a quota policy that does not exist.
 pub(crate) fn require_quota(outcome: TypeId, answer: &RawValue) -> Result<(), CliError> {
     if outcome == TypeId::of::<QuotaLimits>() && read(answer)?["policy"].is_null() {
         return Err(EngineError::not_found(Entity::QuotaPolicy).into());
@@ -56,7 +61,7 @@ pub(crate) fn require_quota(outcome: TypeId, answer: &RawValue) -> Result<(), Cl
     Ok(())
 }
 
-/// Fails for the answer of a hard breach.
+/// Fails if the answer says that the reported usage would exceed a budget's hard limit.
 pub(crate) fn require_room(outcome: TypeId, answer: &RawValue) -> Result<(), CliError> {
     let answer = if outcome == TypeId::of::<UsageAnswer>() { read(answer)? } else { Value::Null };
     match answer["dimension"].as_str().filter(|_| answer["outcome"] == "hard_breach") {

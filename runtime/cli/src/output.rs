@@ -1,7 +1,9 @@
 //! Writes data to standard output and everything else to standard error.
 //!
-//! An output that has been closed, as `| head` does, is no error: whoever
-//! closed it wants no more. Any other failure to write changes the exit code.
+//! A closed pipe, as with `| head`, is not an error, because the reader wants no more output. Any other failure to
+//! write changes the exit code.
+//!
+//! `--watch`, `--stdin`, `--output` and the MCP tools capture a command's lines with `collected`, and print them later.
 
 use crate::table::Table;
 use crate::{json_escape, progress};
@@ -24,7 +26,7 @@ static CLOSED: AtomicBool = AtomicBool::new(false);
 static DATA_LOST: AtomicBool = AtomicBool::new(false);
 
 tokio::task_local! {
-    /// The lines of a command whose mode writes them later.
+    /// The lines that are captured while a command runs inside `collected`.
     static COLLECTED: RefCell<Vec<Line>>;
 }
 
@@ -58,7 +60,8 @@ pub(crate) fn is_collecting() -> bool {
     COLLECTED.try_with(|_| ()).is_ok()
 }
 
-/// Returns false if the line must be written now, and then clears its place on the terminal.
+/// Captures the line and returns true, if lines are being collected. Otherwise erases the progress line and returns
+/// false, and the caller must write the line.
 fn is_collected(kind: fn(String) -> Line, text: &str) -> bool {
     COLLECTED.try_with(|lines| lines.borrow_mut().push(kind(text.to_owned()))).map_err(|_| progress::erase()).is_ok()
 }
@@ -83,12 +86,12 @@ pub(crate) fn lost(cause: &dyn std::error::Error) {
     }
 }
 
-/// Returns true once the standard output takes no more. A command that follows a feed ends then.
+/// Returns true once standard output is closed or has failed. A command that prints continuously should then stop.
 pub fn is_closed() -> bool {
     CLOSED.load(Ordering::Relaxed) || DATA_LOST.load(Ordering::Relaxed)
 }
 
-/// Repeats the id of what was just created on the standard error output, if the data was lost.
+/// Prints the id of what was just created to standard error, if writing to standard output has failed.
 pub(crate) fn rescue(id: &str) {
     if DATA_LOST.load(Ordering::Relaxed) {
         note(&format!("the server has accepted {id}"));
@@ -128,12 +131,13 @@ pub(crate) fn word(answer: &Value, as_json: bool) {
     if as_json { json(answer) } else { data(&printable(&plain(answer))) }
 }
 
-/// Shows whatever a step was answered with: its outcome, then what belongs to
-/// it, name by name.
+/// Prints the answer of a low-level `flow` subcommand: its outcome, and then one line for each field.
 pub(crate) fn step(answer: &Value, as_json: bool) {
     if as_json {
         return json(answer);
     }
+
+    // An answer of the form `{"outcome_name": {...}}` is a serialised enum variant.
     let tagged = answer.as_object().filter(|fields| fields.len() == 1).and_then(|fields| fields.iter().next());
     let (outcome, fields) = match tagged {
         Some((outcome, fields)) if fields.is_object() => (outcome.as_str(), fields),

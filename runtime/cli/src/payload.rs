@@ -12,9 +12,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-/// The payload from the command line or from a file; `-` is the standard
-/// input. One that is too large is refused before it is sent, so that the
-/// refusal does not depend on how much of it the server reads.
+/// Reads the payload from the command line or from a file, where `-` is stdin. A payload that is too large is rejected
+/// here, so that the error does not depend on how much of the request the server reads.
 pub(crate) fn read(text: Option<&str>, file: Option<&Path>, connection: &Connection) -> Result<Bytes, CliError> {
     let most = connection.bytes_max(PAYLOAD_BYTES_MAX);
     let bytes = match (text, file) {
@@ -31,7 +30,7 @@ pub(crate) fn read(text: Option<&str>, file: Option<&Path>, connection: &Connect
     Ok(bytes.into())
 }
 
-/// Bytes as requests and answers carry them.
+/// Encodes bytes as base64, their form in requests and responses.
 pub(crate) fn base64(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
@@ -64,7 +63,8 @@ fn json_warning(bytes: &[u8]) -> Option<String> {
                 .to_owned()
         });
     };
-    // The command prompt of Windows leaves single quotes in place. A line of a log may begin with a bracket.
+    // Ignore single quotes, which the Windows command prompt does not remove. An opening `[` alone does not suggest
+    // JSON, because a log line may begin with one.
     let bare = text.trim().trim_matches('\'');
     (bare.starts_with('{') || bare.starts_with('[') && bare.ends_with(']')).then(|| {
         format!(
@@ -74,8 +74,7 @@ fn json_warning(bytes: &[u8]) -> Option<String> {
     })
 }
 
-/// The bytes of a file, or of the standard input for `-`: all of them, or just
-/// more than `max`.
+/// Reads a file, or stdin for `-`. It stops after `max + 1` bytes, so the caller can tell that a file is too large.
 pub(crate) fn file_bytes(path: &Path, max: usize) -> Result<Vec<u8>, CliError> {
     let mut bytes = Vec::new();
     open(path)?.take(max as u64 + 1).read_to_end(&mut bytes).map_err(|source| unreadable(path, source))?;

@@ -1,4 +1,7 @@
-//! Words a server's refusals, and the lack of an answer, for people.
+//! Defines the errors of a failed request, and turns them into messages for people.
+//!
+//! A *refusal* is a response with an error status. Its *envelope* is the JSON body, with fields such as `error`, `code`
+//! and `message`.
 
 use crate::address::is_on_this_machine;
 use leasehold_client::wire::Envelope;
@@ -18,7 +21,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// The refusal's first word to programs.
+    /// Returns the envelope's `error` field, or an empty string if it has none.
     pub fn error(&self) -> &str {
         self.envelope["error"].as_str().unwrap_or_default()
     }
@@ -28,7 +31,7 @@ impl Refusal {
         self.envelope["code"].as_str().unwrap_or_default()
     }
 
-    /// Returns the fields of the envelope. Another program's answer has none.
+    /// Parses the envelope. The fields are empty if the response came from another program, such as a proxy.
     pub(crate) fn fields(&self) -> Envelope {
         Envelope::read(self.envelope.to_string().as_bytes()).unwrap_or_default()
     }
@@ -40,6 +43,8 @@ impl Refusal {
 
     /// The refusal for people.
     fn text(&self) -> String {
+        // Build `code: message`, using `error` if there is no code or no message. Do not repeat a prefix that the
+        // message already has.
         let Envelope { error, code, message, limit_bytes, .. } = self.fields();
         let (error, message) = (error.as_str(), message.as_deref().unwrap_or_default());
         let error = code.as_deref().filter(|_| !message.is_empty()).unwrap_or(error);
@@ -53,6 +58,7 @@ impl Refusal {
             text = format!("{text}: the request body is limited to {limit} bytes");
         }
 
+        // Add a hint for common mistakes.
         if self.status == StatusCode::UNAUTHORIZED {
             text.push_str(" (pass an API key or the server's token with --token or LEASEHOLD_TOKEN)");
         }

@@ -64,6 +64,7 @@ impl Node {
         }
     }
 
+    /// Returns true if the value needs lines of its own: an object with fields, or a list that contains one.
     fn is_block(&self) -> bool {
         if let Self::List(items) = self {
             items.iter().any(|item| !item.fields().is_empty())
@@ -72,6 +73,7 @@ impl Node {
         }
     }
 
+    /// Formats the value on several lines: the simple fields first, and then the nested parts.
     fn block(&self) -> String {
         let fields = match self {
             Self::Object(fields) => fields,
@@ -95,7 +97,7 @@ impl Node {
     }
 }
 
-/// Drops the unit from the name of a duration, whose value shows its own.
+/// Drops `_ms` from the name of a duration, because its value is printed with units, as in `1m30s`.
 fn label(name: &str) -> &str {
     name.strip_suffix("_ms").filter(|rest| !rest.ends_with("_at")).unwrap_or(name)
 }
@@ -110,6 +112,7 @@ pub(crate) fn span(mut ms: u64) -> String {
     if text.is_empty() { "0".to_owned() } else { text }
 }
 
+/// Formats a list of objects as a table. Empty columns are dropped, and those that do not fit are named below it.
 fn table(items: &[Node]) -> String {
     let mut names = Vec::new();
     for (name, _) in items.iter().flat_map(Node::fields) {

@@ -45,10 +45,10 @@ pub(crate) async fn replays(server: &Server, id: ExecutionId) -> Result<u32, Cli
     Ok(server.ask(server.engine.read_execution_policy(ReadExecutionPolicy::new(id))).await?.replays)
 }
 
-/// Returns the condition of a replay: the count that the user gave, or else the current one.
+/// Returns the `if_replays` to send: the count that the user gave, or else the current number of replays.
 ///
-/// Refuses an execution that has completed in an earlier replay. The user has probably seen only its failure, and
-/// another replay would repeat work that has succeeded.
+/// Without a given count, it refuses an execution that has completed in an earlier replay. The user has probably seen
+/// only its failure, and another replay would repeat work that has succeeded.
 pub(crate) async fn condition(server: &Server, id: ExecutionId, given: Option<u32>) -> Result<Option<u32>, CliError> {
     if given.is_some() {
         return Ok(given);

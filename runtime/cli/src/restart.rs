@@ -38,7 +38,8 @@ impl RestartArgs {
         };
         server.ask(engine.read_execution_policy(ReadExecutionPolicy::new(id))).await?.check_restart()?;
 
-        // The check above holds only for this lease.
+        // `check_restart` has made sure that losing this lease does not fail the execution. That may not be true of a
+        // later lease, so revoke only this one.
         let revoke = RevokeLease {
             execution_id: id,
             expected_lease_id: Some(lease.lease_id),

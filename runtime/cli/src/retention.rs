@@ -8,6 +8,7 @@ use serde_json::Value;
 
 /// Fails if the rule would delete data now, unless a person confirms it.
 pub(crate) async fn confirm(connection: &Connection, fields: &Value) -> Result<(), CliError> {
+    // Preview the rule with a dry run. No question is needed if it keeps data forever or already is a dry run.
     let mut rule: SetRetention = typed(fields)?;
     if rule.forever || std::mem::replace(&mut rule.dry_run, true) {
         return Ok(());
@@ -16,7 +17,7 @@ pub(crate) async fn confirm(connection: &Connection, fields: &Value) -> Result<(
     let server = connection.server()?;
     let loss = match server.ask(server.engine.set_retention(rule.clone())).await {
         Ok(settings) => settings.would_remove.and_then(loss),
-        // A damaged record must not prevent a rule.
+        // A corrupt record makes the preview fail, but it must still be possible to set the rule.
         Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "corruption") => {
             Some(format!("The data that the rule would delete cannot be counted: {error}."))
         }
@@ -29,7 +30,7 @@ pub(crate) async fn confirm(connection: &Connection, fields: &Value) -> Result<(
     connection.confirm(&format!("{age}{loss} Set the rule?"), refusal)
 }
 
-/// Describes what would go, unless that is certainly nothing.
+/// Describes what the rule would delete. Returns `None` if it would certainly delete nothing.
 fn loss(preview: RetentionPreview) -> Option<String> {
     let (count, what) =
         if preview.events > 0 { (preview.events, "events") } else { (preview.executions, "executions") };

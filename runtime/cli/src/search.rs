@@ -1,4 +1,7 @@
-//! `leasehold search`, `explain` and `approvals`, whose answers have layouts of their own.
+//! Prints the answers of `leasehold search`, `explain` and `approvals`.
+//!
+//! `derived.rs` generates these commands, and calls this file because they need their own layouts. `fields` holds a
+//! command's arguments as JSON.
 
 use crate::error::CliError;
 use crate::fields::typed;
@@ -17,7 +20,8 @@ use serde_json::value::RawValue;
 /// The most pages that one `search` asks for: a million executions.
 const PAGES_MAX: usize = 100;
 
-/// Follows short pages until the limit is reached.
+/// Searches until `limit` executions are found, or for at most `PAGES_MAX` pages. The server examines only a limited
+/// number of executions for each page, so a page may be short although more matches follow.
 pub(crate) async fn find(server: &Server, mut search: SearchExecutions) -> Result<SearchPage, CliError> {
     let mut found = server.ask(server.engine.search_executions(search.clone())).await?;
     let limit = search.limit.unwrap_or(50) as usize;
@@ -34,7 +38,7 @@ pub(crate) async fn find(server: &Server, mut search: SearchExecutions) -> Resul
     Ok(found)
 }
 
-/// Warns of the open executions that have lost their key to the one that `find` has found.
+/// Warns, after `leasehold find`, if earlier executions with the same idempotency key are still open.
 pub(crate) fn note_earlier_holders(answer: &RawValue) -> Result<(), CliError> {
     let found: FoundExecution =
         serde_json::from_str(answer.get()).map_err(|error| ClientError::Garbled(error.to_string()))?;
@@ -50,6 +54,8 @@ pub(crate) fn note_earlier_holders(answer: &RawValue) -> Result<(), CliError> {
 
 pub(crate) async fn search(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
     let search: SearchExecutions = typed(&fields)?;
+
+    // Find out whether `--error` is matched case-sensitively and contains letters, to print a hint about that below.
     let heeds_case = |part: &str| {
         !part.starts_with(IGNORE_CASE) && !part.starts_with(IN_GROUP) && part.to_lowercase() != part.to_uppercase()
     };

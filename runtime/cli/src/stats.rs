@@ -40,7 +40,7 @@ impl StatsArgs {
             text.as_ref().map(LaneId::try_new).transpose().map_err(|error| invalid(field, error))
         };
         let (lane_id, cursor) = (lane("lane_id", &self.lane)?, lane("cursor", &self.cursor)?);
-        // A small store is counted within this wait after a restart.
+        // A restarted server has to count its executions again. Waiting 2 s is enough for a small store.
         let args = ReadStats { lane_id, cursor, limit: Some(self.limit), wait_ms: Some(2000) };
         let server = self.connection.server()?;
         let stats = server.ask(server.engine.read_stats(args)).await?;

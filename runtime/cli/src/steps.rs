@@ -96,6 +96,7 @@ pub(crate) async fn latest(connection: &Connection, id: ExecutionId) -> Result<O
 fn table(entries: &[StepEntry]) -> Table {
     let mut table = Table::new(["SEQ", "AT", "KIND", "NAME", "DETAIL"]);
     for entry in entries {
+        // An entry without a name, such as a child's end, shows the name of the earlier entry that `of` points to.
         let spawn = entry.of.and_then(|of| entries.binary_search_by_key(&of, |other| other.seq).ok());
         let name = entry.name.as_ref().or(entry.topic.as_ref()).or_else(|| entries[spawn?].name.as_ref());
         let name = name.map_or("", String::as_str);
@@ -104,9 +105,10 @@ fn table(entries: &[StepEntry]) -> Table {
     table
 }
 
+/// Builds the DETAIL column from the fields that the entry has. `StepEntry` documents them for each kind of entry.
 fn detail(entry: &StepEntry) -> String {
     let short = |text: &str| output::shortened(text, TEXT_MAX);
-    // The value of a step that took a message only says that it did.
+    // A step that received a message has the placeholder value `"message"`, which is not worth showing.
     let taken = entry.of.filter(|_| entry.kind == EntryKind::Result);
     let value = entry.value.as_ref().map(JsonText::bytes);
     let is_message = taken.is_some() && value.is_some_and(|value| value[..] == *br#""message""#);

@@ -98,10 +98,11 @@ impl SubmitArgs {
         self.namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE)
     }
 
-    /// The request, as far as it does not depend on the server's clock.
+    /// Builds the request, except for the start time, which needs the server's clock. With `--as-declared`, `task` is
+    /// the workers' declaration, which supplies the options that were not given.
     fn request(&self, task: Option<&TaskEntry>) -> Result<CreateExecutionRequest, CliError> {
         let payload = payload::read(self.payload.as_deref(), self.payload_file.as_deref(), &self.connection)?;
-        // MCP returns the notes beside the answer.
+        // `--json` normally suppresses warnings. An MCP tool collects the output, and returns them beside the answer.
         if !self.connection.json || output::is_collecting() {
             payload::warn_if_malformed(&payload);
         }
@@ -139,12 +140,16 @@ impl SubmitArgs {
         })
     }
 
-    /// Sends the request. With several addresses it may be sent twice, so a singleton needs a token.
+    /// Sends the request. With several addresses, it may be sent again to another node.
+    ///
+    /// With `--singleton`, `--replacing` or `--debounce`, the key alone cannot tell such a retry from a new submit. So
+    /// the request then gets a random `submit_token`.
     async fn create(
         &self,
         server: &Server,
         request: &CreateExecutionRequest,
     ) -> Result<CreateExecutionAnswer, CliError> {
+        // A key that was not typed comes from one of those three options.
         let has_mode = self.idempotency_key.is_none() && request.idempotency_key.is_some();
         let Some(policy) = request.policy.as_deref().filter(|_| has_mode && server.urls().count() > 1) else {
             return server.ask(server.routes().create_execution(request)).await;
@@ -165,6 +170,7 @@ impl SubmitArgs {
     }
 
     pub(crate) async fn run(&self) -> Result<(), CliError> {
+        // Check the whole of `--file`, if it is given, before contacting the server.
         let bytes_max = self.connection.bytes_max(PAYLOAD_BYTES_MAX);
         let file = self.rows.check(&self.kind, self.idempotency_key.as_deref(), bytes_max)?;
         if let Some(file) = file.as_ref().filter(|_| !self.connection.json) {
@@ -190,6 +196,7 @@ impl SubmitArgs {
             return Box::pin(batches::submit(self, &server, file, request)).await;
         }
 
+        // Submit a single execution. `shown` collects the output for `--json`.
         let (id, outcome, mut shown) = match self.create(&server, &request).await? {
             CreateExecutionAnswer::Created { execution, public_state } => {
                 (execution.execution_id, "created", json!({"public_state": public_state}))
@@ -268,8 +275,7 @@ fn warn_of(differs: &[String]) {
     ));
 }
 
-/// The tags of `key=value` arguments. What a key and a value may be is the
-/// server's to say.
+/// Parses `key=value` arguments into tags. The server validates the keys and values.
 pub(crate) fn tags(given: &[String]) -> Result<BTreeMap<String, String>, CliError> {
     let mut tags = BTreeMap::new();
     for tag in given {

@@ -1,4 +1,4 @@
-//! `leasehold tail`: print events as they happen, or the frames of one execution.
+//! `leasehold tail`: prints events as they happen, or the streamed output of one execution (see `frames.rs`).
 
 use crate::connection::{Connection, execution_id};
 use crate::error::{CliError, invalid};
@@ -82,6 +82,7 @@ impl TailArgs {
         });
         let args: Subscribe = serde_json::from_value(args).map_err(|error| invalid("filter", error))?;
 
+        // If the user asked for an execution's whole history, check whether retention has removed some of it.
         let history_of = args.execution_id.filter(|_| cursor == EventCursor::START);
         let feed = self.connection.server()?.for_feeds().subscribe_events(args).await?;
         let loss = match history_of {
@@ -106,22 +107,25 @@ impl TailArgs {
     async fn lost_history(&self, id: ExecutionId) -> Result<Option<String>, CliError> {
         let engine = self.connection.engine()?;
         let from = |cursor| engine.subscribe_events(Subscribe { execution_id: Some(id), ..Subscribe::after(cursor) });
+
+        // The error for a cursor that is too old gives the time of the last removed event. To get that error, subscribe
+        // with a cursor that points before the first event of the execution's partition.
         let mut before_all = EventCursor::START;
         if let Some(first) = from(EventCursor::START).await?.next().await.transpose()? {
             first.advance(&mut before_all);
         }
-        // The refusal of a place before the first entry names the time of the last removed one.
         before_all.pass_entry(id.home(), EventId { epoch: 0, number: 0 });
         let removed_until = match from(before_all).await {
             Ok(_) => return Ok(None),
             Err(error) => CursorTooOld::of(&error).ok_or(error)?.removed_until,
         };
+
         let cause = format!("retention has removed events up to {}", Rfc3339(removed_until));
         let execution = engine.describe_execution(id).await?;
         if execution.as_ref().is_some_and(|execution| execution.created_at > removed_until) {
             return Ok(None);
         }
-        // Every end is an event.
+        // Finishing always produces an event, so an execution that finished before `removed_until` has lost events.
         let is_lost = execution.is_some_and(|one| is_end(one.public_state) && one.last_mutation_at <= removed_until);
         if is_lost && self.no_follow && self.family.is_none() {
             return Ok(Some(format!("the history of {} is missing: {cause}", id.plain())));

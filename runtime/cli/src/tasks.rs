@@ -1,4 +1,7 @@
-//! `leasehold tasks`, and the comparison of a submit with what workers declare.
+//! `leasehold tasks`, and the comparison of a submit with the declared task.
+//!
+//! When a worker starts, it *declares* each of its tasks: the kind, the lane and the default options. `leasehold
+//! submit` warns if it differs from that declaration, and copies it with `--as-declared`.
 
 use crate::error::{CliError, invalid};
 use crate::fields::typed;
@@ -39,7 +42,7 @@ pub(crate) async fn list(server: Server, fields: Value, as_json: bool) -> Result
     Ok(())
 }
 
-/// Lists all pages of declarations. A confined key gets those of its own namespace.
+/// Lists all declarations. If the API key is restricted to another namespace, lists those of that namespace instead.
 async fn listed(server: &Server, kind: Option<&str>, namespace: Option<&str>) -> Result<Vec<TaskEntry>, CliError> {
     let mut args: ListTasks = typed(&json!({"execution_kind": kind, "namespace": namespace}))?;
     let mut tasks = Vec::new();
@@ -62,7 +65,8 @@ async fn listed(server: &Server, kind: Option<&str>, namespace: Option<&str>) ->
     }
 }
 
-/// Returns the highest schema that workers declare for an actor. A key that may not list tasks learns none.
+/// Returns the highest schema version that workers declare for an actor, in `namespace` or else in the default one.
+/// Returns `None` if there is none, or if the API key may not list tasks.
 pub(crate) async fn schema_of(server: &Server, name: &str, namespace: &str) -> Result<Option<u32>, CliError> {
     for namespace in [namespace].into_iter().chain((namespace != DEFAULT_NAMESPACE).then_some(DEFAULT_NAMESPACE)) {
         let tasks = match listed(server, None, Some(namespace)).await {
@@ -81,7 +85,8 @@ pub(crate) async fn schema_of(server: &Server, name: &str, namespace: &str) -> R
 pub(crate) struct Declared(Vec<TaskEntry>);
 
 impl Declared {
-    /// Reads those of a namespace, or else those of the default one, whose workers often serve all.
+    /// Reads the declarations of a namespace. If it has none, reads those of the default namespace, whose workers often
+    /// serve all namespaces.
     pub async fn read(server: &Server, kind: &str, namespace: &str) -> Result<Self, CliError> {
         let mut tasks = listed(server, Some(kind), Some(namespace)).await?;
         if tasks.is_empty() && namespace != DEFAULT_NAMESPACE {
@@ -90,15 +95,17 @@ impl Declared {
         Ok(Self(tasks))
     }
 
-    /// Reads those whose options a submit may take. `lane` is the one that was typed.
+    /// Reads the declarations that `--as-declared` may copy. `lane` is the value of `--lane`.
     ///
-    /// A tenant's declaration must not hide that of the default namespace, so two that differ in their lane need one.
+    /// A tenant's declaration must not hide the one in the default namespace. So if the two have different lanes, the
+    /// user must choose one with `--lane`.
     pub async fn to_take(server: &Server, kind: &str, namespace: &str, lane: Option<&str>) -> Result<Self, CliError> {
         let mut tasks = listed(server, Some(kind), Some(namespace)).await?;
         if namespace == DEFAULT_NAMESPACE {
             return Ok(Self(tasks));
         }
-        // A list of the default namespace alone would count as a denial for a confined key.
+        // List all visible namespaces and filter here. Asking for the default namespace would count as a denied call if
+        // the API key is restricted to another one.
         let mut shared = listed(server, Some(kind), None).await?;
         shared.retain(|task| {
             task.namespace.as_str() == DEFAULT_NAMESPACE && tasks.iter().all(|own| own.lane_id != task.lane_id)
@@ -154,6 +161,7 @@ impl Declared {
     }
 }
 
+/// Parses a policy into its JSON fields.
 pub(crate) fn members(policy: &[u8]) -> Result<Map<String, Value>, CliError> {
     serde_json::from_slice(policy).map_err(|error| invalid("policy", error))
 }
@@ -170,7 +178,7 @@ fn label(member: &str) -> &str {
     }
 }
 
-/// Compares a submit that has succeeded. A key that may not list tasks has nothing to compare with.
+/// Returns a warning if an accepted submit differs from the declared task.
 pub(crate) async fn warning(server: &Server, request: &CreateExecutionRequest, namespace: &str) -> Option<String> {
     compared(Declared::read(server, &request.execution_kind, namespace).await.and_then(|all| all.difference(request)))
 }
@@ -188,6 +196,7 @@ pub(crate) async fn hook_warning(server: &Server, request: &CreateExecutionReque
     compared(read.await)
 }
 
+/// Turns a failed comparison into a warning, unless it failed because the API key may not list tasks.
 fn compared(outcome: Result<Option<String>, CliError>) -> Option<String> {
     match outcome {
         Ok(warning) => warning,

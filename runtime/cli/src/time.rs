@@ -4,7 +4,7 @@ use leasehold_core::steps::NEVER;
 use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
-/// Stands for the due time of an execution that waits for a child or a message, and for no time.
+/// Shown in place of the timestamp `NEVER`, the due time of an execution that waits only for a child or a message.
 pub(crate) const WAITING: &str = "Waiting";
 
 /// Formats a moment as a date and time in UTC, and none as an empty text.

@@ -1,4 +1,4 @@
-//! `leasehold errors`: the failures that the nodes have counted lately.
+//! `leasehold errors`: prints recent failures, grouped by their error, with a small bar chart of each group's trend.
 
 use crate::error::CliError;
 use crate::fields::typed;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 /// The most characters of a trend.
 const TREND_CHARS: usize = 13;
 
-/// The groups whose command is shown.
+/// The number of error groups for which a follow-up command is suggested.
 const COMMANDS_MAX: usize = 3;
 
 /// Draws counts as bars, relative to the highest. Only a zero is blank.
@@ -46,6 +46,7 @@ pub(crate) async fn errors(server: Server, fields: Value, as_json: bool) -> Resu
     let now = server.now().await?.0;
     let mut table = Table::new(["#", "FAILED", "RETRIED", "TREND", "LAST", "KIND", "LANES", "ERROR"]);
     for (number, group) in (1..).zip(&page.items) {
+        // Merge the five-minute counts into at most `TREND_CHARS` bars, starting from the newest.
         let steps = group.trend.rchunks(group.trend.len().div_ceil(TREND_CHARS).max(1)).rev();
         let lanes: Vec<_> = group.lanes.iter().map(|lane| lane.lane_id.as_str()).collect();
         let category = group.category.as_ref().map(|category| format!("[{category}] ")).unwrap_or_default();

@@ -44,7 +44,9 @@ impl WaitArgs {
     }
 }
 
-/// Waits for the end, adds it to `shown` and prints that. Any end but `completed` is an error.
+/// Waits for the execution to finish, and prints its result. Any final state other than `completed` is an error.
+///
+/// `shown` holds the fields that the output of `--json` has besides the outcome.
 pub(crate) async fn finish(
     connection: &Connection,
     reconnect: &Reconnect,
@@ -60,6 +62,8 @@ pub(crate) async fn finish(
             _ => server.ask(server.routes().read_execution_status(&id)).await?.status.reason,
         };
         let result = result(&server, id, state, connection.json).await?;
+
+        // Fail if the result is missing because it was erased.
         if state == PublicState::Completed && result.is_none() {
             server.ask(Box::pin(check_result_not_erased(&server.engine, id))).await?;
         }
@@ -125,7 +129,8 @@ async fn report_blockers(connection: &Connection, id: ExecutionId) -> Result<Inf
     }
 }
 
-/// Returns the result. A key that may not read it gets a note, because it may still see the rest.
+/// Returns the result. If the API key may not read results, returns `None` instead of failing, so that the caller can
+/// still show everything else.
 pub(crate) async fn result(
     server: &Server,
     id: ExecutionId,

@@ -47,7 +47,8 @@ impl Watch {
             if !self.silent.swap(true, Ordering::Relaxed) {
                 output::note(&format!("still waiting for {}", client.url()));
             }
-            // A server that is shutting down refuses the probe, yet finishes the open request.
+            // Only a timeout counts. A server that is shutting down refuses the probe, but still finishes the open
+            // request.
             if let Err(late @ Error::Late(_)) =
                 client.send(Request::get("/v1/capabilities").deadline(PROBE_DEADLINE)).await
             {

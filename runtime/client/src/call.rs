@@ -1,4 +1,6 @@
-//! Builds one request from a route and its arguments.
+//! Defines `Call`: one HTTP request, with the facts that decide whether it may be retried.
+//!
+//! Most calls are built from a *row*, which is an operation's entry in the table of `leasehold_operations`.
 
 use crate::address::encoded;
 use crate::message::{JSON, Request};
@@ -23,9 +25,9 @@ pub struct Call {
     pub(crate) repeatable: bool,
     /// See [`Self::optional`].
     pub(crate) optional: bool,
-    /// Goes to the first address only.
+    /// True if the call goes only to the first address, and never fails over.
     pub(crate) is_for_one_node: bool,
-    /// Shortens the time that one address has.
+    /// A time limit for each address, which applies if it is shorter than the engine's.
     pub(crate) deadline: Option<Duration>,
     method: Method,
     path: String,
@@ -44,10 +46,11 @@ impl Call {
         Self { reads: row.reads, repeatable: row.repeatable, ..Self::route(row.name, method, row.path, parameters) }
     }
 
-    /// Calls an operation whose types are its JSON.
+    /// Calls an operation whose arguments are serialised as they are, without a separate request type.
     ///
     /// Arguments that the path does not name become the query of a `GET`, or else the body.
     pub fn with_arguments(row: &Operation, arguments: &impl Serialize) -> Self {
+        // `is_verbatim` means that the arguments contain a user's JSON, whose text must not change.
         if row.is_verbatim && row.path_parameters().next().is_none() {
             // Skip the conversion to a `Value`, which cannot hold every JSON text, such as 1e400.
             return Self::new(row, &[]).json(arguments);
@@ -122,7 +125,7 @@ impl Call {
         self
     }
 
-    /// Overrides the row where the arguments decide if a repeat is safe.
+    /// Sets whether the call is safe to retry, for operations where that depends on the arguments.
     pub fn repeatable(self, repeatable: bool) -> Self {
         Self { repeatable, ..self }
     }

@@ -1,10 +1,10 @@
-//! Lets a codec change the bodies of an engine's calls.
+//! Defines a hook that rewrites request and response bodies, for example so that a codec can encrypt payloads.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use leasehold_contract::EngineResult;
 
-/// Changes bodies, by the name of their operation. The batches of a worker pass no filter.
+/// Rewrites the bodies of an `HttpEngine`'s calls, given the operation's name. A worker's batched calls bypass it.
 pub trait Filter: std::fmt::Debug + Send + Sync {
     /// Returns the body to send.
     fn request(&self, operation: &'static str, body: Bytes) -> BoxFuture<'_, EngineResult<Bytes>>;

@@ -1,4 +1,4 @@
-//! The engine of a server, for programs that only speak HTTP.
+//! The HTTP client of a Leasehold server.
 //!
 //! [`HttpEngine`] implements every trait of [`contract::Engine`] over one or more addresses.
 //!

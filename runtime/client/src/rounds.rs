@@ -11,18 +11,21 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 pub(crate) struct Rounds {
     began: Instant,
     patience: Duration,
-    /// The pause that a node has last advised.
+    /// The pause that a node last advised, because its partitions are moving or it is shutting down.
     pause: Option<Duration>,
+    /// True if a connection has broken during this call.
     has_broken: bool,
+    /// True until the first round without a 429 has ended.
     is_first: bool,
-    /// The advice of a 429 in this round, or zero if it had none.
+    /// Set if this round got a 429: the pause that the response advised, or zero if it advised none.
     overload_ms: Option<u64>,
     backoff: Backoff,
     timer: TokioTimer,
 }
 
 impl Rounds {
-    /// The time that the call asks the server to wait does not use up the patience.
+    /// Starts the retries of a call. Another round may begin within `patience`, and a 429 is retried for
+    /// `overload_limit`. `wait` is how long a long poll asks to wait, and extends a `patience` that is not zero.
     pub fn new(patience: Duration, wait: Duration, overload_limit: Duration) -> Self {
         let patience = if patience.is_zero() { patience } else { patience.saturating_add(wait) };
         Self {
@@ -57,7 +60,7 @@ impl Rounds {
     pub async fn next(&mut self) -> bool {
         if let Some(advice_ms) = self.overload_ms.take() {
             let has_time = self.backoff.wait(&self.timer, Some(advice_ms)).await;
-            // A long overload must not use up the retries for a restart.
+            // Restart the patience, so that a long overload leaves time to retry if a node then restarts.
             self.began = Instant::now();
             return has_time;
         }

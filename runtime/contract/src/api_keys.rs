@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 /// The default time for which a secret still works after its rotation: a day.
 pub const KEY_GRACE_MS: u64 = 86_400_000;
 
-/// The longest such time: 30 days.
+/// The longest time for which a secret may still work after its rotation: 30 days.
 pub const KEY_GRACE_MS_MAX: u64 = 30 * KEY_GRACE_MS;
 
 /// An API key, without its secret.

@@ -1,4 +1,9 @@
-//! The types of the operations on budgets.
+//! The arguments and outcomes of the operations on budgets.
+//!
+//! A budget counts amounts in named *dimensions*, such as tokens or cents. A dimension's *hard limit* rejects spending,
+//! and its *soft limit* only warns. Spending that passes either is a *breach*.
+//!
+//! A handler can *reserve* an amount before it spends, and then *settle* the reservation with the real amount.
 
 use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
 use leasehold_core::time::Rfc3339;

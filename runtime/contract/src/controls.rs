@@ -1,4 +1,8 @@
-//! The types of `describe_lane`, `set_lane_state` and `set_lane_shares`.
+//! The types of `describe_lane`, `set_lane_state` and `set_lane_shares`, with which operators inspect and control
+//! lanes.
+//!
+//! In a *fair* lane, the executions' fair keys, such as customer ids, take turns at being claimed. A key's *weight* is
+//! the number of claims that it gets in each round.
 
 pub use leasehold_core::command::SetLaneState;
 use leasehold_core::ids::LaneId;

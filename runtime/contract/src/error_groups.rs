@@ -1,4 +1,4 @@
-//! The types of `list_errors`.
+//! The types of `list_errors`, which groups recent failures by their error and counts them in five-minute intervals.
 
 use crate::BulkFilter;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
@@ -6,7 +6,7 @@ use leasehold_core::time::Rfc3339;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The length of one step of [`ErrorGroup::trend`]: five minutes.
+/// The length of one interval of [`ErrorGroup::trend`]: five minutes.
 pub const ERROR_STEP_MS: u64 = 300_000;
 
 /// Arguments of `list_errors`. All conditions must hold. Refused with `invalid_input`.
@@ -127,7 +127,8 @@ impl ErrorGroup {
         self.category.as_deref() == Some("step_misused")
     }
 
-    /// Returns true if handlers have rejected their messages. That is an answer, so no bulk job replays them.
+    /// Returns true if handlers have rejected their messages. A rejection is a deliberate response and not a fault, so
+    /// no bulk job replays those messages.
     pub fn is_rejection(&self) -> bool {
         self.category.as_deref().is_some_and(leasehold_core::mailbox::is_rejection)
     }

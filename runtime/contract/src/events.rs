@@ -1,4 +1,7 @@
 //! The types of subscriptions to the event log.
+//!
+//! A subscription returns a *feed*, a stream of events and checkpoints. A checkpoint carries a *cursor*, the position
+//! from which a later subscription can resume. Events are grouped by topic into *families*.
 
 use crate::EngineResult;
 use crate::feed::{Feed, Resumable};
@@ -79,7 +82,7 @@ pub struct EventView {
 }
 
 impl EventView {
-    /// Presents one notice of an entry.
+    /// Builds the event for one [`Notice`] of a log entry. The entry supplies the time, the execution and its labels.
     pub fn new(id: EventKey, entry: &LogEntry, notice: Notice) -> Self {
         Self {
             id,
@@ -108,7 +111,7 @@ pub enum EventItem {
 }
 
 impl EventItem {
-    /// Moves a cursor behind this item.
+    /// Advances a cursor to just after this item.
     pub fn advance(&self, own: &mut EventCursor) {
         match self {
             Self::Event(event) => own.pass(event.id),
@@ -135,6 +138,7 @@ impl Resumable<EventItem> for Subscribe {
     }
 }
 
+/// Declares a wrapper of `Subscribe` for each operation that subscribes to a single family of events.
 macro_rules! of_one_family {
     ($($name:ident),*) => {$(
         /// Arguments of the operation of this name, which sets the family.
@@ -174,7 +178,7 @@ macro_rules! of_one_family {
 
 of_one_family!(SubscribeLeaseHistory, SubscribeCompletion, SubscribeSignalDelivery, SubscribeInstanceTags);
 
-/// The events of a subscription, with the exact cursor behind each.
+/// The events of a subscription, without its checkpoints. It keeps the cursor just after the last event.
 #[derive(Debug)]
 pub struct EventStream {
     feed: EventFeed,

@@ -1,4 +1,4 @@
-//! Defines the outcome of an operation that yields items over time.
+//! Defines `Feed`, the stream that an operation such as `subscribe_events` returns, and how to resume one.
 
 use crate::EngineResult;
 use futures::stream::{BoxStream, Stream, StreamExt};
@@ -43,12 +43,12 @@ pub trait Resumable<T> {
         None
     }
 
-    /// Moves the start of the feed behind the item with this id.
+    /// Changes the arguments so that the feed starts after the item with this id.
     fn resume(&mut self, _id: &str) -> EngineResult<()> {
         Err(crate::EngineError::invalid_input("this feed cannot be resumed"))
     }
 
-    /// Moves the start of the feed behind an item that the caller has received.
+    /// Changes the arguments so that the feed starts after an item that the caller has received.
     fn pass(&mut self, item: &T) -> EngineResult<()> {
         Self::id(item).map_or(Ok(()), |id| self.resume(&id))
     }

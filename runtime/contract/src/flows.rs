@@ -1,7 +1,9 @@
-//! The types of flows, which are graphs of executions in which downstreams depend on upstreams.
+//! The types of flows. A flow is a graph of executions, its *members*, in which a *downstream* member depends on its
+//! *upstream* members.
 //!
-//! A member's join decides when it may run. `submit_flow` creates a whole flow. To build one piece by piece instead,
-//! first stage each dependency, which adds it to the graph, and then apply it, which makes the downstream wait.
+//! A member's join policy says how many of its upstreams must succeed before it runs. `submit_flow` creates a whole
+//! flow. To build one piece by piece instead, first stage each dependency, which adds it to the graph, and then apply
+//! it, which makes the downstream wait.
 
 mod digest;
 mod spec;

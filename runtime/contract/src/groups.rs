@@ -1,4 +1,4 @@
-//! The types of `cancel_group`.
+//! The types of `cancel_group`, which cancels all open executions that were submitted with the same `group` name.
 
 use leasehold_core::ids::Namespace;
 use serde::{Deserialize, Serialize};

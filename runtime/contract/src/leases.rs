@@ -1,4 +1,9 @@
 //! The arguments and outcomes of the operations that start, renew and end leases.
+//!
+//! A worker either claims an execution in one call, or first gets a *grant*, which reserves the execution for that
+//! worker for a short time, and claims it in a second call. A [`Handle`] is the opaque form of the resulting lease.
+//!
+//! A worker has two ids: `worker_id` names the logical worker, and `worker_instance_id` one process of it.
 
 use crate::named::{self, Named};
 use bytes::Bytes;
@@ -34,7 +39,7 @@ pub struct ClaimPolicy {
 pub struct Claimed {
     /// The lease.
     pub execution: ClaimedExecution,
-    /// The same as an opaque handle.
+    /// The same lease as an opaque handle, which the worker passes to later calls.
     pub handle: Handle,
 }
 
@@ -166,21 +171,20 @@ pub enum ReclaimClaim {
 /// Why an attempt failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FailureReason {
-    /// For people, at most 4096 bytes.
+    /// A message for people, at most 4096 bytes.
     pub message: String,
-    /// For the retry rule, when it is UTF-8; otherwise the class stands for
-    /// it.
+    /// The failure's category, which the retry policy matches. If it is not UTF-8, the failure's class is used instead.
     pub detail: Option<Bytes>,
 }
 
 /// Arguments of `list_expired_leases`.
 #[derive(Clone, Debug, Default)]
 pub struct ListExpiredLeases {
-    /// Leases that ran out by then; none means now.
+    /// Lists the leases that had expired by this time. The default is now.
     pub as_of: Option<TimestampMs>,
-    /// The last entry seen.
+    /// The expiry and the execution of the last entry on the previous page.
     pub after: Option<(TimestampMs, ExecutionId)>,
-    /// At most so many; 1000 when absent, 10 000 at most.
+    /// The size of the page: 1,000 by default, and at most 10,000.
     pub limit: Option<usize>,
     /// Only of this namespace.
     pub namespace: Option<Namespace>,

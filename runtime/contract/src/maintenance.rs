@@ -80,6 +80,7 @@ pub struct Capabilities {
     pub supports: Supports,
 }
 
+/// Deserialises [`Supports`]. Its keys are `&'static str`, so each name is interned.
 fn supports<'de, D: Deserializer<'de>>(from: D) -> Result<Supports, D::Error> {
     let given = BTreeMap::<String, bool>::deserialize(from)?;
     Ok(given.into_iter().map(|(name, offered)| (intern(&name), offered)).collect())

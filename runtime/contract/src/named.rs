@@ -1,4 +1,4 @@
-//! Writes an execution's id in both spellings, as answers show it.
+//! Serialises an execution's id as two fields of a response: `execution_id` as `{fp:7}:UUID`, and `id` as `fp7-UUID`.
 
 use leasehold_core::ids::ExecutionId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,4 +1,8 @@
-//! The types of `describe_cluster`.
+//! The types of `describe_cluster`, which lists the nodes of a cluster and the partitions that each owns.
+//!
+//! Here a *lease* is a node's right to own partitions, which its heartbeat renews. A node's *share* is the number of
+//! partitions that it should own. The *families* of partitions are those for executions, budgets, quotas and global
+//! records.
 
 use leasehold_core::time::Rfc3339;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The outcomes of the operations that explain, move and repeat work.
+//! The responses that operators read: the status and progress of an execution, and the list of recent flows.
 
 use crate::ExecutionInfo;
 use leasehold_core::flow::PublicFlowState;
@@ -7,7 +7,8 @@ use leasehold_core::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
-/// The only difference of a duplicate whose execution was removed, so that nothing can be compared.
+/// The only entry in a duplicate submit's `differs` list if the first execution was deleted, so that the two cannot be
+/// compared.
 pub const DIFFERS_UNKNOWN: &str = "unknown";
 
 /// The progress that a worker reported last.

@@ -1,4 +1,7 @@
 //! The types of the operations on the keys of a quota policy.
+//!
+//! A policy applies its limits separately to each *quota key*, such as a customer id, and an operator can override them
+//! for one key. An *admission* is the permission for one execution to start, and a *slot* one unit of concurrency.
 
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::QuotaPolicyId;

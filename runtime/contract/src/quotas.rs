@@ -1,4 +1,8 @@
-//! The types of the operations on quota policies.
+//! The arguments and outcomes of the operations on quota policies.
+//!
+//! A policy limits how many executions run at once, each in one *slot*, and how many starts, or *admissions*, fit into
+//! a sliding window. These limits apply separately to each quota key, such as a customer id. A policy's *total* limits
+//! all its keys together.
 
 use crate::EngineError;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};

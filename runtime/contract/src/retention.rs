@@ -1,4 +1,7 @@
-//! The types of the operations on retention.
+//! The types of the operations on *retention*, which deletes finished executions, finished flows and old events.
+//!
+//! In this file a *rule* says how long, or how many of them, to keep. The store has one rule for executions and one for
+//! events, and a lane can have its own.
 
 use leasehold_core::ids::{ExecutionId, FlowId, LaneId};
 use leasehold_core::time::Rfc3339;
@@ -88,7 +91,8 @@ pub struct RetentionSettings {
 }
 
 impl RetentionSettings {
-    /// Returns true if no rule can remove an execution within `window_ms`, so that its id makes a resend safe.
+    /// Returns true if no rule can remove an execution within `window_ms`. A submit that is resent within that time is
+    /// then recognised by its execution id, and cannot run twice.
     #[doc(hidden)]
     pub fn covers_resends(&self, window_ms: u64) -> bool {
         let lanes = self.lanes.iter().map(|lane| Keep { max_age_ms: lane.max_age_ms, max_count: lane.max_count });

@@ -12,10 +12,13 @@
 //! The command line retries a 429 in the same way, except in `leasehold doctor`.
 //!
 //! Some causes of a 429 last until an operator acts or a long operation finishes. The response names them in
-//! `facts.subject`. `store` means that the store is full, and `mailbox` that an actor or an ordered key has 100,000
-//! unfinished messages. `bulk_jobs`, `backups` and `key changes` mean that too many bulk changes, backups or changes of
-//! the waitpoint signing key are in progress. `missing_node` means that a lane's backlog cannot be counted, because a
-//! node is not responding.
+//! `facts.subject`:
+//!
+//! * `store`: the store is full.
+//! * `mailbox`: an actor or an ordered key has 100,000 unfinished messages.
+//! * `bulk_jobs`, `backups` and `key changes`: too many bulk changes, backups or changes of the waitpoint signing key
+//!   are in progress.
+//! * `missing_node`: a lane's backlog cannot be counted, because a node is not responding.
 //!
 //! Rust, Python and the command line report these causes immediately. TypeScript reports a full store immediately, and
 //! retries the others for 10 s.
@@ -74,7 +77,8 @@ impl Backoff {
         Self { limit, first_failure: None, pause: PAUSE_MIN }
     }
 
-    /// Waits for the next try, at least as long as advised. Returns false immediately if that would pass the limit.
+    /// Waits for the next try, for at least the server's `advice_ms`, and returns true. Returns false immediately if
+    /// that wait would pass the limit.
     pub async fn wait(&mut self, timer: &dyn Timer, advice_ms: Option<u64>) -> bool {
         let now = timer.now();
         let elapsed = now.saturating_sub(*self.first_failure.get_or_insert(now));
@@ -137,13 +141,15 @@ pub async fn cancel_all<E: Bulk + ?Sized>(
 ) -> EngineResult<u64> {
     let mut cancelled = 0;
     let mut backoff = Backoff::new(OUTAGE_MAX);
-    // A wrong address or a stopped engine must fail immediately.
+    // Wait through an outage only once a request may have reached the server. A wrong address or a stopped engine must
+    // fail immediately.
     let mut has_started = false;
     loop {
         match engine.cancel_group(args.clone()).await {
             Ok(response) => {
                 cancelled += response.cancelled;
-                // The cursor carries the cut-off, so a retry cannot move it.
+                // Only executions that joined the group up to a cut-off time are cancelled. The cursor carries that
+                // time, so a retry cannot move it.
                 let Some(next) = args.following(response) else { return Ok(cancelled) };
                 args = next;
                 has_started = true;

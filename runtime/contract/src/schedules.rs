@@ -1,6 +1,10 @@
 //! The types of schedules, which create an execution or a flow at set times.
 //!
 //! A schedule is named by a namespace and a name. An absent namespace is `default`.
+//!
+//! In this file a *run* is the execution or flow that a schedule creates for one of its times, and the *target* is the
+//! template for those runs. An application can also *declare* all its schedules as one set, under a name that is called
+//! their *owner*. A schedule that is missing from a later declaration of the set is *retired*.
 
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_core::schedule::{PastRun, RunId, Schedule};
@@ -73,6 +77,7 @@ impl PutSchedule {
     }
 }
 
+/// Declares argument types that start with the name and the namespace of a schedule.
 macro_rules! by_name {
     ($($(#[$about:meta])* $args:ident { $($(#[$doc:meta])* $field:ident: $type:ty,)* })+) => {$(
         $(#[$about])*
@@ -226,6 +231,7 @@ pub struct ScheduleRun {
     pub flow_id: Option<FlowId>,
 }
 
+/// Splits the id of a run into the fields `execution_id` and `flow_id`, of which at most one is set.
 const fn ids(run: Option<RunId>) -> (Option<ExecutionId>, Option<FlowId>) {
     match run {
         Some(RunId::Execution(id)) => (Some(id), None),

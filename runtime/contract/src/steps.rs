@@ -1,4 +1,8 @@
 //! Exports the types of the operations on journals, and finds a step by its name.
+//!
+//! A journal's entries are numbered by `seq`. A `forget` entry discards the stored outcomes of earlier steps, so that
+//! they run again. It selects them by name, or as all steps from the entry `from` on. A *scope* is a common prefix of
+//! step names, as in `SCOPE/STEP`.
 
 use crate::{EngineError, EngineResult, Streams};
 use leasehold_core::ids::ExecutionId;
@@ -50,6 +54,12 @@ struct Runs {
 }
 
 impl Runs {
+    /// Applies the next entry of the journal. It is one of these:
+    ///
+    /// * A `forget`, which removes the steps that it covers.
+    /// * The first entry of a matching step, or its first after a retried try, which becomes the step's start.
+    /// * Anything else, which is ignored. That includes undos, and the entries that arrive from outside (`is_news`),
+    ///   such as messages.
     fn add(&mut self, entry: StepEntry, wanted: &str) {
         if entry.kind == EntryKind::Forget {
             let mut names = entry.names.unwrap_or_default();

@@ -1,4 +1,10 @@
-//! The types of reading, tailing and following streams.
+//! The types of the operations that read a handler's live output.
+//!
+//! Each attempt has one *stream*, which consists of pieces called *frames*. A frame is stored durably, is kept only
+//! briefly (best effort), or patches the attempt's *summary*, a JSON document.
+//!
+//! `read_stream` returns a range of an attempt's frames, and `tail_stream` waits for new ones. `follow_execution`
+//! delivers the frames of all attempts, and then the execution's outcome.
 
 use crate::feed::{Feed, Resumable};
 use leasehold_core::ids::{AttemptIndex, ExecutionId};

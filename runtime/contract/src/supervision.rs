@@ -1,4 +1,5 @@
-//! The types of `describe_supervision`.
+//! The types of `describe_supervision`, which shows the engine's own internal actors and background tasks, and how
+//! often they have failed and restarted.
 
 use leasehold_core::time::Rfc3339;
 use serde::{Deserialize, Serialize};

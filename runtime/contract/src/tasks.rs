@@ -1,4 +1,4 @@
-//! The types of the catalogue of tasks.
+//! The types of the *catalogue*: the list of the kinds of tasks for which workers have declared a handler, by lane.
 
 use crate::JsonText;
 use leasehold_core::catalogue::DeclaredTask;

@@ -1,4 +1,7 @@
 //! Defines the *terms* of a task: the retry, time and quota limits that its worker needs to know.
+//!
+//! The terms also decide whether a task may be *prefetched*: claimed early, so that it waits in the worker until a slot
+//! is free.
 
 use leasehold_core::backoff::{FailureClass, should_retry};
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
@@ -12,10 +15,12 @@ use utoipa::ToSchema;
 
 pub use leasehold_core::capability::TIMEOUTS_CAPABILITY;
 
-/// The shortest timeout of a prefetched task. A worker lets a task wait for a tenth of its limit, and at most 1 s.
+/// The shortest attempt timeout with which a task may be prefetched. A worker lets a task wait for a tenth of its
+/// timeout, and at most 1 s.
 pub(crate) const PREFETCH_TIMEOUT_MS_MIN: u64 = 10_000;
 
-/// The shortest lease of a prefetched task with a timeout. The lease must outlast the pause in its renewals.
+/// The shortest lease of a prefetched task with a timeout. The lease must outlast the pause in renewals that
+/// [`TaskTerms::timeout_allows_prefetch`] describes.
 #[doc(hidden)]
 pub const PREFETCH_LEASE_MS_MIN: u64 = 6000;
 
@@ -90,6 +95,7 @@ impl TaskTerms {
             // The commands that need a damaged record report it. A trace is no reason to fail a claim.
             continues_trace: execution.continues_trace().unwrap_or(false),
             is_undo: role == Some(ChildRole::Undo),
+            // A message that was sent to an actor with `tell` is recognised by pausing its mailbox if it fails.
             is_child: role.is_some_and(|role| role != ChildRole::Undo)
                 && !matches!(execution.message(), Ok(Some(message)) if message.is_actor && message.on_failure == OnFailure::Pause),
         }
@@ -103,7 +109,8 @@ impl TaskTerms {
         should_retry(Some(&policy), retry_count, Some(class), category)
     }
 
-    /// Returns true if the task may wait in a worker's buffer. Rates and time limits count from the claim.
+    /// Returns true if the task may wait in a worker's buffer. It may not if it has a quota, a timeout or a deadline,
+    /// because rates and time limits count from the claim.
     pub const fn may_wait(&self) -> bool {
         self.attempt_timeout_at.is_none() && self.may_wait_briefly()
     }

@@ -1,4 +1,4 @@
-//! The types of `read_throughput`.
+//! The types of `read_throughput`, which counts the executions that were created and that finished in each minute.
 
 use crate::Throughput;
 use leasehold_core::ids::{LaneId, Namespace};
@@ -51,7 +51,8 @@ impl ThroughputSeries {
         Self { start_at, known_since_at, missing_nodes, is_partial: false, total, items: Vec::new(), next: None }
     }
 
-    /// Returns the number of first minutes that ended before `known_since_at`.
+    /// Returns how many minutes at the start of the series have unknown counts, because they ended before
+    /// `known_since_at`.
     pub fn unknown_minutes(&self) -> usize {
         ((self.known_since_at.0.since(self.start_at.0) / 60_000) as usize).min(self.total.len())
     }

@@ -2,7 +2,8 @@
 
 use crate::table_prelude::*;
 
-/// Declares one trait for each concern of the table, with one method for each row.
+/// Declares one trait for each group of rows in the table, with one method for each row. The header of
+/// `runtime/operations/src/table.rs` explains the syntax that this pattern matches.
 macro_rules! traits {
     ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
         $(#[$doc:meta])+ $kind:ident $name:ident($($parameter:ident: $type:ty),*) -> $outcome:ty:

@@ -1,7 +1,14 @@
 //! Assembles the output of a followed execution into its text, leaving out what a retry has replaced.
 //!
-//! A frame's `correlation_id` names the step that wrote it. A step's output is withdrawn when the step is retried or
-//! writes again in a later attempt. Output outside steps is withdrawn by any new attempt, because that code runs again.
+//! A handler streams its output in pieces, called *frames*. Each frame has one of three modes: it is stored durably, is
+//! kept only briefly (best effort), or is a patch to the attempt's JSON summary.
+//!
+//! A frame's `correlation_id` names the step that wrote it. Output is *withdrawn*, which removes it from the text, when
+//! the code that wrote it runs again:
+//!
+//! * A step's output is withdrawn when the step is retried, or writes again in a later attempt.
+//! * Output outside steps is withdrawn by any new attempt.
+//!
 //! `tests/sdks/vectors/transcripts.json` has the cases.
 
 use crate::{EngineError, EngineResult, FollowItem, StreamCloseReason, StreamFrame, StreamMode};
@@ -17,7 +24,8 @@ pub const STEP_RETRY: &str = "step_retry";
 /// Add every item of `follow`, starting with the first.
 ///
 /// After a replay, the old output of a repeated step normally disappears with the first new frame. If the handler
-/// writes only JSON frames, the old output stays until that step writes again.
+/// writes only JSON frames, the old output stays until that step writes again. That is because the SDK then holds back
+/// the empty [`STEP_RETRY`] frame, which would break readers that parse every frame as JSON.
 ///
 /// A transcript keeps the text of finished steps, and does not interleave the text of parallel steps.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +33,8 @@ pub struct Transcript {
     parts: Vec<Part>,
     /// The attempt of the last frame.
     attempt: Option<AttemptIndex>,
-    /// The place of that attempt's next durable frame.
+    /// The `place` that this attempt's next durable frame should have. A frame's `place` is its position, from 0, among
+    /// the attempt's frames of the same mode.
     next_place: u64,
     /// The reason for which the last attempt with frames ended.
     closed_by: Option<StreamCloseReason>,
@@ -59,13 +68,17 @@ impl Transcript {
         }
     }
 
-    /// Applies the next item, and returns the number of durable frames that are missing before it. Frames of the other
-    /// modes are meant to be dropped, so they do not count. Fails for a frame whose base64 is invalid.
+    /// Applies the next item, and returns the number of durable frames that are missing before it.
+    ///
+    /// Missing best-effort frames and summary patches do not count, because a stream is meant to drop those. Fails for
+    /// a frame whose base64 is invalid.
     pub fn add_after_gap(&mut self, item: &FollowItem) -> EngineResult<u64> {
         match item {
             FollowItem::Frame(frame) => {
                 self.add_frame(frame)?;
                 if let Some(place) = frame.place.filter(|_| frame.mode == StreamMode::Durable) {
+                    // The gap is the distance from the expected position. If 3 was expected and this frame has 5, two
+                    // frames are missing.
                     return Ok(place.saturating_sub(std::mem::replace(&mut self.next_place, place + 1)));
                 }
             }
@@ -99,18 +112,22 @@ impl Transcript {
         text
     }
 
+    /// Withdraws the output that a frame replaces, and then appends the frame's own.
     fn add_frame(&mut self, frame: &StreamFrame) -> EngineResult<()> {
         let step = frame.correlation_id.as_deref().filter(|step| !step.is_empty());
         let attempt = frame.attempt_index;
+        // A new attempt numbers its frames from 0, and repeats the code outside steps.
         if self.attempt.replace(attempt) != Some(attempt) {
             self.next_place = 0;
             self.withdraw(None);
         }
 
+        // A step starts over if it is retried, or if its earlier output is from another attempt.
         let is_mark = frame.frame_type == STEP_RETRY;
         if is_mark || self.open_part(step).is_some_and(|part| part.attempt != attempt) {
             self.withdraw(step);
         }
+        // Neither a retry mark nor a patch to the summary is part of the text.
         if is_mark || frame.mode == StreamMode::Summary {
             return Ok(());
         }

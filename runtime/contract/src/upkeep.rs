@@ -1,4 +1,7 @@
 //! Defines the types of `reconcile_execution_index`, `reconcile_flow_counters` and `check_journals`.
+//!
+//! These operations check one page of the store at a time for inconsistencies, called *flaws*. To *mend* a flaw is to
+//! repair it.
 
 use leasehold_core::ids::ExecutionId;
 use serde::{Deserialize, Serialize};

@@ -34,7 +34,7 @@ const LANES_MAX: usize = 64;
 /// The longest a lease may last: 24 days.
 pub const LEASE_TTL_MS_MAX: u64 = 24 * 86_400_000;
 
-/// A claimed execution with all a handler needs; no second read.
+/// A claimed execution with everything that its handler needs, so that the worker need not read it again.
 ///
 /// Before a handler starts, its worker moves `steps`, `trace`, `terms` and `actor` into the handler's context.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -73,7 +73,8 @@ pub struct Task {
     pub actor: Option<Box<ActorTask>>,
     /// True if the lane uses fair scheduling. Prefetching many tasks would make it less fair.
     pub fair: bool,
-    /// The time by which its claim may precede its arrival. A remote worker measures it, and it is never sent.
+    /// The longest time that may have passed between the claim and the task's arrival at the worker. A remote worker
+    /// measures it, and it is never sent.
     #[doc(hidden)]
     #[serde(skip)]
     pub transit: Duration,
@@ -98,9 +99,14 @@ impl Task {
 
 /// Returns true if a ready execution can wait in a worker for a free slot without any change to its outcome.
 ///
-/// Limits and deadlines count from the claim, a fair lane orders only claims, and a waiting message blocks its mailbox.
-/// A member of a group could start after the group's cancellation has returned. An execution with a
-/// [timeout](next_timeout_ms) also needs a worker that makes up for the wait.
+/// The wait would do harm in these cases:
+///
+/// * The execution has a limit or a deadline, which counts from the claim.
+/// * Its lane is fair, and fairness only orders the claims.
+/// * It is a message, and would block its mailbox while it waits.
+/// * It belongs to a group, and could start after the group's cancellation has returned.
+///
+/// An execution with a [timeout](next_timeout_ms) also needs a worker that makes up for the wait.
 #[doc(hidden)]
 pub fn may_be_prefetched(execution: &Execution) -> bool {
     next_timeout_ms(execution).is_none_or(|ms| ms >= PREFETCH_TIMEOUT_MS_MIN)
@@ -123,8 +129,10 @@ pub fn next_timeout_ms(execution: &Execution) -> Option<u64> {
     }
 }
 
-/// Returns true if an execution can afford a reclaim, which each prefetched task costs when its worker is killed. That
-/// must happen at most once, and never fail it.
+/// Returns true if an execution can afford to be reclaimed without having run.
+///
+/// If a worker is killed, each of its prefetched tasks uses up one reclaim. That must happen to an execution at most
+/// once, and must never make it fail.
 const fn spares_a_reclaim(used: u32, most: u32) -> bool {
     used == 0 && most >= DEFAULT_MAX_RECLAIM_COUNT
 }

@@ -1,4 +1,7 @@
 //! Decides whether a failed attempt is retried, and after which delay.
+//!
+//! A worker reports a failure with a [`FailureClass`], which says whether a retry can help at all, and a *category*, a
+//! free text that the retry policy can list.
 
 use serde::{Deserialize, Serialize};
 

@@ -6,9 +6,12 @@
 //! # The format
 //!
 //! An envelope is a JSON object whose text starts with exactly `{"$leasehold":{`. That field contains only strings:
-//! `codec` and at least one more. The public fields of a state, or the `digests` of a payload, follow it. Any other
-//! value is plain, except that a reader rejects a damaged envelope that names one of its own layers or its store. A
-//! reader opens envelopes until it reaches a plain value. A reason or a frame holds the envelope as its text.
+//! `codec` and at least one more. The public fields of a state, or the `digests` of a payload, follow it. A failure's
+//! reason, or a frame of an output stream, holds the envelope as its text.
+//!
+//! A codec can have *layers*, such as encryption, and an object store. Each can wrap the value in an envelope, so a
+//! reader opens envelopes until it reaches a plain value. Any value that is not an envelope is plain, except that a
+//! reader rejects a damaged envelope that names one of its own layers or its store.
 //!
 //! - `{"codec":"aes-256-gcm","data":D,"key":NAME}`: D is the base64 of a 12-byte nonce, the ciphertext and a 16-byte
 //!   tag. There is no associated data.
@@ -28,14 +31,17 @@
 //! The *salt* of a payload is its idempotency key, or else the UUID of its flow or its parent. A schedule's salt is
 //! empty, and other values get their own salts. A reader does not need the salt.
 //!
+//! Digests let the engine compare two payloads without reading them, for example those of two submits with one key.
+//!
 //! A digest uses the value's *canonical JSON*: no spaces, fields sorted by their UTF-16 code units, and strings and
 //! numbers formatted as in JavaScript, but with all digits kept. The current key's digest comes first. If version 0.3.0
 //! spelled the value differently, the digests of that spelling follow. A codec without layers gives an offloaded
 //! payload one digest: `sha256:` and the base64 of the canonical value's SHA-256. Two payloads are the same if they
 //! share a digest.
 //!
-//! The note that records the use of object N is the object `N.ID`, where ID is the `store_id` from `GET /v1/whoami`. It
-//! contains `used` or `unused`. The ids of a store and of its copies share only their first 18 characters.
+//! Each Leasehold store records whether it uses the offloaded object N in a second object, `N.ID`, which contains
+//! `used` or `unused`. ID is the `store_id` from `GET /v1/whoami`. The ids of a store and of its copies share only
+//! their first 18 characters.
 //!
 //! `tests/sdks/vectors/envelopes.json` has examples.
 

@@ -12,8 +12,8 @@ use std::borrow::Cow;
 /// The name of the field in a policy's JSON.
 const MEMBER: &str = "trace_context";
 
-/// Starts the stored `tracestate` of the work that an actor's method has sent. Nothing else distinguishes such work
-/// from a client's. Workers do not see it.
+/// Our own entry at the start of a stored `tracestate`, which marks work that an actor's method has sent. Nothing else
+/// distinguishes such work from a client's. Workers do not see the entry.
 const FROM_ACTOR: &str = "leasehold=actor";
 
 /// The longest `tracestate`, which is the length that the standard asks everybody to pass on.
@@ -80,8 +80,9 @@ fn cut(state: String) -> String {
     }
     // The list is reversed, so that `retain` visits the last entries first.
     let mut entries: Vec<_> = state.rsplit(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
-    // The last entry has no comma.
+    // Count each entry with its comma. The last entry has none, so the limit is one byte higher.
     let mut excess = entries.iter().map(|entry| entry.len() + 1).sum::<usize>().saturating_sub(STATE_BYTES_MAX + 1);
+    // The first pass drops only long entries, and the second drops any.
     for longest_spared in [ENTRY_BYTES_LONG, 0] {
         entries.retain(|entry| {
             let stays = excess == 0 || entry.len() <= longest_spared;

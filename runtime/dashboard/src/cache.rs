@@ -16,6 +16,7 @@ use tokio::sync::OnceCell;
 /// The maximum number of entries. When the cache is full, a new entry replaces the oldest.
 const ENTRIES_MAX: usize = 256;
 
+/// A cached value of any type.
 pub(crate) type Kept = Arc<dyn Any + Send + Sync>;
 
 /// The viewer's permissions and selected namespace, and the value's type and name. Viewers with different permissions
@@ -33,6 +34,7 @@ struct Entry {
 pub(crate) struct Cache(Mutex<HashMap<Key, Entry>>);
 
 impl Cache {
+    /// Returns the cached value, or else awaits `read` and keeps its result for `for_ms`.
     pub async fn get(
         &self,
         key: Key,
@@ -48,10 +50,11 @@ impl Cache {
         self.0.lock().clear();
     }
 
+    /// Returns the cell that holds or will hold a key's value. Drops expired entries, and makes room for a new one.
     fn cell(&self, key: Key, now: TimestampMs, for_ms: u64) -> Arc<OnceCell<Kept>> {
         let mut entries = self.0.lock();
-        // Also drop entries from the future, which would last too long after the clock was set back. One second is
-        // tolerated, because concurrent requests read the clock at slightly different times.
+        // Drop expired entries, and those from the future, which would last too long after the clock was set back. One
+        // second is tolerated, because concurrent requests read the clock at slightly different times.
         entries.retain(|_, entry| now < entry.ends && entry.made.since(now) < 1000);
         if entries.len() >= ENTRIES_MAX && !entries.contains_key(&key) {
             let oldest = entries.iter().min_by_key(|(_, entry)| entry.made).map(|(key, _)| key.clone());

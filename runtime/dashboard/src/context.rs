@@ -25,6 +25,7 @@ const POLL_SHARED_MS: u64 = 1900;
 pub(crate) struct Zones {
     pub shown: TimeZone,
     pub other: Option<TimeZone>,
+    /// True if the page shows local times, and false for UTC.
     pub is_local: bool,
 }
 
@@ -38,8 +39,9 @@ pub(crate) struct Cx {
     /// The engine's time at the start of the request.
     pub now: TimestampMs,
     pub links: Links,
-    /// The namespace selected in the side bar, or the only namespace of a confined caller. Lists filter by it.
+    /// The namespace selected in the side bar, or the only one that the caller may see. Lists filter by it.
     pub namespace: Option<Namespace>,
+    /// The data for the side bar's namespace selector.
     pub choices: Choices,
     /// The values of the `{name}` segments in the route's path.
     pub path: Fields,
@@ -59,7 +61,7 @@ pub(crate) struct Cx {
 }
 
 impl Cx {
-    /// Returns true if the caller holds a scope. Decides what a page shows.
+    /// Returns true if the caller holds a scope, which is a permission such as `read`. Decides what a page shows.
     pub fn has(&self, scope: Scope) -> bool {
         self.caller.has(scope)
     }
@@ -81,6 +83,8 @@ impl Cx {
     }
 
     /// Caches a value for viewers with the same permissions and namespace. Any `POST` clears it.
+    ///
+    /// The value's type is part of the cache key, so `key` can be empty if only one read returns that type.
     pub async fn cached<T: Any + Send + Sync>(
         &self,
         key: &str,

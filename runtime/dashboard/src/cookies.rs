@@ -40,6 +40,7 @@ impl Jar {
         Self { path: links.bare("").path().to_owned(), is_secure }
     }
 
+    /// Sets a cookie that lasts for `seconds`. The page's JavaScript cannot read the session or the flash message.
     pub fn set(&self, response: &mut Response, name: &str, value: &str, seconds: u64) {
         let hidden = if name.starts_with(SESSION) || name == SAID { "; HttpOnly" } else { "" };
         let secure = if self.is_secure { "; Secure" } else { "" };

@@ -31,6 +31,7 @@ pub(crate) fn is_secure(request: &Parts) -> bool {
         || header(request, ORIGIN.as_str()).is_some_and(|origin| origin.starts_with("https://"))
 }
 
+/// Returns the IP address of the connection's other end, if the server provides it.
 pub(crate) fn peer(request: &Parts) -> Option<IpAddr> {
     request.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip())
 }
@@ -53,11 +54,13 @@ pub(crate) fn foreign(request: &Parts, access: &Access, options: &Options) -> Op
     })
 }
 
+/// Returns a host without its port, the brackets of an IPv6 address, and any trailing dot.
 fn name_of(host: &str) -> &str {
     let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
     name.trim_matches(['[', ']']).trim_end_matches('.')
 }
 
+/// Returns true for an IP address, a name under `localhost`, or one of the configured `hosts`.
 fn is_own_host(host: &str, hosts: &[String]) -> bool {
     let name = name_of(host);
     // DNS rebinding needs a name, so an IP address is always safe.
@@ -66,7 +69,9 @@ fn is_own_host(host: &str, hosts: &[String]) -> bool {
         || hosts.iter().any(|entry| entry == "*" || name_of(entry.trim()).eq_ignore_ascii_case(name))
 }
 
-/// Prefers `Sec-Fetch-Site`, because a proxy may have rewritten `Host`. A page cannot forge that header or `Origin`.
+/// Returns true if a `POST` comes from one of the dashboard's own pages.
+///
+/// It prefers `Sec-Fetch-Site`, because a proxy may have rewritten `Host`. A page cannot forge that header or `Origin`.
 fn is_own_form(request: &Parts) -> bool {
     let Some(origin) = header(request, ORIGIN.as_str()) else { return false };
     match header(request, "sec-fetch-site") {

@@ -57,6 +57,7 @@ impl Render for Symbols {
     }
 }
 
+/// Wraps a body in the HTML document, with the style sheet, the script and the icons.
 fn document(visit: &Visit, status: StatusCode, title: &str, body: Markup) -> Response {
     let file = |name| visit.links.bare(&assets::path(name));
     let document = html! {
@@ -114,6 +115,7 @@ fn heading(status: StatusCode) -> &'static str {
     }
 }
 
+/// Renders the card of an error page, with a button that leads back.
 fn explained(status: StatusCode, text: &str, back: &Link) -> Markup {
     html! {
         div #trouble .card.question {
@@ -177,6 +179,7 @@ fn badge(tone: Tone, count: &EngineResult<u64>) -> Markup {
 
 /// Renders the sections and the state of the nodes.
 async fn side(cx: &Cx, current: Option<Section>) -> Markup {
+    // Read the counts for the badges, the nodes, and the sections to hide because their feature is not in use.
     let mut approvals = Ok(0);
     let mut errors = Ok(0);
     let mut cluster = None;
@@ -226,6 +229,7 @@ async fn side(cx: &Cx, current: Option<Section>) -> Markup {
     }
 }
 
+/// Renders the foot of the side bar: the number of serving or missing nodes, the store and the version.
 fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
     let count = |states: &[NodeState]| cluster.items.iter().filter(|node| states.contains(&node.state)).count() as u64;
     let serving = count(&[NodeState::Serving, NodeState::Forwarding]);
@@ -246,7 +250,9 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
     }
 }
 
+/// Renders the top bar: the breadcrumb, the search field, the clock, the theme switch and the account.
 fn top(visit: &Visit, cx: &Cx, page: &Page) -> Markup {
+    // The breadcrumb starts with the section, unless this is the section's own page.
     let section = SECTIONS.iter().find(|entry| Some(entry.section) == page.section && entry.name != page.title);
     let prefer = |name, value| visit.links.bare("/prefer").with(name, value).back_to(&cx.here);
     let (clock, other) = if cx.zones.is_local { ("utc", "Show times in UTC") } else { ("local", "Show local times") };
@@ -301,6 +307,7 @@ fn account(cx: &Cx) -> Markup {
     }
 }
 
+/// Renders the dialog that lists the keyboard shortcuts.
 fn keys() -> Markup {
     const KEYS: [(&str, &str); 7] = [
         ("/", "Find"),

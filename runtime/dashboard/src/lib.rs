@@ -9,7 +9,12 @@
 //!
 //! Every view has its own URL, and every change is a `POST`, so the pages work without JavaScript. JavaScript adds live
 //! updates, dialogs and keyboard shortcuts.
-//! A page reaches the engine only through the guard of its caller, so it cannot show or change more than the API would.
+//!
+//! A page reaches the engine only through `Guarded`, which checks the caller's permissions. So it cannot show or change
+//! more than the API would.
+//!
+//! `Cx` is the context of a request (`context.rs`). Pages are built from the functions in `parts`, which they import
+//! through `prelude.rs`.
 
 mod assets;
 mod cache;

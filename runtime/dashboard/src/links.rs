@@ -39,6 +39,7 @@ impl Link {
     /// Sets several parameters. If a name occurs twice, the last value wins.
     pub fn with_all(mut self, pairs: &[(String, String)]) -> Self {
         let mut names = BTreeSet::new();
+        // `retain` keeps the first pair of each name, so reverse the list to keep the last.
         self.query.extend_from_slice(pairs);
         self.query.reverse();
         self.query.retain(|(name, _)| names.insert(name.clone()));
@@ -126,6 +127,7 @@ impl Links {
     pub fn read(&self, address: &str) -> Option<Link> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let rest = path.strip_prefix(&self.prefix).filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
+        // A browser could resolve `//` to another host, and `..` or `%2e%2e` to a path outside the prefix.
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_%".contains(&byte);
         let is_inside = rest.bytes().all(is_plain) && !rest.contains("//") && !rest.to_lowercase().contains("%2e");
         let query = form_urlencoded::parse(query.as_bytes()).into_owned().collect();

@@ -1,4 +1,4 @@
-//! Exchanges a key for a signed cookie, and ends that login.
+//! Logs a browser in, by exchanging an API key for a signed cookie, and logs it out.
 
 use crate::cookies::{self, session_name};
 use crate::fields::Fields;
@@ -15,7 +15,7 @@ use leasehold_access::{Access, LOGIN_TTL};
 use maud::html;
 use std::net::IpAddr;
 
-/// Renders the form. After the login the browser goes to `back`.
+/// Renders the form, with the error of a failed login in `refusal`. After the login the browser goes to `back`.
 pub(crate) fn form(visit: &Visit, back: &Link, refusal: Option<(StatusCode, &str)>) -> Response {
     let body = html! {
         form.card.question method="post" action=(visit.links.bare("/login").back_to(back)) {
@@ -36,6 +36,7 @@ pub(crate) fn form(visit: &Visit, back: &Link, refusal: Option<(StatusCode, &str
     layout::alone(visit, refusal.map_or(StatusCode::OK, |(status, _)| status), "Log in", body)
 }
 
+/// Logs in with the key in the posted form `sent`. Sets the cookie and redirects to `back`, or shows the form again.
 pub(crate) async fn enter(
     visit: &Visit,
     access: &Access,
@@ -58,6 +59,7 @@ pub(crate) async fn enter(
     }
 }
 
+/// Logs out. The browser's cookie is removed even if the server fails to invalidate it.
 pub(crate) async fn leave(visit: &Visit, access: &Access, request: &Parts) -> Response {
     let name = match session_name(access).await {
         Ok(name) => name,

@@ -14,7 +14,8 @@ pub(crate) struct Route {
     pub path: &'static str,
     pub get: Option<Handler>,
     pub post: Option<Handler>,
-    /// The scope that both handlers require. The engine checks each call again.
+    /// The scope that both handlers require, or `None` for a page that changes nothing. The engine checks each call
+    /// again.
     pub changes: Option<Scope>,
 }
 
@@ -41,6 +42,7 @@ impl Route {
         for wanted in self.path.split('/') {
             let segment = given.next()?;
             match wanted.strip_prefix('{').and_then(|name| name.strip_suffix('}')) {
+                // The segments are decoded as a query string below, in which `+` and `&` have a special meaning.
                 Some(name) => named.push(format!("{name}={}", segment.replace('+', "%2B").replace('&', "%26"))),
                 None if wanted == segment => {}
                 None => return None,

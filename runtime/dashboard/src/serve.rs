@@ -40,8 +40,11 @@ pub(crate) struct Dashboard {
     access: Access,
     options: Options,
     prefix: String,
+    /// The `Content-Security-Policy` of every response.
     policy: HeaderValue,
+    /// Cached reads, which every `POST` clears.
     cache: Arc<Cache>,
+    /// Cached reads that a `POST` does not clear.
     lasting_cache: Arc<Cache>,
 }
 
@@ -80,6 +83,7 @@ impl Dashboard {
         let theme = cookies::get(&request.headers, cookies::THEME).filter(|theme| theme == "light" || theme == "dark");
         let visit = Visit { jar: Jar::new(&links, gate::is_secure(request)), links, theme };
 
+        // Refuse requests that may come from another site.
         if let Some(cause) = gate::foreign(request, &self.access, &self.options) {
             return layout::refusal(&visit, StatusCode::FORBIDDEN, &cause);
         }
@@ -108,6 +112,7 @@ impl Dashboard {
             _ => {}
         }
 
+        // Identify the caller. On a server with a token, a caller without valid credentials is sent to the login.
         let here = visit.links.bare(path).with_all(query.pairs());
         let caller = gate::caller(request, &self.access).await;
         let context = match caller {
@@ -136,6 +141,8 @@ impl Dashboard {
         format!("{scheme}://{}{prefix}", gate::host(request))
     }
 
+    /// Builds the context of a page. If the query selects a namespace, the caller gets its permissions in that
+    /// namespace.
     async fn context(
         &self,
         request: &Parts,
@@ -220,7 +227,7 @@ fn go(to: &Link) -> Response {
     Redirect::to(&to.to_string()).into_response()
 }
 
-/// Stores the choice of a theme or a clock for a year.
+/// Stores the choice of a theme, or of local time or UTC (`clock`), in a cookie for a year.
 fn prefer(jar: &Jar, query: &Fields, back: &Link) -> Response {
     let mut response = go(back);
     for (name, cookie) in [("theme", cookies::THEME), ("clock", cookies::CLOCK)] {
@@ -231,6 +238,7 @@ fn prefer(jar: &Jar, query: &Fields, back: &Link) -> Response {
     response
 }
 
+/// Returns the time zone in which times are shown, and the other one, which appears in tooltips.
 fn zones(headers: &HeaderMap) -> Zones {
     let named = cookies::get(headers, cookies::ZONE).filter(|name| name != "UTC");
     let local = named.and_then(|name| TimeZone::get(&name).ok());

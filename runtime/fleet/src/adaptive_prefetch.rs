@@ -1,8 +1,8 @@
 //! Adaptive prefetch: sizes the prefetch from recently finished tasks, if the user has not configured one.
 //!
-//! Without a prefetch, a queue of claimed tasks that wait for a slot, the slots of short handlers would be idle during
-//! each claim. The engine prefetches only tasks that are allowed to wait, and the fleet requeues them as soon as its
-//! handlers turn out to be slow.
+//! The *prefetch* is a queue of claimed tasks that wait for a slot. Without it, the slots of short handlers would be
+//! idle during each claim. The engine prefetches only tasks that are allowed to wait, and the fleet requeues them as
+//! soon as its handlers turn out to be slow.
 
 use std::time::Duration;
 
@@ -24,12 +24,14 @@ pub const PREFETCH_BYTES_MAX: usize = 4 << 20;
 /// The number of recent tasks that the moving averages cover.
 const MEAN_OVER: u32 = 256;
 
-/// The prefetch credits of a fleet: requests for tasks beyond its free slots. The intake uses these credits last.
+/// The prefetch credits of a fleet. A credit is a request for one task, and these ask for more than the free slots.
+///
+/// The [`Intake`](crate::Intake), which claims tasks for the fleet, uses these credits last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 #[doc(hidden)]
 pub struct Ahead {
-    /// Their number, which may exceed the credits that are left.
+    /// The number of prefetch credits, which may exceed the number of credits that the intake has left.
     pub count: u32,
     /// False while the intake must not use them. This flag is needed because granted credits cannot be revoked.
     pub is_wanted: bool,

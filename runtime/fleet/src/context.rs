@@ -1,6 +1,7 @@
 //! Defines handlers, and the context that one receives with its task.
 //!
-//! The SDK builds its own context on this one. Most of its calls to the engine are retried during an outage.
+//! The SDK builds its own context on this one. Most of its calls to the engine are retried during an outage. The
+//! context reaches the engine through a [`Host`], which hides whether the engine is in this process or on a server.
 
 use crate::lease::Lease;
 use crate::outcome::HandlerOutcome;
@@ -71,7 +72,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         answer
     }
 
-    /// Stores finished work from the background runtime, where no other handler can delay the call or its retries.
+    /// Runs a call that stores finished work on the background runtime, where no other handler can delay it or its
+    /// retries.
     pub(crate) async fn in_background<T, F>(&self, call: impl FnOnce(HandlerContext) -> F) -> EngineResult<T>
     where
         T: Send + 'static,

@@ -3,6 +3,8 @@
 //! An [`Intake`](crate::Intake) delivers one task for each credit, which the fleet grants when it has room for one. The
 //! loop reopens the intake when the host replaces it or the pool needs to revoke credits. Tasks that the fleet has
 //! stopped accepting are requeued.
+//!
+//! The *pool* is the fleet's shared state, and the *host* connects the fleet to its engine.
 
 use crate::options::SLOTS_MAX;
 use crate::pool::{Pool, Wanted};

@@ -7,7 +7,7 @@ use crate::pool::Pool;
 use crate::suspects::Pause;
 
 impl Pool {
-    /// Waits until the polls that were open when a suspect arrived have ended.
+    /// Waits until the requests for tasks that were open when a suspect arrived have ended, or until the fleet stops.
     pub(crate) async fn until_polls_end(&self) {
         let must_wait = || {
             let state = self.lock();

@@ -3,12 +3,10 @@
 //! The fleet uses this state to decide when to renew, when to cancel the handler, and whether the handler's outcome
 //! can be trusted. Apart from being held, a lease can be:
 //!
-//! *Presumed lost*: it has expired on this worker's clock, but the engine has not confirmed the loss.
-//!
-//! *Lost*: the engine has rejected or released it. The flag `lost` is also set for a presumed loss.
-//!
-//! Lingering: the engine has cancelled or timed out the attempt, but holds back undos, the retry or the mailbox's
-//! next message until the handler has stopped. The fleet prolongs such a lease instead of renewing it.
+//! - *Presumed lost*: it has expired on this worker's clock, but the engine has not confirmed the loss.
+//! - *Lost*: the engine has rejected or released it. The flag `lost` is also set for a presumed loss.
+//! - *Lingering*: the engine has cancelled or timed out the attempt, but holds back undos, the retry or the mailbox's
+//!   next message until the handler has stopped. The fleet *prolongs* that wait instead of renewing the lease.
 //!
 //! The same moment has two names: a lease expires on the engine's clock, and *lapses* on the host's [steady
 //! clock](crate::Host::steady_now). `settling` means that the outcome is being reported, and is unrelated to a settled
@@ -33,15 +31,17 @@ use tokio_util::sync::CancellationToken;
 /// The circumstances in which a handler returned, which determine whether its outcome is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Returned {
+    /// Within its time limits, and undisturbed by a stop or a presumed loss.
     InTime,
     /// After this time limit, as far as the worker's clock shows.
     Overdue(TimestampMs),
     /// After it could see that its lease had run out. It may have left half its work undone.
     Expired,
-    /// After a stop had cancelled a token that it could read. It may also have left half its work undone.
+    /// After a stop of the fleet had cancelled its cancellation token, which the handler had obtained. It may also have
+    /// left half its work undone.
     Interrupted,
-    /// After a stop or an outage had cancelled a token that it could not read. A success is real, but the event may
-    /// have caused a failure.
+    /// After a stop or an outage had cancelled its token, which the handler had not obtained. So a success is real, but
+    /// the stop or the outage may have caused a failure.
     Unaware,
 }
 

@@ -1,7 +1,7 @@
 //! The handler context for durable actors: reads the actor's state, and completes messages with their state changes.
 //!
-//! The engine sends a mailbox's next messages along with the first, so that one run can handle several. It rejects a
-//! completion as stale if the state or one of those followers has changed.
+//! With a claimed message, the engine also sends the messages behind it in the mailbox, its *followers*, so that one
+//! run can handle several. The engine rejects a completion as *stale* if the state or one of the followers has changed.
 
 use crate::context::HandlerContext;
 use crate::lease::Returned;
@@ -18,7 +18,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// Completes the message and its followers. Retries during an outage.
     ///
     /// It frees the handler's slot first, so that the same commit can claim the next task.
-    /// [`FinishOutcome::Finished`] ends the run without a report, as a park does.
+    /// [`FinishOutcome::Finished`] ends the run, and the fleet reports no other outcome, as after a park.
     ///
     /// # Errors
     ///
@@ -35,6 +35,8 @@ impl<H: Host + ?Sized> HandlerContext<H> {
             // Free the slot, and start a waiting task in it.
             this.pool.ended(&this.lease);
             run::advance(&this.pool);
+
+            // Fail if the method returned after its time limit. Otherwise retry until the engine accepts or refuses.
             settle::check_in_time(&this.pool, &this.lease).await?;
             this.repeat_until(Until::Refused, || this.host.engine().finish_messages(args.clone())).await
         };

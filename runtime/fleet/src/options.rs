@@ -1,4 +1,5 @@
-//! Defines the options of a fleet.
+//! Defines the settings with which a fleet starts. `FleetOptions` says how it claims and runs tasks. `FleetProfile` has
+//! what a worker's builder adds, such as the task kinds that it has handlers for.
 
 use leasehold_contract::{
     CREDITS_MAX, EngineResult, PollTasks, STEPS_CAPABILITY, TIMEOUTS_CAPABILITY, TaskDeclaration,

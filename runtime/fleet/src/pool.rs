@@ -1,7 +1,8 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 //!
-//! The pool grants the intake a credit for each task that it has room for, unless something halts its claims, such as a
-//! pause.
+//! The *intake* is the fleet's source of claimed tasks, and a *credit* asks it for one task. The pool grants a credit
+//! for each task that it has room for, unless something halts its claims, such as a pause. [`crate::capacity`] counts
+//! that room, and [`crate::suspects`] handles the *suspects*, tasks that may be crashing their workers.
 //!
 //! A task passes through `admit` when it arrives, `turns` when it gets a slot, `ended` when its handler returns,
 //! and `release` when its outcome has been reported.
@@ -247,7 +248,7 @@ impl Pool {
         // A task that must not wait may have arrived on an adaptive prefetch's credit. `turns` then gives it back.
         state.has_limited |= state.ahead.count > 0 && tasks.iter().any(|held| !held.lease.may_be_prefetched);
 
-        // Suspects that go back must not take the room of the tasks behind them.
+        // Keep `wanted` tasks, plus one for each suspect that goes back, so that it does not displace a task behind it.
         let suspects = tasks.iter().filter(|held| held.lease.suspect.is_some()).count();
         let extra = if state.isolates { suspects + state.returned_suspects as usize } else { 0 };
         let mut surplus = tasks.split_off(tasks.len().min(wanted.saturating_add(extra)));

@@ -1,9 +1,9 @@
 //! Renews all leases of a fleet in one loop.
 //!
 //! An execution that finishes within a third of its lease needs no renewal. Renewals run concurrently, so a slow one
-//! does not delay the others. Each round also requeues late tasks and warns about blocked handlers.
+//! does not delay the others. The loop runs several rounds for each lease duration.
 //!
-//! The loop runs several rounds for each lease duration.
+//! Each round also requeues the tasks that have waited too long to start, and warns about blocked handlers.
 
 use crate::pool::Pool;
 use crate::renew::renew;
@@ -20,6 +20,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
     let mut in_flight = FuturesUnordered::new();
 
     loop {
+        // While the fleet is idle there is nothing to renew, so sleep until it has work.
         if in_flight.is_empty() && pool.is_idle() {
             pool.busy.notified().await;
         }

@@ -61,7 +61,7 @@ impl Drop for Slot {
 enum Ended {
     Outcome(HandlerOutcome),
     Panicked(String),
-    /// The handler left its run early, on purpose.
+    /// The run was ended before the handler returned, for example because its execution was suspended or parked.
     Left,
     /// The fleet has dropped the handler or discarded its outcome, after a shutdown, an outage or a lost lease.
     Abandoned,
@@ -71,7 +71,8 @@ enum Ended {
 pub(crate) fn advance(pool: &Arc<Pool>) {
     let (started, unwanted) = pool.turns();
     if started.len() > 1 && pool.background.handle().is_some() {
-        // Each spawn from another runtime can cost a thread switch, so the tasks cross together.
+        // Each spawn from another runtime can cost a thread switch. So spawn one task on the application's runtime,
+        // which then spawns all the handlers.
         let starter = pool.clone();
         pool.application.spawn(async move {
             spawn_runs(&starter, started);
@@ -184,7 +185,8 @@ fn is_outcome_valid(pool: &Pool, lease: &Lease, ended: &Ended) -> bool {
     let has_failed = matches!(ended, Ended::Outcome(HandlerOutcome::Fail { .. }) | Ended::Panicked(_));
     match lease.note_return(&*pool.host) {
         Returned::Expired => false,
-        // These run the handler again anyway, at the time that it has asked for.
+        // The handler may have stopped halfway. A delay or a suspension is still valid, because the handler runs again
+        // after it anyway.
         Returned::Interrupted => matches!(ended, Ended::Outcome(HandlerOutcome::Delay(_) | HandlerOutcome::Suspend(_))),
         Returned::Unaware => !has_failed,
         // The engine may still accept the report, and would blame the handler for the outage.
@@ -220,7 +222,8 @@ async fn report(slot: Slot, outcome: Option<HandlerOutcome>) -> Option<Slot> {
     }
 
     if let Some(outcome) = outcome {
-        // If the handler dropped its wait during this call, it needs a new claim to get its quota slot back.
+        // The handler may have dropped a `suspend` call that frees its quota slot, and which is now sent as its
+        // outcome. It then needs a new claim to get that slot back, and cannot run again under this lease.
         let has_freed_slot = matches!(&outcome, HandlerOutcome::Suspend(args) if dropped_wait::frees_quota_slot(args));
         match settle::settle(pool, lease, outcome).await {
             // A lingering lease is given back even after a report, which tells the engine that the handler has

@@ -11,8 +11,8 @@
 //! without noticing, its result is reported. Otherwise the task is given back, or left to expire if `max_reclaim_count`
 //! is 0.
 //!
-//! Unreported outcomes stay in memory, so the fleet stops claiming once it has a few of them for each place. If the
-//! worker stops first, those tasks run again.
+//! Unreported outcomes stay in memory, so the fleet stops claiming once it has a few of them for each task that it can
+//! run or prefetch. If the worker stops first, those tasks run again.
 
 use crate::Fault;
 use crate::lease::{Lease, Returned, means_lost};
@@ -157,7 +157,8 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
     let mut args = GiveBack::new(claimed.execution_id, claimed.fence());
     args.started = started;
 
-    // A lingering lease can safely expire.
+    // A lease *lingers* if the engine has ended it, and only waits for its handler to stop. That wait ends when the
+    // lease expires, so there is no need to retry for longer.
     let until = if lease.is_lingering() { Until::Expired } else { Until::Refused };
     match retry(pool, lease, until, || engine.give_back(args.clone())).await {
         // Ignore the result: an engine that is not waiting for this lease rejects the call.

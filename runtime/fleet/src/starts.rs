@@ -33,6 +33,7 @@ pub(crate) enum StartDecision {
 
 /// Waits until a task that has a slot may start, then checks that it still should.
 pub(crate) async fn begin(pool: &Arc<Pool>, lease: &Arc<Lease>) -> StartDecision {
+    // A *suspect* is a task that keeps losing its workers, and may be crashing them (`suspects.rs`).
     if lease.suspect.is_some() {
         // An open poll may still claim another suspect, which must go back before this one can crash the process.
         pool.until_polls_end().await;

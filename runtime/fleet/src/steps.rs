@@ -44,10 +44,11 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         entries: Vec<NewEntry>,
         park: Option<StepPark>,
     ) -> EngineResult<StepsWritten> {
-        // A handler can drop a wait, as in a timeout, while the application is still announcing it, for example by an
-        // email to an approver. If that wait has several waitpoints, it has already freed its quota slot, so the run
-        // ends here and the execution is suspended. A wait with one waitpoint is only closed. That needs the lease, so
-        // it must happen before a park releases it.
+        // The handler may have dropped a wait, as in a timeout, while it was still announcing it, for example by an
+        // email to an approver (`dropped_wait.rs`):
+        // - A wait with several waitpoints has already freed its quota slot. So the run ends here, and the execution is
+        //   suspended.
+        // - A wait with one waitpoint is only closed. That needs the lease, so it must precede a park.
         dropped_wait::leave_if_needed(&self.lease).await;
         if park.is_some() {
             dropped_wait::close(&self.pool, &self.lease).await;

@@ -1,10 +1,11 @@
 //! Watches the time limits of a fleet's tasks.
 //!
-//! The engine times an attempt out only when its worker renews after the limit. It can then tell a hung handler from a
-//! crashed worker, whose tasks run again. So this loop renews a running task at its limit, until the engine refuses.
+//! The engine times an attempt out only when its worker renews the lease after the limit. That lets the engine tell a
+//! hung handler from a crashed worker, whose tasks run again. So this loop renews the lease of a running task once its
+//! limit is reached, until the engine refuses the renewal.
 //!
-//! It also gives back the tasks that have waited too long to start, and ends the pause of claims around a task that is
-//! suspected of crashing workers.
+//! The loop also gives back the tasks that have waited too long to start, and ends the pause of claims around a task
+//! that is suspected of crashing workers.
 
 use crate::capacity::State;
 use crate::lateness::late_at;
@@ -23,7 +24,7 @@ use std::time::Duration;
 const CHECK_PAUSE_MS: u64 = 20;
 
 impl Pool {
-    /// Makes the loop check the limits at this steady time, or earlier.
+    /// Moves the loop's next check forward to `time` on the host's steady clock, unless an earlier check is planned.
     pub(crate) fn check_limits_at(&self, state: &mut State, time: Option<TimestampMs>) {
         if time.is_some_and(|time| state.next_check.is_none_or(|next| time < next)) {
             state.next_check = time;

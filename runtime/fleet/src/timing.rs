@@ -18,7 +18,7 @@ const TRANSIT_MS: u64 = 1000;
 
 /// The time for which a remote worker's poll waits for work. It is short, so that freed slots are offered soon.
 ///
-/// A response that is this slow looks the same as a late claim.
+/// The worker cannot tell when during this wait its task was claimed, so a claim may be this much older than it seems.
 pub const POLL_WAIT_MS: u64 = 2000;
 
 /// The time limits of a task. They count from its claim, so the worker's wall clock plays no part.
@@ -119,7 +119,7 @@ pub(crate) struct Timing {
     calls: u32,
     /// The time since which at least one call has been in flight.
     calling_since: Option<TimestampMs>,
-    /// The time before the start and in finished calls.
+    /// The time that the task waited before its start, plus the time that its handler spent in finished engine calls.
     waited_ms: u64,
     /// The time by which the pause in the renewals begins earlier, because the claim may be older than it seems.
     early_ms: u64,
@@ -183,8 +183,8 @@ impl Timing {
 
     /// Returns true if the handler's own work has taken longer than its timeout.
     ///
-    /// Waiting for the engine does not count, or an outage would time out a healthy handler. That gives no handler
-    /// extra time otherwise, because a renewal enforces the plain limit unless time was lost.
+    /// Waiting for the engine does not count, or an outage would time out a healthy handler. This does not extend the
+    /// timeout in normal operation: unless the handler has lost time, a renewal still enforces the plain limit.
     pub fn has_overrun(&self, limits: &Limits, now: TimestampMs) -> bool {
         limits.timeout.is_some_and(|at| self.calling_since.unwrap_or(now) > at.plus(self.waited_ms))
     }

@@ -1,4 +1,6 @@
-//! `POST /v1/actors/{name}/read-token`: a token with which a browser watches one actor.
+//! `POST /v1/actors/{name}/read-token`: issues a token with which a browser can watch the state of one durable actor.
+//!
+//! The response also has the `path` of the actor's `watch` route, which the browser calls with that token.
 
 use crate::answer::Unstored;
 use crate::api::Api;
@@ -27,7 +29,7 @@ pub(crate) async fn issue(
 ) -> Result<Unstored<Json<ActorTokenAnswer>>, Refusal> {
     let key = agreed("key", query.key, request.key)?.ok_or_else(|| Refusal::missing("key"))?;
     let namespace = api.namespace(agreed("namespace", query.namespace, request.namespace)?.as_deref())?;
-    // A name has no space, so the encoding of a query also fits the path.
+    // Query encoding writes a space as `+`, which is wrong in a path. That is safe here: an actor's name has no spaces.
     let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
     let path =
         format!("/v1/actors/{}/watch?key={}&namespace={}", encoded(&name), encoded(&key), encoded(namespace.as_str()));
@@ -37,7 +39,7 @@ pub(crate) async fn issue(
     Ok(Unstored(Json(ActorTokenAnswer { token: signed.text, expires_at: Rfc3339(signed.expires_at), path })))
 }
 
-/// Returns a value that may stand in the query or in the body.
+/// Returns a value that may be given in the query or in the body. Fails if both give it and the two differ.
 fn agreed(name: &str, query: Option<String>, body: Option<String>) -> Result<Option<String>, Refusal> {
     if query.is_some() && body.is_some() && query != body {
         return Err(Refusal::invalid_input(format!(

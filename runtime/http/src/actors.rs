@@ -1,4 +1,6 @@
-//! `POST /v1/actors/{name}/messages`: each message is stored or refused by itself.
+//! `POST /v1/actors/{name}/messages`: sends messages to a durable actor.
+//!
+//! The response has one item for each message, in order. A refused message does not affect the others.
 
 use crate::api::Api;
 use crate::error::Refusal;
@@ -8,9 +10,13 @@ use leasehold_wire::{Instant, SendToActorAnswer, SentItem, fields};
 
 pub(crate) async fn send(api: &Api, trace: &Traced, mut args: SendToActor) -> Result<SendToActorAnswer, Refusal> {
     fields::within("items", args.items.len() as u64, 0, SEND_ITEMS_MAX as u64)?;
+
+    // Only the valid messages go back into `args`. `checks` has one result for every message of the request.
     let given = std::mem::take(&mut args.items).into_iter();
     let checks: Vec<_> = given.map(|item| checked(item, trace).map(|item| args.items.push(item))).collect();
     let mut outcomes = api.engine.send_to_actor(args).await?.items.into_iter();
+
+    // The engine returns one outcome for each valid message, so each passed check takes the next outcome.
     let mut next = || outcomes.next().unwrap_or(Err(EngineError::OutcomeUnknown { op: "send_to_actor" }));
     let items = checks.into_iter().map(|check| match check.and_then(|()| Ok(next()?)) {
         Ok(sent) => SentItem::Sent(sent),
@@ -19,9 +25,10 @@ pub(crate) async fn send(api: &Api, trace: &Traced, mut args: SendToActor) -> Re
     Ok(SendToActorAnswer { items: items.collect() })
 }
 
-/// Checks a message as strictly as a create.
+/// Validates a message as strictly as a new execution, and adds the request's trace context to its policy.
 fn checked(mut item: ActorMessage, trace: &Traced) -> Result<ActorMessage, Refusal> {
     fields::priority("priority", item.priority.unwrap_or(0).into())?;
+    // Parsing the deadline as an `Instant` rejects implausible times, such as seconds instead of milliseconds.
     serde_json::from_value::<Option<Instant>>(serde_json::json!(item.execution_deadline_at))
         .map_err(|error| Refusal::invalid_input(format!("execution_deadline_at: {error}")))?;
     let mut policy =

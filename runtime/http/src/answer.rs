@@ -1,4 +1,4 @@
-//! The forms of an answer besides plain JSON.
+//! Response types for handlers that return something other than JSON with the status 200.
 
 use axum::Json;
 use axum::http::StatusCode;
@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, NoContent, Response};
 use bytes::Bytes;
 use serde::Serialize;
 
-/// JSON, or 204 where there is nothing.
+/// JSON, or the status 204 for `None`.
 pub(crate) struct Maybe<T>(pub Option<T>);
 
 impl<T: Serialize> IntoResponse for Maybe<T> {
@@ -25,7 +25,7 @@ impl<T: Serialize> IntoResponse for Created<T> {
     }
 }
 
-/// An answer with a token, which no cache may keep.
+/// A response with `Cache-Control: no-store`, for responses that contain a token.
 pub(crate) struct Unstored<A>(pub A);
 
 impl<A: IntoResponse> IntoResponse for Unstored<A> {

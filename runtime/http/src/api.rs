@@ -17,7 +17,7 @@ use tokio::sync::{Mutex, MutexGuard};
 /// The state of the handler of an admitted request; clones are cheap.
 #[derive(Clone)]
 pub(crate) struct Api {
-    /// Checks each call against the caller.
+    /// The engine behind the access guard, which checks each call against the caller's permissions.
     pub engine: Arc<dyn Engine>,
     pub caller: Caller,
     server: Server,
@@ -33,12 +33,14 @@ pub(crate) struct Server {
 /// The settings and state that the HTTP server adds to the engine.
 pub(crate) struct Shared {
     pub access: Access,
+    /// The memory limit for all request bodies in flight.
     pub bound: Arc<Bound>,
     /// Chooses the partition of a flow whose caller gives no id.
     pub new_flows: Runs,
     /// Chooses the partition of an execution without an id that is not in a flow.
     pub new_executions: Runs,
     pub options: HttpOptions,
+    /// The descriptions of all routes.
     pub endpoints: Vec<Endpoint>,
     /// Limits the log lines about failed requests.
     pub failures: Throttle,
@@ -84,7 +86,7 @@ impl Server {
 }
 
 impl Shared {
-    /// Adds the store's current trouble to a refusal that it may have caused.
+    /// Adds the store's current problem, such as a full disk, to an error response that it may have caused.
     pub fn with_cause(&self, refusal: Refusal) -> Refusal {
         refusal.caused_by(|| self.options.store_trouble.as_ref().and_then(|trouble| trouble()))
     }
@@ -102,7 +104,7 @@ impl Api {
         self.server.unguarded().get_retention(GetRetention::default()).await
     }
 
-    /// The store behind the engine, which is part of every handle.
+    /// Returns the kind of store behind the engine. Every lease handle contains it, and is valid only for that kind.
     pub fn tag(&self) -> BackendTag {
         // The fallback is harmless: with the wrong tag, handles are only rejected.
         BackendTag::parse(self.engine.backend_label()).unwrap_or(BackendTag::Memory)

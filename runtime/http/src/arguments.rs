@@ -1,4 +1,7 @@
 //! Collects the arguments of a generated route from its path, query and body.
+//!
+//! These routes have no handwritten handler. `table.rs` generates each from its `row`, which is an entry in the table
+//! of operations ([`leasehold_operations`]).
 
 use crate::api::Api;
 use crate::body::{self, Body, IGNORED, NoBody, Requested};
@@ -31,6 +34,7 @@ pub(crate) enum Given {
 }
 
 impl Given {
+    /// Deserializes the arguments. An unknown field is an error.
     pub fn read<A: DeserializeOwned>(self) -> Result<A, Refusal> {
         let fields = match self {
             Self::Query(uri) => return query::read(&uri).map(|read| read.0),
@@ -90,7 +94,8 @@ pub(crate) async fn given(row: &Operation, request: Request, api: &Api) -> Resul
     let request = Request::from_parts(parts, body);
     let limit = api.options.limits.of_row(row.body_bytes);
     if row.is_verbatim {
-        // A route that adds to a mailbox submits work, which lowers its body's rank.
+        // A route that adds to a mailbox submits work. `NewWork` marks its body as such, so that it is among the first
+        // to be rejected when the memory for bodies runs out (`bound.rs`).
         let fields = if row.at_address && row.grows {
             Body::<NewWork>::within(limit, request, api).await?.0.0
         } else {
@@ -128,6 +133,7 @@ pub(crate) async fn in_path(row: &Operation, request: Request, api: &Api) -> Res
     Ok(route)
 }
 
+/// Collects the parameters of the path, together with a generator for the ids that the request leaves out.
 async fn route(row: &Operation, parts: &mut Parts, api: &Api) -> Result<Route, Refusal> {
     let mut path = Vec::new();
     for name in row.path_parameters() {

@@ -16,6 +16,7 @@ pub(crate) async fn caller(
     request: &mut Request,
     accepts_query_token: bool,
 ) -> Result<Caller, Refusal> {
+    // Without a token anybody may call, so requests from foreign web pages must be rejected.
     if !server.access.has_token() {
         guard::check(request, &server.options.hosts, &server.options.cors)?;
     }
@@ -24,7 +25,8 @@ pub(crate) async fn caller(
         return Ok(Box::pin(server.access.resolve_read_token(&token, peer)).await?);
     }
     let presented = presented(request);
-    // An application's router has already removed its prefix from this path.
+    // An API key that scrapes `/metrics` regularly keeps working during a store outage. An application's router has
+    // already removed its prefix from this path.
     if request.uri().path() == "/metrics" {
         return Ok(Box::pin(server.access.resolve_scraper(presented, peer)).await?);
     }

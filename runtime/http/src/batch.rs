@@ -1,5 +1,7 @@
-//! `POST /v1/batch`: runs a worker's completions, failures, renewals, writes of steps, finishes and one poll
-//! concurrently.
+//! `POST /v1/batch`: runs several calls of a worker concurrently, in one request.
+//!
+//! A batch may contain completions, failures, renewals, writes of steps, finished actor messages and one poll for
+//! tasks.
 //!
 //! Each call goes through the handler of its own route. The poll cannot wait for work, because that would delay the
 //! other responses. For the same reason, [`in_time`] stops waiting for slow calls once the response has a lease to
@@ -105,6 +107,7 @@ impl BatchOutcome {
         Self::Refused(Box::new(api.with_cause(refusal).into()))
     }
 
+    /// Returns true if this response grants or renews a lease.
     pub const fn has_lease(&self) -> bool {
         matches!(self, Self::Renewed(_)) || matches!(self, Self::Polled(poll) if !poll.tasks.is_empty())
     }
@@ -213,6 +216,7 @@ pub(crate) async fn run(api: &Api, call: BatchCall) -> Result<BatchOutcome, Refu
     })
 }
 
+/// Parses the body of a call as the generated route of the operation `row` would.
 fn arguments<A: DeserializeOwned + 'static>(row: &Operation, fields: RawFields, api: &Api) -> Result<A, Refusal> {
     let mut args: A = verbatim::read(&verbatim::joined(row, BTreeMap::new(), fields, api)?)?;
     verbatim::check_policies(&mut args)?;

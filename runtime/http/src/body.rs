@@ -28,7 +28,7 @@ use tokio::time::Instant;
 /// Fields that every request may carry, and that have no effect. The engine uses the store's clock.
 pub(crate) const IGNORED: &[&str] = &["now"];
 
-/// An upload earns one second beyond `body_timeout` for each this many bytes.
+/// For every this many bytes received, an upload may take one second longer than `body_timeout`.
 const BYTES_PER_SECOND_MIN: u64 = 8 << 10;
 
 /// The bytes that are unpacked between two checks of the size.
@@ -93,7 +93,7 @@ impl<T: Requested> Body<T> {
     }
 }
 
-/// Reads the body of a row marked `json(..)`, which has the default limit.
+/// Reads the body of a route that is marked `json(..)` in the table of operations. It has the default size limit.
 pub(crate) async fn converted<R, P>(request: Request, api: &Api) -> Result<R, Refusal>
 where
     R: leasehold_wire::Request<P> + DeserializeOwned,
@@ -115,14 +115,14 @@ fn parse_body<T: DeserializeOwned>(bytes: &[u8], is_json: bool, may_be_empty: bo
     parse(bytes)
 }
 
-/// A body in the exchange format: its JSON part, read into `T`, and the raw bytes after it.
+/// The body of `POST /v1/exchange`: its JSON part, read into `T`, and the raw bytes after it.
 pub(crate) struct Headed<T>(pub T, pub Bytes);
 
 impl<T: Requested> FromRequest<Api> for Headed<T> {
     type Rejection = Refusal;
 
     async fn from_request(request: Request, api: &Api) -> Result<Self, Refusal> {
-        // A page of another origin can send neither type without a preflight.
+        // Require one of two content types that a page of another origin cannot send without a CORS preflight.
         let headers = request.headers();
         let is_typed = is_json(headers) || headers.get(CONTENT_TYPE).is_some_and(|given| given == exchange::MEDIA);
         let bytes =
@@ -155,6 +155,8 @@ fn is_json(headers: &HeaderMap) -> bool {
 }
 
 /// Returns the whole body, decompressed. `limit` and the shared bound apply both before and after decompression.
+///
+/// `adds_work` is [`Requested::ADDS_WORK`], and `remedy` is the advice in the error for a body that is too large.
 async fn read(request: Request, api: &Api, limit: usize, adds_work: bool, remedy: &str) -> Result<Vec<u8>, Refusal> {
     let (mut parts, mut body) = request.into_parts();
     let share = parts.extensions.remove::<Arc<Share>>().unwrap_or_else(|| Share::new(&api.bound));

@@ -86,7 +86,7 @@ impl Bound {
         if let Some(repeats) = self.warnings.admit("full") {
             tracing::warn!(repeats, max = self.max, "a request was refused: {message}");
         }
-        // With this pool, clients go on to their next address.
+        // The pool name `server` tells a client that knows several servers to try the next one.
         let error = EngineError::ResourceExhausted { pool: "server", max: self.max as u64, retry_after_ms: Some(1000) };
         Refusal::from(error).with_message(format!("{message}; send the request again later"))
     }

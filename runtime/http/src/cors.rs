@@ -1,9 +1,10 @@
 //! Controls cross-origin requests from browsers (CORS).
 //!
-//! A browser asks before it sends what a form could not send (the preflight)
-//! and shows an answer to a page only if the answer names the page's origin.
+//! Before a browser sends a request that an HTML form could not send, it asks for permission with a *preflight*
+//! request. It also lets a page read a response only if the response names the page's origin.
 //!
-//! A read token is open to all origins. It is no cookie: a page must know it to send it.
+//! Requests with a read token (`read_token.rs`) are allowed from all origins. That is safe because a browser does not
+//! add the token by itself, as it does a cookie: a page must know the token to send it.
 
 use crate::credentials::has_read_token;
 use axum::extract::{MatchedPath, Request, State};
@@ -23,31 +24,30 @@ use thiserror::Error;
 /// The time for which a browser may cache a preflight response, in seconds.
 const PREFLIGHT_SECONDS: &str = "600";
 
-/// Which pages of other origins may call.
+/// The other origins whose pages may call the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Cors {
-    /// None.
+    /// No other origin.
     #[default]
     Off,
-    /// All, with any method and header.
+    /// Every origin, with any method and header.
     Any,
-    /// Those of these origins, with GET, POST and PUT.
+    /// These origins, with GET, POST, PUT and DELETE.
     Origins(Arc<[HeaderValue]>),
 }
 
 /// Why a list of origins cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum CorsError {
-    /// No entry is an origin, so that nobody could call although somebody was
-    /// meant to.
+    /// The list is not empty, but none of its entries is a valid origin.
     #[error("none of the CORS origins is valid: {}", .0.join(", "))]
     OnlyInvalid(Vec<String>),
 }
 
 impl Cors {
-    /// Reads a list of origins, `scheme://host[:port]` each; `*` stands for
-    /// all. Entries that are no origin are left out with a warning; no entries
-    /// mean [`Cors::Off`].
+    /// Parses a list of origins of the form `scheme://host[:port]`. `*` allows all origins.
+    ///
+    /// Invalid entries are skipped with a warning. An empty list gives [`Cors::Off`].
     ///
     /// # Errors
     ///
@@ -89,7 +89,7 @@ impl Cors {
     }
 }
 
-/// An origin as browsers spell it: no path, not even a slash.
+/// Accepts an entry only if it has the form in which browsers send an origin: no user, no path and no trailing slash.
 fn origin(entry: &str) -> Option<HeaderValue> {
     let (scheme, host) = entry.split_once("://")?;
     let uri: Uri = entry.parse().ok()?;
@@ -105,11 +105,13 @@ pub(crate) struct Policy {
     pub token: bool,
 }
 
-/// Answers preflights and names the origin on every other answer.
+/// Answers preflights, and adds the CORS headers to other responses for an allowed origin.
 pub(crate) async fn apply(State(policy): State<Policy>, request: Request, next: Next) -> Response {
+    // The middleware in `gate.rs` handles CORS for these requests.
     if is_for_read_token(&request) {
         return next.run(request).await;
     }
+
     let Some(origin) = request.headers().get(ORIGIN).cloned() else { return vary(&policy, next.run(request).await) };
     let asks = request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
     let allowed = policy.cors.allows(&origin);
@@ -120,6 +122,7 @@ pub(crate) async fn apply(State(policy): State<Policy>, request: Request, next: 
         }
         return vary(&policy, response);
     }
+
     let mut response = next.run(request).await;
     if allowed {
         response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, policy.cors.allow_origin(&origin));
@@ -157,7 +160,7 @@ fn permit(policy: &Policy, request: &Request, origin: &HeaderValue, response: &m
     }
 }
 
-/// Tells caches that the answer depends on who asks.
+/// Tells caches that the response depends on the `Origin` header.
 fn vary(policy: &Policy, mut response: Response) -> Response {
     if let Cors::Origins(_) = policy.cors {
         response.headers_mut().append(VARY, HeaderValue::from_static("origin"));

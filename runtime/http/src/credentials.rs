@@ -1,4 +1,4 @@
-//! Finds the key or the read token in a request.
+//! Finds the API key or the read token (`read_token.rs`) in a request. `auth.rs` verifies it.
 
 use crate::error::Refusal;
 use axum::extract::Request;

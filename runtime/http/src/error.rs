@@ -1,8 +1,20 @@
 //! Defines [`Refusal`], the error response of every route, and maps the engine's errors to it.
 //!
-//! A refusal has a `code`, which is the engine's own if it has one, and a `message` with the cause. In `error`,
-//! several codes share a name. `kind` and `retryable` are present if a retry could make sense: on
-//! contention, 429 and 5xx.
+//! Its body is a JSON object such as this one:
+//!
+//! ```json
+//! {"error": "unhealthy: fleet mail has stopped", "code": "unhealthy", "message": "fleet mail has stopped",
+//!  "kind": "unhealthy", "retryable": true}
+//! ```
+//!
+//! * `code` identifies the error for programs. It is the engine's own code if there is one.
+//! * `message` gives the cause for people, often with a remedy.
+//! * `error` is a coarser name, sometimes with a detail, and several codes can share one. Programs may compare it, so
+//!   its text stays as it is, while `message` may be improved.
+//! * `kind` is the broad class of the problem, and `retryable` says whether a retry may succeed. Both are present only
+//!   if a retry could make sense: on contention, 429 and 5xx.
+//!
+//! The engine's errors map to a status and an `error` as follows.
 //!
 //! | Error | Status | `error` |
 //! |---|---|---|
@@ -13,7 +25,7 @@
 //! | `Contention` | 409; 429 for a reached limit, 500 for exhausted retries | its code |
 //! | `State` | 409 | [`state_name`] |
 //! | `ResourceExhausted` | 429 | the message |
-//! | `Unavailable`, `OutcomeUnknown`, `PartitionUnavailable`, keys that cannot be read | 503 | the message |
+//! | `Unavailable`, `OutcomeUnknown`, `PartitionUnavailable`, API keys that cannot be checked | 503 | the message |
 //! | anything else | 500 | the message |
 
 use axum::Json;
@@ -38,7 +50,9 @@ struct Inner {
 }
 
 impl Refusal {
-    /// Builds an error of the HTTP server itself. Programs may compare `error`, so its text must never change.
+    /// Builds an error of the HTTP server itself, with `error`, `code` and `message` given separately.
+    ///
+    /// Programs may compare `error`, so its text must never change.
     pub fn worded(status: StatusCode, error: impl Into<String>, code: &str, message: impl Into<String>) -> Self {
         let code = Some(code.to_owned());
         let message = Some(message.into());
@@ -46,7 +60,7 @@ impl Refusal {
         Self(Box::new(Inner { status, envelope, from_store: false }))
     }
 
-    /// Like [`Self::worded`], with `code: message` as the `error`.
+    /// Like [`Self::worded`], but builds `error` from the other two, as `code: message`.
     pub fn coded(status: StatusCode, code: &str, message: &str) -> Self {
         Self::worded(status, format!("{code}: {message}"), code, message)
     }
@@ -62,7 +76,7 @@ impl Refusal {
         self
     }
 
-    /// Sets the refused field and the cause.
+    /// Adds the name of the request field that was refused, and the reason, in a form that programs can read.
     pub fn refusing(mut self, refused: Option<&RefusedField>) -> Self {
         self.0.envelope.fault = refused.map(Into::into);
         self
@@ -81,9 +95,12 @@ impl Refusal {
         self
     }
 
-    /// Puts the place of a refused argument, like `members[2]`, before its detail.
+    /// Says where in the request the refused argument is, in both `error` and `message`.
+    ///
+    /// With the place `members[2]`, `invalid_input: name: missing` becomes `invalid_input: members[2]: name: missing`.
     pub fn at(mut self, place: &str) -> Self {
         let Envelope { error, message, .. } = &mut self.0.envelope;
+        // The detail is the part of `error` after its code. A text that does not contain it gets the place in front.
         let detail = error.split_once(": ").map_or(error.as_str(), |(_, detail)| detail).to_owned();
         for text in message.iter_mut().chain([error]) {
             text.insert_str(text.rfind(&detail).unwrap_or(0), &format!("{place}: "));
@@ -104,7 +121,9 @@ impl Refusal {
         self
     }
 
-    /// Builds the 409 for a create that differs from the existing execution with its key or id.
+    /// Builds the 409 for a create whose idempotency key or id belongs to an execution that was submitted differently.
+    ///
+    /// `differs` names the parts that differ, such as `payload`.
     pub fn different(execution: Named, differs: Vec<String>) -> Self {
         let detail = if differs == [leasehold_contract::DIFFERS_UNKNOWN] {
             "the idempotency key belongs to a finished execution that was removed, \
@@ -121,7 +140,7 @@ impl Refusal {
         refusal
     }
 
-    /// Returns true if retention may be the reason.
+    /// Returns true for a 404 that may be due to retention having deleted the execution or flow.
     pub fn may_be_removed(&self) -> bool {
         matches!(self.0.envelope.error.as_str(), "execution_not_found" | "flow_not_found" | "result_not_found")
     }
@@ -131,24 +150,24 @@ impl Refusal {
         self.with_hint(&format!("if it ended by {at}, retention may have removed it"))
     }
 
-    /// A request for which no connection is free.
+    /// Builds the 503 for a request that needs a connection for a long time, when none is free.
     pub fn overloaded(detail: &str) -> Self {
         let mut refusal = Self::coded(StatusCode::SERVICE_UNAVAILABLE, "too_many_connections", detail);
         refusal.0.envelope.retry_after_ms = Some(1000);
         refusal.retryable("resource_exhausted")
     }
 
-    /// A refused argument.
+    /// Builds the 400 for an invalid argument.
     pub fn invalid_input(detail: impl Into<String>) -> Self {
         EngineError::invalid_input(detail).into()
     }
 
-    /// A field that is missing.
+    /// Builds the 400 for a missing field.
     pub fn missing(field: &str) -> Self {
         Self::invalid_input(format!("{field}: missing"))
     }
 
-    /// A body over its limit.
+    /// Builds the 413 for a body over its size limit.
     pub fn too_large(limit_bytes: usize, route: String, remedy: &str) -> Self {
         let (code, message) =
             ("payload_too_large", format!("the request body is limited to {limit_bytes} bytes; {remedy}"));
@@ -158,7 +177,7 @@ impl Refusal {
         refusal
     }
 
-    /// A caller without the token.
+    /// Builds the 401 for a caller without a valid API key.
     pub fn unauthorized() -> Self {
         let error = "missing or invalid Authorization header";
         Self::worded(StatusCode::UNAUTHORIZED, error, "unauthorized", error).with_hint(
@@ -166,7 +185,8 @@ impl Refusal {
         )
     }
 
-    /// A denial of access. Every wrong key gets the same answer, so that it tells nothing about other keys.
+    /// Converts a denial of access. Every wrong API key gets the same response, so that it reveals nothing about other
+    /// keys.
     fn denied(denial: Denial, error: &EngineError) -> Self {
         if denial == Denial::Unauthorized {
             return Self::unauthorized();
@@ -177,7 +197,8 @@ impl Refusal {
         refusal
     }
 
-    /// Credentials that cannot be checked now. It is no 401, because workers exit on that.
+    /// Builds the 503 for credentials that cannot be checked now. It must not be a 401, because that makes workers
+    /// exit.
     fn cannot_verify(error: &EngineError) -> Self {
         let mut refusal = Self::worded(StatusCode::SERVICE_UNAVAILABLE, error.to_string(), error.code(), cause(error));
         refusal.0.envelope.facts = Facts::of(error);
@@ -229,6 +250,7 @@ impl From<EngineError> for Refusal {
             return Self::denied(denial, &error);
         }
         let root = error.root();
+        // `leasehold_access` uses the backend name `keys` when it cannot check credentials, as during a store outage.
         if let EngineError::Transport { backend: "keys", .. } = root {
             return Self::cannot_verify(&error);
         }
@@ -320,8 +342,10 @@ fn name(error: &EngineError, status: StatusCode) -> String {
     }
 }
 
-/// Returns the wire name of a state that prevents a call. A request that is already fulfilled and a lost lease get the
-/// same name.
+/// Returns the field `error` for a call that the state of the execution or flow prevents.
+///
+/// Some states keep their own code, and the others fall into two groups. `already_satisfied` covers both a request that
+/// has already taken effect and a lease that was lost, so a client must read `code` to tell them apart.
 const fn state_name(kind: StateKind) -> &'static str {
     match kind {
         StateKind::ExecutionNotTerminal
@@ -362,6 +386,7 @@ const fn state_name(kind: StateKind) -> &'static str {
     }
 }
 
+/// Returns the field `kind`.
 const fn kind(error: &EngineError) -> &'static str {
     match error {
         EngineError::Contention { .. } => "contention",
@@ -391,7 +416,8 @@ impl IntoResponse for Refusal {
             response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if from_store || status.is_server_error() || self.may_be_removed() {
-            // The gate adds the cause and writes the log.
+            // The middleware in `gate.rs` takes the refusal from here. It adds the store's problem or a hint about
+            // retention, and logs the server's own failures.
             response.extensions_mut().insert(self);
         }
         response

@@ -1,7 +1,12 @@
-//! `POST /v1/exchange`: a [batch](crate::batch) whose completions and tasks have a compact form.
+//! `POST /v1/exchange`: a [batch](crate::batch) of a worker's calls, in which completions and tasks have a compact
+//! form.
 //!
-//! A call that is alone behaves as on its own route: a poll may wait, and an error fails the whole request.
-//! [`leasehold_wire::exchange`] describes the format.
+//! The request and the response each consist of a JSON part followed by raw bytes: the results of the completions in
+//! the request, and the payloads of the claimed tasks in the response. [`leasehold_wire::exchange`] describes the
+//! format.
+//!
+//! If the request has only one call, that call behaves as on its own route: a poll may wait for work, and an error
+//! fails the whole request.
 
 use crate::answer::Octets;
 use crate::api::Api;
@@ -82,6 +87,7 @@ pub(crate) async fn handle(
     let is_alone = items.len() + completions.len() == 1;
     let has_lease = watch::Sender::new(false);
 
+    // Run the completions and the other calls concurrently. The rotation undoes that of `arrange`.
     let completing = complete(&api, commands(&api, completions, &results)?, &has_lease);
     let calls = items.into_iter().map(|call| {
         in_time(&has_lease, call.is_poll(), run(&api, call, is_alone, closing.as_ref()), Answer::has_lease)
@@ -125,13 +131,16 @@ fn commands(
     Ok(all.into_iter().map(command).collect())
 }
 
-/// Makes one call for each partition, so that a stalled partition does not hold up the others' responses.
+/// Runs the completions, and returns their outcomes in the same order.
+///
+/// It makes one call for each partition, so that a stalled partition does not hold up the others' responses.
 async fn complete(
     api: &Api,
     commands: Vec<EngineResult<CompleteExecution>>,
     has_lease: &watch::Sender<bool>,
 ) -> Vec<Result<(), Refusal>> {
     let mut answers = vec![None; commands.len()];
+    // For each partition: the positions of its completions in the request, and their commands.
     let mut groups = BTreeMap::<u16, (Vec<usize>, Vec<CompleteExecution>)>::new();
     for (at, command) in commands.into_iter().enumerate() {
         match command {

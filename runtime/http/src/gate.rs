@@ -23,7 +23,9 @@ use leasehold_operations::Operation;
 #[derive(Clone)]
 struct Resolved(Caller);
 
-/// Returns the state of a handler, if the caller may use one of its route's rows. No body has been read yet.
+/// Checks that the caller may use the route, and returns the state for its handler. No body has been read yet.
+///
+/// `rows` are the operations that share the route. The caller must be allowed to use at least one of them.
 pub(crate) fn admit(server: Server, rows: &[&Operation], request: &mut Request) -> Result<Api, Refusal> {
     let Resolved(caller) = request.extensions_mut().remove().ok_or_else(Refusal::unauthorized)?;
     server.access.admit(&caller, rows)?;
@@ -36,6 +38,7 @@ pub(crate) async fn apply(State(server): State<Server>, request: Request, next: 
     let begun = metrics.map(|_| (RouteLabel::of(&request), tokio::time::Instant::now()));
     let is_for_read_token = cors::is_for_read_token(&request);
 
+    // Pages of any origin may use a read token, so CORS for those requests is handled here, whatever the settings.
     let response = if is_for_read_token {
         let preflight = cors::token_preflight(&request);
         cors::for_any_origin(match preflight {
@@ -86,7 +89,8 @@ async fn respond(server: &Server, mut request: Request, accepts_query_token: boo
     };
 
     let uri = request.uri().clone();
-    // The handler keeps the body's content until it answers, so the share must outlive the request.
+    // The share is this request's part of the memory limit for bodies. The handler keeps the body's content until it
+    // responds, so the share is held here until then.
     let share = (!request.body().is_end_stream()).then(|| Share::new(&server.bound));
     if let Some(share) = &share {
         request.extensions_mut().insert(share.clone());

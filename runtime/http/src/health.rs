@@ -14,7 +14,7 @@ use std::time::Duration;
 const PING_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) async fn handle(State(server): State<Server>) -> Result<Json<HealthAnswer>, Refusal> {
-    // The node's reason comes first: it names the cause, a failed ping only the symptom.
+    // Check the node first, because its error names the cause, while a failed ping of the store is only a symptom.
     let node = tokio::time::timeout(PING_MAX, (server.options.health)()).await;
     node.unwrap_or_else(|_| Err("the node does not answer".to_owned()))
         .map_err(|reason| Refusal::unhealthy(&reason))?;

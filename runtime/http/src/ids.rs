@@ -19,7 +19,7 @@ pub(crate) struct Placement<'a> {
 }
 
 impl Api {
-    /// Reads a namespace. An absent one is that of a confined caller, or else `default`.
+    /// Parses a request's namespace. The default is the namespace to which the caller is restricted, or else `default`.
     pub fn namespace(&self, text: Option<&str>) -> Result<Namespace, Refusal> {
         Ok(or_default("namespace", text.or(self.caller.namespace().map(Namespace::as_str)))?)
     }
@@ -63,7 +63,7 @@ impl Api {
             .into())
     }
 
-    /// The signal id a sender names, or a new one.
+    /// Parses the signal id of a request, or generates one if the request has none.
     pub fn signal_id(&self, text: Option<&str>) -> Result<SignalId, Refusal> {
         let given = parse_optional("signal_id", text)?;
         Ok(given.unwrap_or_else(|| self.options.entropy.uuid().into()))

@@ -1,4 +1,7 @@
-//! Reads the proof of a lease: the handle or the fence that a request carries.
+//! Reads the proof that a request comes from the holder of a lease.
+//!
+//! A worker can send either the *handle*, an opaque value that came with its task and contains the fence, or the fields
+//! of the fence itself.
 
 use crate::api::Api;
 use crate::error::Refusal;
@@ -54,7 +57,10 @@ impl Api {
         Ok(Held { payload: handle.decode(self.tag())?, handle })
     }
 
-    /// Adds the parameters of the path and the lease of a `handle` to the arguments of a generated route.
+    /// Completes the JSON arguments of a route that is generated from `row` in the table of operations.
+    ///
+    /// It adds the parameters of the path, which the body may repeat but not contradict. If the operation takes a
+    /// lease, it also replaces a `handle` by the fields of that lease.
     pub fn complete_fields(
         &self,
         row: &Operation,
@@ -62,7 +68,7 @@ impl Api {
         fields: &mut Map<String, Value>,
     ) -> Result<(), Refusal> {
         for (name, text) in path {
-            // An execution's id has several spellings.
+            // An execution's id has several spellings, so two ids are compared after parsing.
             let id = |text: &str| (name == "execution_id").then(|| ExecutionId::parse(text).ok()).flatten();
             let agrees = |given: &str| given == text || id(given).is_some_and(|given| Some(given) == id(&text));
             let given = fields.insert(name.clone(), text.as_str().into()).filter(|given| !given.is_null());

@@ -1,13 +1,15 @@
-//! The engine over HTTP and JSON.
+//! The HTTP server, which offers the engine's operations as a JSON API.
 //!
 //! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
 //!
-//! [`router`] puts an [`Engine`](leasehold_contract::Engine) behind `/v1`;
-//! [`serve()`] answers a listener with it until it is told to stop.
+//! [`router`] builds the routes under `/v1` for an [`Engine`](leasehold_contract::Engine). [`serve()`] serves them on a
+//! listener until it is told to stop.
 //!
-//! `table.rs` generates the routes from the rows of the table of operations. A row marked `by_hand` has its handler in
-//! `concern::operation`. Requests and responses whose JSON is not that of the contract's types are in
-//! [`leasehold_wire`], and an error response is a `Refusal` (`error.rs`).
+//! `table.rs` generates the routes from the table of operations ([`leasehold_operations`]), which has one *row* for
+//! each operation. A row marked `by_hand` has a handwritten handler in its group's module, such as `leases::renew`.
+//!
+//! Where the JSON of a request or response differs from the contract's types, its type is in [`leasehold_wire`]. An
+//! error response is a `Refusal` (`error.rs`).
 //!
 //! # The path of a request
 //!
@@ -22,11 +24,11 @@
 //!
 //! * Bytes are base64 strings in the standard alphabet, with padding. Payloads
 //!   and results may also be JSON (`payload`).
-//! * Unknown fields and query parameters are refused with the nearest known name.
-//! * An execution id stands in the path in either of its spellings. A body
-//!   may repeat it and must then name the same execution.
-//! * A `now` in a request is accepted and not looked at: time is the store's.
-//! * Every refusal is the envelope `{error, code, message, kind?, retryable?, …}`.
+//! * Unknown fields and query parameters are refused, and the error suggests the nearest known name.
+//! * An execution id in a path may be written as `{fp:N}:UUID` or as `fpN-UUID`. If the body repeats the id, it must
+//!   name the same execution.
+//! * A field `now` in a request is accepted but ignored, because the engine uses the store's clock.
+//! * Every error response has the form `{error, code, message, kind?, retryable?, …}`.
 
 mod actor_token;
 mod actors;

@@ -4,13 +4,12 @@ use crate::secret::Secret;
 use std::net::SocketAddr;
 use thiserror::Error;
 
-/// A listener that anybody on the network could use.
+/// The error for an address at which anybody on the network could call the server without a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("{0} can be reached from other machines, but no token is set")]
 pub struct InsecureListener(pub SocketAddr);
 
-/// Refuses an address that other machines can reach when no token is set,
-/// unless the operator allows it in so many words.
+/// Refuses an address that other machines can reach if no token is set, unless `allow_insecure` is true.
 ///
 /// # Errors
 ///

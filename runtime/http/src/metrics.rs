@@ -1,4 +1,6 @@
-//! `GET /metrics`: the metrics of the node, for a key that may read the whole server.
+//! `GET /metrics`: the node's metrics in the Prometheus text format, for an API key that may read the whole server.
+//!
+//! The route appends a counter of the requests that were denied access.
 
 use crate::api::Api;
 use crate::options::Metrics;

@@ -20,8 +20,10 @@ use std::time::Duration;
 /// Checks the node's health, and returns the reason if it is unhealthy.
 pub type HealthCheck = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
-/// The size limits of request bodies, in bytes. Base64 makes four bytes of three, so a payload of the engine's own
-/// limit fits a body half as large again.
+/// The size limits of request bodies, in bytes.
+///
+/// Base64 adds a third to the size. So the defaults for a create and a completion are 1.5 MiB, which leaves room for a
+/// payload or result at the engine's own limit of 1 MiB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BodyLimits {
     /// The limit for a create.
@@ -39,8 +41,9 @@ pub struct BodyLimits {
 }
 
 impl BodyLimits {
-    /// Returns the body limit of a derived route whose row asks for `bytes`. It is at least `other`, and at most the
-    /// larger of `bulk` and 1 MiB.
+    /// Returns the body limit of a generated route, whose row in the table of operations asks for a limit of `bytes`.
+    ///
+    /// The result is at least `other`, and otherwise at most the larger of `bulk` and 1 MiB.
     pub(crate) fn of_row(&self, bytes: usize) -> usize {
         bytes.min(self.bulk.max(1 << 20)).max(self.other)
     }
@@ -57,18 +60,17 @@ impl Default for BodyLimits {
 pub struct HttpOptions {
     /// The root key. With it every caller must present a key; `None` turns authentication off.
     pub token: Option<Secret>,
-    /// Which pages of other origins may call.
+    /// The other origins whose pages may call the API.
     pub cors: Cors,
     /// The size limits of request bodies, in bytes.
     pub limits: BodyLimits,
-    /// The partitions of the engine's store, to place executions whose
-    /// creator names no id.
+    /// The partitions of the engine's store. The server needs them to generate an id for a submit that has none.
     pub partitions: PartitionConfig,
     /// The source of randomness for new identifiers.
     pub entropy: Arc<dyn Entropy>,
     /// The time for which a replaced key still verifies waitpoint tokens, unless the rotation request sets one.
     pub hmac_grace_ms: u64,
-    /// The check that `/healthz` runs after the store has responded.
+    /// The check of the node that `/healthz` runs before it pings the store.
     pub health: HealthCheck,
     /// Names accepted in `Host` when no token is set. Without names, `Host` is
     /// checked only where [`serve`](crate::serve()) listens on loopback.
@@ -91,7 +93,8 @@ pub struct HttpOptions {
     pub homes: Option<Arc<Homes>>,
     /// Supplies `POST /v1/test/advance`. Without it the router has no such route.
     pub test_clock: Option<TestClock>,
-    /// The source of keys, their clock, and the rules for callers. [`Self::token`] replaces its token.
+    /// The source of API keys, their clock, and the rules for callers. If [`Self::token`] is set, it replaces the token
+    /// in these options.
     pub access: AccessOptions,
     /// Supplies the dashboard.
     pub pages: Option<Pages>,
@@ -205,7 +208,8 @@ pub trait Metrics: Send + Sync {
     fn observe(&self, route: &str, status: u16, took: Duration);
 }
 
-/// Pages for people beside the API. They share its [`Access`], and check their callers themselves.
+/// Web pages, such as the dashboard, that are served beside the API. They share its [`Access`], but must check their
+/// callers themselves.
 #[derive(Clone)]
 pub struct Pages {
     pub(crate) home: String,
@@ -213,7 +217,8 @@ pub struct Pages {
 }
 
 impl Pages {
-    /// Takes the path to which `/` leads a browser, and the pages' routes. Those have no fallback.
+    /// Takes the path to which `/` redirects a browser, and a function that builds the pages' routes. Those routes must
+    /// not have a fallback.
     pub fn new(home: impl Into<String>, routes: impl Fn(Access) -> Router + Send + Sync + 'static) -> Self {
         Self { home: home.into(), routes: Arc::new(routes) }
     }

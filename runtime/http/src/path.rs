@@ -7,7 +7,7 @@ use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_wire::{agreeing, fields};
 use serde::de::DeserializeOwned;
 
-/// The execution a route is about: its segment `{execution_id}`.
+/// The execution id in the path segment `{execution_id}`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target(pub ExecutionId);
 
@@ -20,13 +20,13 @@ impl<S: Send + Sync> FromRequestParts<S> for Target {
 }
 
 impl Target {
-    /// The execution, if the body does not name another.
+    /// Returns the id from the path. The body may repeat it as `in_body`, but a different id is an error.
     pub fn agreeing(self, in_body: Option<&str>) -> Result<ExecutionId, Refusal> {
         Ok(agreeing("execution_id", self.0, in_body)?)
     }
 }
 
-/// The flow a route is about: its segment `{flow_id}`.
+/// The flow id in the path segment `{flow_id}`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FlowTarget(pub FlowId);
 
@@ -39,13 +39,13 @@ impl<S: Send + Sync> FromRequestParts<S> for FlowTarget {
 }
 
 impl FlowTarget {
-    /// The flow, if the body does not name another.
+    /// Returns the id from the path. The body may repeat it as `in_body`, but a different id is an error.
     pub fn agreeing(self, in_body: Option<&str>) -> Result<FlowId, Refusal> {
         Ok(agreeing("flow_id", self.0, in_body)?)
     }
 }
 
-/// One segment by its name; empty where the route has none of that name.
+/// Returns the path parameter with this name, or an empty string if the route has none.
 pub(crate) async fn segment<S: Send + Sync>(parts: &mut Parts, state: &S, wanted: &str) -> Result<String, Refusal> {
     let params = RawPathParams::from_request_parts(parts, state)
         .await
@@ -53,7 +53,7 @@ pub(crate) async fn segment<S: Send + Sync>(parts: &mut Parts, state: &S, wanted
     Ok(params.iter().find(|(name, _)| *name == wanted).map_or_else(String::new, |(_, text)| text.to_owned()))
 }
 
-/// Segments of the path as they are.
+/// Extracts the path parameters as axum's `Path` does, but fails with a [`Refusal`].
 #[derive(Clone, Debug)]
 pub(crate) struct Segments<T>(pub T);
 

@@ -1,4 +1,6 @@
-//! `GET /v1/placement`: the partitions for a client that gives its creates a `partition_id` or an id.
+//! `GET /v1/placement`: tells a client in which partitions to create executions.
+//!
+//! It is for clients that choose the partition themselves, by sending a `partition_id` or an id with each create.
 
 use crate::api::Api;
 use crate::error::Refusal;
@@ -39,7 +41,7 @@ pub(crate) struct PlacementAnswer {
 const REPEAT_WINDOW_MS: u64 = 600_000;
 
 pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PlacementAnswer>, Refusal> {
-    // The retry of a create waits for this read, so a busy store must not shed it.
+    // A client's retry of a create waits for this read, so mark it as one that an overloaded store must not refuse.
     let keeps_ended = match urgency::needed(api.retention_rules()).await {
         Ok(rules) => rules.covers_resends(REPEAT_WINDOW_MS),
         Err(EngineError::Unavailable { .. }) => false,

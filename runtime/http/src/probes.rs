@@ -10,7 +10,7 @@ fn ok() -> Json<HealthAnswer> {
     Json(HealthAnswer { status: "ok".to_owned(), details: std::iter::empty().collect() })
 }
 
-/// Consults neither store nor peers, or one outage would restart all nodes.
+/// Always succeeds. If it checked the store or other nodes, one outage would make the orchestrator restart all nodes.
 pub(crate) async fn live(State(_): State<Server>) -> Result<Json<HealthAnswer>, Refusal> {
     Ok(ok())
 }

@@ -35,7 +35,7 @@ pub(crate) fn read<T: DeserializeOwned>(uri: &Uri) -> Result<Query<T>, Refusal> 
     })
 }
 
-/// Refuses parameters on a route that reads none.
+/// Refuses query parameters on a route that takes none. On the other routes, [`Query`] rejects the unknown ones.
 pub(crate) fn refuse_unread(request: &Request, endpoints: &[Endpoint]) -> Result<(), Refusal> {
     #[derive(Deserialize)]
     struct NoParameters {}

@@ -1,8 +1,10 @@
-//! `POST /v1/executions/{execution_id}/read-token`: a token with which a browser follows one execution.
+//! `POST /v1/executions/{execution_id}/read-token`: issues a token with which a browser can follow one execution.
 //!
-//! A token opens its execution's `follow`, `state` and `result` routes and its stream, from any origin, regardless of
-//! `http.cors_origins`. The responses are not cacheable. When the token expires, an open event stream ends with `event:
-//! refusal` and the code `token_expired`. API keys are not accepted in the query string.
+//! The token gives access to that execution's `follow`, `state` and `result` routes and its stream, from any origin,
+//! regardless of `http.cors_origins`. Unlike an API key, it may be sent in the query string. The responses are not
+//! cacheable.
+//!
+//! When the token expires, an open event stream ends with a `refusal` event that has the code `token_expired`.
 
 use crate::answer::Unstored;
 use crate::api::Api;

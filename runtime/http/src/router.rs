@@ -25,16 +25,16 @@ static WAITPOINT_TOKEN: Operation = row!(suspension read_waitpoint_token_of_exec
     GET "/v1/executions/{execution_id}/waitpoints/{waitpoint_id}/token" [needs(Operate, Execution)]);
 static OPENAPI: Operation = row!(maintenance openapi: GET "/v1/openapi.json" [needs(Any, Nothing)]);
 
-/// The engine behind `/v1`, and `/healthz`.
+/// Builds the router that serves the engine under `/v1`, together with `/healthz`.
 pub fn router(engine: Arc<dyn Engine>, options: HttpOptions) -> Router {
     build(engine, options, UnknownPaths::All)
 }
 
-/// The unknown paths that get `route_not_found`. That code makes an SDK check the server's version.
+/// Selects which unknown paths get the error `route_not_found`. That code makes an SDK check the server's version.
 #[derive(Clone, Copy)]
 pub(crate) enum UnknownPaths {
     All,
-    /// Leaves the fallback to the application.
+    /// Only the paths under `/v1`. The application handles all others.
     UnderV1,
 }
 
@@ -50,7 +50,7 @@ pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, unknown: Unkn
         .layer(middleware::from_fn_with_state(server.clone(), gate::apply));
 
     let policy = Policy { cors: server.options.cors.clone(), token: server.access.has_token() };
-    // The health checks are outside the gate, so they need no token.
+    // The health checks are outside the gate, the middleware that authenticates callers, so they need no token.
     let mut open = Router::new().route("/healthz", get(health::handle));
     if server.options.readiness.is_some() {
         open = open.route("/livez", get(probes::live)).route("/readyz", get(probes::ready));
@@ -58,7 +58,7 @@ pub(crate) fn build(engine: Arc<dyn Engine>, options: HttpOptions, unknown: Unkn
     let pages = server.options.pages.as_ref().map(|pages| (pages.routes)(server.access.clone()));
     let mut router = routes.merge(open.method_not_allowed_fallback(fallback::no_method)).with_state(server);
     if policy.cors != Cors::Off {
-        // Outside of the gate: a preflight carries no token.
+        // This layer is outside the gate too, because a browser's preflight request carries no token.
         router = router.layer(middleware::from_fn_with_state(policy, cors::apply));
     }
     // The dashboard is merged after the CORS layer, because no other origin may read its pages.
@@ -82,7 +82,8 @@ fn routes() -> Routes {
     let mut routes = Routes::default();
     crate::table::mount(&mut routes);
 
-    // Second routes of operations. The engine of their handlers checks the subject.
+    // Additional routes to operations of the table. These rows check the scope, and the guarded engine then checks each
+    // call that the handler makes.
     routes.add(&BATCH, batch::handle);
     routes.add(&crate::exchange::ROW, crate::exchange::handle);
     routes.add(&CLAIM, work::claim_or_poll::handle);

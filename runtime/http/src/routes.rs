@@ -1,4 +1,7 @@
-//! Collects routes together with their descriptions. A route cannot be added without a row, which has its scope.
+//! Collects the routes, together with their descriptions for the OpenAPI document.
+//!
+//! Every route needs a *row*, an [`Operation`] that gives its method, its path and the scope that its caller must have.
+//! So no route can be added without an access check.
 
 use crate::api::{Api, Server};
 use crate::gate;
@@ -16,7 +19,7 @@ use leasehold_operations::Operation;
 use leasehold_wire::openapi::Endpoint;
 use std::sync::Arc;
 
-/// A handler without its type. Axum's services around a handler are thus compiled once, and not for each route.
+/// A type-erased handler, so that axum's services around a handler are compiled once, and not for each route.
 type Boxed = Arc<dyn Fn(Request, Api) -> BoxFuture<'static, Response> + Send + Sync>;
 
 #[derive(Default)]
@@ -26,26 +29,27 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    /// Adds the route of a row, with the types of its handler's signature.
+    /// Adds the route of a row, and derives its description from the handler's signature.
     pub fn add<T: 'static, A>(&mut self, row: &'static Operation, handler: impl Handler<T, Api> + Signature<A>) {
         self.mount(row, handler.described(Endpoint::of(row)), handler);
     }
 
-    /// Adds a route whose endpoint already has its types.
+    /// Adds the route of a row, with a description that the caller has built.
     pub fn mount<T: 'static>(&mut self, row: &'static Operation, endpoint: Endpoint, handler: impl Handler<T, Api>) {
         self.insert(row, Arc::new(move |request, api| Box::pin(handler.clone().call(request, api))), endpoint);
     }
 
-    /// Rows that share a route also share its handler. The first one names the route.
+    /// Adds a route with its access check. If several rows share a route and its handler, only the first call adds it.
     fn insert(&mut self, row: &'static Operation, handler: Boxed, endpoint: Endpoint) {
         if self.endpoints.iter().any(|known| (known.method, known.path) == (row.method, row.path)) {
             return;
         }
-        // `row` comes first, so that a denial names its scope.
+        // The caller may be allowed by any row of this route. `row` comes first, so that a denial names its scope.
         let is_sibling = |other: &&Operation| (other.method, other.path) == (row.method, row.path) && *other != row;
         let rows: Arc<[_]> = std::iter::once(row).chain(leasehold_operations::all().filter(is_sibling)).collect();
         let admitted = move |State(server), mut request: Request| match gate::admit(server, &rows, &mut request) {
-            // A busy store must not shed the reads of this request.
+            // This is a write, or a read that running work depends on, so an overloaded store must not refuse its
+            // reads.
             Ok(api) if row.is_needed() => urgency::needed(handler(request, api)).boxed(),
             Ok(api) => handler(request, api),
             Err(refusal) => Box::pin(std::future::ready(refusal.into_response())),

@@ -1,11 +1,13 @@
-//! Checks the policies in the targets of schedules as strictly as those of executions.
+//! Validates the execution policies inside a schedule's definition, as strictly as those of a direct submit.
 
 use crate::error::Refusal;
 use leasehold_contract::{DeclareSchedules, EngineError, EngineResult, PutSchedule};
 use serde_json::value::RawValue;
 use std::any::Any;
 
-/// Rewrites each policy in the engine's form, if these are arguments that define schedules.
+/// Validates each policy and rewrites it in the engine's form, if `args` defines one schedule or a set of them.
+///
+/// The generated routes have many types of arguments, so this takes any type and ignores the others.
 pub(crate) fn check_policies(args: &mut dyn Any) -> Result<(), Refusal> {
     if let Some(set) = args.downcast_mut::<DeclareSchedules>() {
         for (index, schedule) in set.schedules.iter_mut().enumerate() {

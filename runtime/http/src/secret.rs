@@ -1,4 +1,4 @@
-//! The bearer token.
+//! Holds the server's root token, which callers send as `Authorization: Bearer TOKEN`.
 
 use std::fmt;
 use subtle::ConstantTimeEq;
@@ -11,16 +11,16 @@ pub struct Secret(String);
 /// Why a text cannot be a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SecretError {
-    /// Anybody could present it.
+    /// The token is empty, so anybody could send it.
     #[error("the token is empty")]
     Empty,
-    /// No header can carry it as it is.
+    /// The token has a character that cannot be sent unchanged in a header.
     #[error("the token must contain only printable ASCII characters, without spaces")]
     NotPrintable,
 }
 
 impl Secret {
-    /// Takes a token.
+    /// Validates and wraps a token.
     ///
     /// # Errors
     ///

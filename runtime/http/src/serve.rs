@@ -10,9 +10,10 @@
 //!
 //! # Shutdown
 //!
-//! 1. A lingering server first keeps accepting for a while. It ends the requests that are waiting, and closes each
-//!    connection after its next response, so that clients move to other nodes. This phase is called *leaving*.
-//! 2. The server is then *closing*: it stops accepting, and ends all waits and feeds.
+//! 1. A *lingering* server, one that was given `linger` in [`serve_on`], first keeps accepting for a while. It ends the
+//!    requests that are waiting, and closes each connection after its next response, so that clients move to other
+//!    nodes. This phase is called *leaving*.
+//! 2. The server is then *closing*: it stops accepting, and ends all waits and event streams (*feeds*).
 //! 3. Requests that are still running get [`DRAIN`] to finish.
 //!
 //! # Proxies
@@ -105,7 +106,7 @@ pub(crate) struct Closing {
 }
 
 impl Closing {
-    /// Ends when the server is stopped; never ends without a server.
+    /// Completes when the server stops. It never completes for a request that does not have this extension.
     pub async fn closed(closing: Option<Extension<Self>>) {
         if let Some(Extension(Self { mut signal, .. })) = closing
             && signal.wait_for(|is_closing| *is_closing).await.is_ok()
@@ -140,9 +141,10 @@ struct Shared {
     spares: Arc<Semaphore>,
 }
 
-/// Serves `router` on `listener` until `shutdown` ends. Then nothing new is
-/// accepted, requests that wait for work are answered with none, and the
-/// others have ten seconds to end.
+/// Serves `router` on `listener` until `shutdown` completes.
+///
+/// The server then stops accepting connections. Requests that are waiting for work get an empty response, and the
+/// others have ten seconds to finish.
 ///
 /// # Errors
 ///
@@ -157,9 +159,9 @@ pub async fn serve(
 
 /// Serves like [`serve()`], under `limits`. With `tls` the port speaks only HTTPS.
 ///
-/// With `linger`, which starts when `shutdown` ends, the server keeps accepting until that has ended too. Requests
-/// that wait at its start are answered, and every later answer closes its connection. Clients of a load balancer
-/// therefore move to other servers before this one stops.
+/// If you pass `linger`, it starts when `shutdown` completes, and the server keeps accepting until `linger` completes
+/// too. Requests that are waiting when it starts are answered at once, and every later response closes its connection.
+/// Clients of a load balancer therefore move to other servers before this one stops.
 ///
 /// # Errors
 ///
@@ -215,7 +217,7 @@ pub async fn serve_on(
     close_listener(listener, shared);
     leave.send_replace(true);
     close.send_replace(true);
-    // The last connection drops the last receiver.
+    // Every connection holds a receiver of `close`, so `closed` completes when the last connection has ended.
     if tokio::time::timeout(DRAIN, close.closed()).await.is_err() {
         tracing::warn!(
             "requests were still in progress when the server stopped; their clients may get no response, even if a \
@@ -245,7 +247,7 @@ async fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
     loop {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
-            // The client gave up while it stood in the queue.
+            // The client gave up before its connection was accepted.
             Err(error) if matches!(error.kind(), ErrorKind::ConnectionAborted | ErrorKind::ConnectionReset) => continue,
             Err(error) => {
                 if let Some(repeats) = warnings.admit("accept") {

@@ -14,7 +14,7 @@ use axum::{Extension, Json};
 use leasehold_wire::openapi::{Content, Endpoint, Shape};
 use utoipa::ToSchema;
 
-/// An argument or the result of a handler.
+/// The type of an argument or of the result of a handler. It adds what it knows to the route's description.
 pub(crate) trait Part {
     fn describe(_endpoint: &mut Endpoint) {}
 }
@@ -53,7 +53,7 @@ impl<T: ToSchema> Part for Created<T> {
     }
 }
 
-/// A handler that chooses its status answers 201 for something new, and else 200.
+/// A handler that chooses its own status returns 201 if it created something, and otherwise 200.
 impl<T: ToSchema> Part for (StatusCode, Json<T>) {
     fn describe(endpoint: &mut Endpoint) {
         Json::<T>::describe(endpoint);

@@ -1,4 +1,7 @@
-//! Mounts one route for each row of the table of operations, whose header explains the forms of a row's JSON.
+//! Generates one HTTP route for each row of the table of operations, `runtime/operations/src/table.rs`.
+//!
+//! A row may name a *form*, such as `json(..)` or `by_hand`, which says how its arguments and outcome map to JSON. The
+//! header of the table explains the forms.
 
 use crate::api::Api;
 use crate::arguments::{self, Given, given};
@@ -22,14 +25,16 @@ use leasehold_wire::*;
 use std::any::Any;
 use std::pin::pin;
 
-/// Mounts the route of one row. Each rule is for one form.
+/// Mounts the route of one row. Each arm of the macro handles one form.
 macro_rules! route {
+    // The handler is written by hand, in the module of the row's concern.
     ($routes:ident, by_hand; $kind:ident $concern:ident::$name:ident $($signature:tt)*) => {
         $routes.add(row!($name), crate::$concern::$name)
     };
+    // A variant of another operation uses that operation's route.
     ($routes:ident, like($other:ident); $($row:tt)*) => {};
 
-    // The types of `leasehold-wire` are the JSON.
+    // `json(Request, Answer)`: types of `leasehold-wire` are converted to the parameters and from the outcome.
     ($routes:ident, json($request:ty, $answer:ty);
         $kind:ident $concern:ident::$name:ident($($parameter:ident: $type:ty),*) -> $outcome:ty
     ) => {{
@@ -40,6 +45,7 @@ macro_rules! route {
         let endpoint = Endpoint::of(row!($name)).converted::<$request, ($($type),*), $answer>();
         $routes.mount(row!($name), endpoint, handler);
     }};
+    // `json(Answer)` and `lookup(Answer, Entity)`: all parameters are in the path. A lookup turns `None` into a 404.
     ($routes:ident, $json_or_lookup:ident($answer:ty $(, $entity:ident)?);
         $kind:ident $concern:ident::$name:ident($($parameter:ident: $type:ty),*) -> $outcome:ty
     ) => {{
@@ -53,7 +59,8 @@ macro_rules! route {
         $routes.mount(row!($name), Endpoint::of(row!($name)).answering::<$answer>(), handler);
     }};
 
-    // The types of the row are the JSON. Only `send_to_actor` differs, because each message has its own error.
+    // In the remaining arms, the row's own types are the JSON. `send_to_actor` needs a separate arm, because each
+    // message has its own error.
     ($routes:ident, sent_by_hand; call streams::send_to_actor $($signature:tt)*) => {{
         let row = row!(send_to_actor);
         let handler = move |State(api): State<Api>, trace: Traced, request: Request| async move {
@@ -62,6 +69,8 @@ macro_rules! route {
         };
         $routes.mount(row, Endpoint::of(row).typed::<SendToActor, SendToActorAnswer>(), handler);
     }};
+    // A feed is served as server-sent events. Its `Seat` is the permission to occupy a connection, and also resumes the
+    // feed from the request's `Last-Event-ID`.
     ($routes:ident, ; feed $concern:ident::$name:ident($args:ident: $type:ty) -> $outcome:ty) => {{
         let handler = |State(api): State<Api>, request: Request| async move {
             let seat = Seat::take(&request)?;
@@ -72,6 +81,7 @@ macro_rules! route {
         let endpoint = Endpoint::of(row!($name)).typed::<$type, <$outcome as TryStream>::Ok>();
         $routes.mount(row!($name), endpoint.streamed(), handler);
     }};
+    // Any other row is a plain call with one response.
     ($routes:ident, $(sent_by_hand)?;
         $kind:ident $concern:ident::$name:ident($args:ident: $type:ty) -> $outcome:ty
     ) => {
@@ -85,12 +95,14 @@ macro_rules! route {
     };
 }
 
+/// Looks up the row of an operation at compile time.
 macro_rules! row {
     ($name:ident) => {
         const { named(stringify!($name)) }
     };
 }
 
+/// Receives the whole table, and defines `mount`.
 macro_rules! routes {
     ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
         $(#[$doc:meta])+ $kind:ident $name:ident $parameters:tt -> $outcome:ty:
@@ -115,6 +127,7 @@ type Call = fn(&Api, Given) -> BoxFuture<'_, Result<Response, Refusal>>;
 /// Adds a route with one response. All such routes share this handler, so it is compiled once.
 fn mount_call(routes: &mut Routes, row: &'static Operation, endpoint: Endpoint, call: Call) {
     routes.mount(row, endpoint, move |State(api): State<Api>, request: Request| async move {
+        // Only a read that waits for data ends early when the server stops. Other calls run to their end.
         let closing = request.extensions().get::<Closing>().filter(|_| blocks(request.uri())).cloned();
         let given = given(row, request, &api).await?;
         match select(call(&api, given), pin!(stopped(closing))).await {

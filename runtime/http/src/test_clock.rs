@@ -1,4 +1,4 @@
-//! `POST /v1/test/advance`: skips time on a server for tests. Other servers lack the route.
+//! `POST /v1/test/advance`: moves the clock of a test server forward. Other servers do not have this route.
 
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 static ROW: Operation = row!(maintenance advance: POST "/v1/test/advance" [needs(Admin, Server)]);
 
-/// Stays below the time after which clients give a call up.
+/// The largest `wait_ms`. It is shorter than the time after which clients give up on a call.
 const WAIT_MAX_MS: u64 = 25_000;
 
 impl Requested for AdvanceRequest {

@@ -80,7 +80,7 @@ impl Answer {
     }
 }
 
-/// A suspended execution, and what a sender to its waitpoint is told.
+/// A suspended execution, with the waitpoint id and the token that are needed to send it a signal.
 pub(crate) struct Waiting {
     pub id: String,
     pub waitpoint_id: String,
@@ -89,7 +89,7 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    /// A signal that its waitpoint takes.
+    /// Builds the body of a signal that this waitpoint accepts.
     pub fn signal(&self, name: &str) -> Value {
         json!({"waitpoint_id": self.waitpoint_id, "waitpoint_token": self.token, "signal_name": name})
     }
@@ -99,7 +99,7 @@ impl Waiting {
 #[derive(Clone)]
 pub(crate) struct Harness {
     pub router: Router,
-    /// The same without the comparison with the document.
+    /// The same router without the check of requests and responses against the OpenAPI document.
     unchecked: Router,
     /// The bearer token of its requests.
     bearer: Option<String>,
@@ -108,7 +108,7 @@ pub(crate) struct Harness {
 }
 
 impl Harness {
-    /// Names no execution.
+    /// A well-formed id that no execution has.
     pub const UNKNOWN: &str = "{fp:0}:00000000-0000-0000-0000-000000000001";
 
     /// The duration of the leases of [`Harness::lease`].
@@ -122,7 +122,7 @@ impl Harness {
         Self::start(false, change).await
     }
 
-    /// A server whose engine fires timers and offers lost leases by itself.
+    /// Starts a server whose engine fires timers, and offers executions with a lost lease to workers, by itself.
     pub async fn automatic() -> Self {
         Self::start(true, |_| {}).await
     }
@@ -135,7 +135,7 @@ impl Harness {
         let options = EngineOptions {
             partitions,
             automatic,
-            // The clock is moved in leaps, which must not cost the node its lease.
+            // Tests move the clock in large jumps, which must not make the node's lease expire.
             node_lease: Duration::from_hours(24),
             heartbeat_every: Duration::from_hours(1),
             ..EngineOptions::default()
@@ -161,7 +161,7 @@ impl Harness {
         self.clock.advance(ms.unsigned_abs());
     }
 
-    /// Lets the next read fail.
+    /// Makes the next read of the store fail.
     pub fn break_store(&self) {
         self.faults.next_read(CallFault::Busy);
     }
@@ -196,7 +196,7 @@ impl Harness {
         self.raw(request.body(body.into()).unwrap()).await
     }
 
-    /// Posts to an action of an execution.
+    /// Posts to `/v1/executions/{id}/{action}`.
     pub async fn post(&self, id: &str, action: &str, body: Value) -> Answer {
         self.send(Method::POST, &format!("/v1/executions/{id}/{action}"), Some(body)).await
     }
@@ -207,7 +207,7 @@ impl Harness {
         answer.body
     }
 
-    /// Creates an execution in a lane, with or in spite of `more`.
+    /// Sends a request to create an execution in a lane. The fields of `more` add to or replace those of the body.
     pub async fn try_create(&self, lane: &str, more: Value) -> Answer {
         let mut body = json!({"namespace": "tenant", "lane_id": lane, "execution_kind": "send"});
         for (field, value) in more.as_object().unwrap() {
@@ -226,7 +226,7 @@ impl Harness {
         self.create_with(lane, json!({})).await
     }
 
-    /// An operator's lease on an execution.
+    /// Claims an execution as an operator, and returns the lease.
     pub async fn lease(&self, id: &str) -> Value {
         let lane = self.info(id).await["lane_id"].clone();
         let body = json!({"lane_id": lane, "lease_duration_ms": Self::LEASE_TTL_MS});
@@ -247,14 +247,14 @@ impl Harness {
         assert_eq!(self.post(id, "fail", body).await.body, "TerminalFailed");
     }
 
-    /// An execution that has ended well.
+    /// Creates an execution, completes it, and returns its id.
     pub async fn completed(&self, lane: &str) -> String {
         let id = self.create(lane).await;
         self.complete(&id).await;
         id
     }
 
-    /// An execution whose attempt gave its lease back and may go on.
+    /// Creates an execution in the state `resumable`, and returns its id.
     pub async fn interrupted(&self, lane: &str) -> String {
         let id = self.create(lane).await;
         let lease = self.lease(&id).await;
@@ -263,24 +263,24 @@ impl Harness {
         id
     }
 
-    /// Installs the key that mints tokens.
+    /// Installs the key that signs waitpoint tokens.
     pub async fn seed(&self) {
         let body = json!({"kid": "k1", "secret_hex": "5e".repeat(32)});
         let answer = self.send(Method::POST, "/v1/admin/seed-waitpoint-secret", Some(body)).await;
         assert!(matches!(answer.status, StatusCode::CREATED | StatusCode::OK), "{}", answer.body);
     }
 
-    /// An execution that waits for any signal.
+    /// Creates an execution, and suspends it until any signal arrives.
     pub async fn suspended(&self, lane: &str) -> Waiting {
         self.suspended_with(lane, json!({})).await
     }
 
-    /// The same, created with `more`.
+    /// Like `suspended`, with the fields of `more` in the request that creates the execution.
     pub async fn suspended_with(&self, lane: &str, more: Value) -> Waiting {
         self.suspended_as(lane, more, json!({})).await
     }
 
-    /// The same, suspended with `how`.
+    /// Like `suspended_with`, with the fields of `how` in the request that suspends the execution.
     pub async fn suspended_as(&self, lane: &str, more: Value, how: Value) -> Waiting {
         let id = self.create_with(lane, more).await;
         let lease = self.lease(&id).await;
@@ -308,7 +308,7 @@ impl Harness {
         self.get(&format!("/v1/executions/{id}/pending-waitpoints")).await["waitpoints"].clone()
     }
 
-    /// A flow without members.
+    /// Creates a flow without members, and returns its id.
     pub async fn flow(&self) -> String {
         let body = json!({"flow_kind": "deploy", "namespace": "tenant"});
         let answer = self.send(Method::POST, "/v1/flows", Some(body)).await;
@@ -324,7 +324,7 @@ impl Harness {
         (text(&flow["flow_id"]), names.map(|name| text(&flow["ids"][name])))
     }
 
-    /// A new member of a flow.
+    /// Adds a new execution to a flow, and returns the execution's id.
     pub async fn member(&self, flow: &str) -> String {
         let id = self.create_with("mail", json!({"partition_id": self.home(flow)})).await;
         let answer = self.post_flow(flow, "members", json!({"execution_id": id})).await;
@@ -338,7 +338,7 @@ impl Harness {
         leasehold_core::partition::crc16(flow.as_uuid().as_bytes()) % PARTITIONS
     }
 
-    /// Posts to an action of a flow.
+    /// Posts to `/v1/flows/{flow}/{action}`.
     pub async fn post_flow(&self, flow: &str, action: &str, body: Value) -> Answer {
         self.send(Method::POST, &format!("/v1/flows/{flow}/{action}"), Some(body)).await
     }
@@ -347,7 +347,8 @@ impl Harness {
         self.get(&format!("/v1/flows/{flow}")).await
     }
 
-    /// Stages a dependency and makes the downstream wait for it.
+    /// Makes `downstream` wait for `upstream`, and returns the dependency's id. One request declares the dependency,
+    /// and a second one applies it.
     pub async fn depend(&self, flow: &str, upstream: &str, downstream: &str) -> String {
         let revision = self.describe_flow(flow).await["graph_revision"].clone();
         let mut edge = json!({
@@ -364,7 +365,7 @@ impl Harness {
         id
     }
 
-    /// An execution whose lease was taken away.
+    /// Creates and claims an execution, revokes its lease, and returns its id.
     pub async fn lost(&self, lane: &str, more: Value) -> String {
         let id = self.create_with(lane, more).await;
         self.lease(&id).await;
@@ -373,7 +374,7 @@ impl Harness {
         id
     }
 
-    /// Builds the body with which `worker-1` requests a grant.
+    /// Builds the body with which `worker-1` requests a grant, which reserves an execution for that worker to claim.
     pub fn grant_body(lane: &str) -> Value {
         json!({
             "lane_id": lane, "worker_id": "worker", "worker_instance_id": "worker-1",
@@ -415,7 +416,7 @@ impl Harness {
         answer.bytes
     }
 
-    /// Every execution there is.
+    /// Returns the ids of all executions.
     pub async fn all(&self) -> Vec<String> {
         let mut ids = Vec::new();
         for partition in 0..PARTITIONS {

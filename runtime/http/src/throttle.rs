@@ -5,14 +5,16 @@ use std::collections::HashMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The time after a logged warning during which its repeats are only counted.
 const QUIET: Duration = Duration::from_secs(60);
 
-/// Stores for each kind of warning the end of its quiet time and the repeats so far.
+/// Stores for each kind of warning the time from which it may be logged again, and the repeats suppressed so far.
 #[derive(Debug, Default)]
 pub(crate) struct Throttle(Mutex<HashMap<String, (Instant, u64)>>);
 
 impl Throttle {
-    /// Returns the number of suppressed repeats if the warning is due, else counts it.
+    /// Returns `None` if the caller must not log this warning yet. Otherwise returns the number of repeats that were
+    /// suppressed since it was last logged.
     pub fn admit(&self, kind: &str) -> Option<u64> {
         self.admit_at(kind, Instant::now())
     }

@@ -1,4 +1,6 @@
-//! Reads the headers `traceparent` and `tracestate`. As the standard asks, a malformed one is ignored.
+//! Reads the W3C trace headers `traceparent` and `tracestate`, so that new executions join the caller's trace.
+//!
+//! As the standard requires, a malformed header is ignored.
 
 use crate::signature::Part;
 use axum::extract::FromRequestParts;
@@ -12,12 +14,12 @@ use std::convert::Infallible;
 pub(crate) struct Traced(Option<TraceContext>);
 
 impl Traced {
-    /// Gives the trace to a create whose policy names none.
+    /// Adds the trace to the policy of a new execution, unless that policy already has a trace.
     pub fn attach(&self, create: &mut CreateExecution) {
         self.attach_to(&mut create.policy_json);
     }
 
-    /// Gives the trace to a policy that names none.
+    /// Adds the trace to the JSON of a policy, unless that policy already has a trace.
     pub fn attach_to(&self, policy: &mut Option<bytes::Bytes>) {
         if let Some(trace) = &self.0 {
             trace.attach(policy);

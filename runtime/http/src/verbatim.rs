@@ -1,6 +1,7 @@
-//! Reads the arguments of a generated route that hold a user's JSON, and keeps its text.
+//! Reads request bodies that contain a user's JSON, such as the value of a step, without changing that JSON's text.
 //!
-//! A `Value` would sort the members of an object and round large numbers.
+//! The routes generated in `table.rs` use this. Parsing such a body into a `Value` would sort the fields of objects and
+//! round large numbers. This module also checks and expands the execution policies inside such bodies.
 
 use crate::api::Api;
 use crate::body::{IGNORED, Requested};
@@ -13,14 +14,14 @@ use serde_json::value::{RawValue, to_raw_value};
 use std::any::Any;
 use std::collections::BTreeMap;
 
-/// The members of a body, each as its text.
+/// The top-level fields of a body, each as unparsed JSON text.
 pub(crate) type RawFields = BTreeMap<String, Box<RawValue>>;
 
 impl Requested for RawFields {
     const MAY_BE_EMPTY: bool = true;
 }
 
-/// The members of a body that submits work.
+/// The top-level fields of a body that submits work.
 #[derive(serde::Deserialize)]
 #[serde(transparent)]
 pub(crate) struct NewWork(pub RawFields);
@@ -29,7 +30,8 @@ impl Requested for NewWork {
     const ADDS_WORK: bool = true;
 }
 
-/// Returns the JSON of a body, joined with the parameters of its path and the lease of its handle.
+/// Returns the JSON of an operation's arguments: the body, plus the parameters of the path, plus the lease that the
+/// body's `handle` stands for.
 pub(crate) fn joined(
     row: &Operation,
     path: BTreeMap<String, String>,
@@ -45,7 +47,9 @@ pub(crate) fn joined(
             names.insert(name, value);
         }
     }
+
     api.complete_fields(row, path, &mut names)?;
+
     for (name, value) in names {
         let text = to_raw_value(&value).map_err(|error| refused(&name, error))?;
         body.insert(name, text);
@@ -59,7 +63,8 @@ pub(crate) fn read<A: DeserializeOwned>(json: &[u8]) -> Result<A, Refusal> {
         .map_err(|error| Refusal::invalid_input(error.to_string()).refusing(error.refused.as_deref()))
 }
 
-/// Checks the policies of children, undos, tells and reminders as strictly as that of a create.
+/// Checks the policies of children, undos, tells and reminders as strictly as the policy of a submitted execution.
+/// Arguments of any type other than `WriteSteps` and `FinishMessages` are left alone.
 pub(crate) fn check_policies(args: &mut dyn Any) -> Result<(), Refusal> {
     for entry in args.downcast_mut::<WriteSteps>().into_iter().flat_map(|write| &mut write.entries) {
         [entry.child.as_deref_mut(), entry.undo.as_deref_mut()].into_iter().flatten().try_for_each(check_policy)?;
@@ -78,7 +83,8 @@ fn check_policy(request: &mut ChildRequest) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Expands the short forms in declared policies, if the arguments declare tasks. The engine warns of an invalid one.
+/// Expands the shorthand fields, such as `max_retries`, in the policies of a `DeclareTasks`. An invalid policy is left
+/// unchanged, and the engine warns about it.
 pub(crate) fn expand_policies(args: &mut dyn Any) {
     for task in args.downcast_mut::<DeclareTasks>().into_iter().flat_map(|declared| &mut declared.tasks) {
         if let Some(Ok(policy)) = task.policy.as_ref().map(|policy| leasehold_input::policy(policy.bytes())) {

@@ -3,7 +3,9 @@
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
 use serde_json::{Value, json};
 
-/// Adds budgets to those of a checked policy, and replaces its quota policy. `null` stands for no policy.
+/// Appends `budgets` to the `budget_ids` of a validated policy, and sets its `quota_policy_id` if `quota` is given.
+///
+/// `policy` is `null` if the execution has no policy yet.
 pub fn attach_limits(policy: &mut Value, budgets: &[BudgetId], quota: Option<QuotaPolicyId>) {
     for id in budgets.iter().map(|id| json!(id)) {
         match &mut policy["budget_ids"] {

@@ -6,15 +6,17 @@ use std::collections::BTreeMap;
 /// The number of members that a message names.
 const SHOWN_MAX: usize = 12;
 
-/// Finds one circle among dependencies, each given as the names of its upstream and its downstream member.
+/// Finds one cycle among dependencies, each given as the names of its upstream and its downstream member.
 ///
-/// Returns the index of the dependency that closes the circle, and a message. The walk follows each dependency once.
+/// Returns the index of the dependency that closes the cycle, and a message. The search follows each dependency once.
 pub fn circle(dependencies: &[(&str, &str)]) -> Option<(usize, String)> {
+    // For each member, the indexes of the dependencies that it waits for and that the search has not followed yet.
     let mut unwalked: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (index, (_, downstream)) in dependencies.iter().enumerate() {
         unwalked.entry(downstream).or_default().push(index);
     }
-    // A depth-first search. `places` has the position of each member on the current path.
+
+    // Search depth first, from downstream to upstream. `places` has the position of each member on the current path.
     for &(_, start) in dependencies {
         let mut path = vec![start];
         let mut places = BTreeMap::from([(start, 0)]);
@@ -24,6 +26,8 @@ pub fn circle(dependencies: &[(&str, &str)]) -> Option<(usize, String)> {
                 path.pop();
                 continue;
             };
+
+            // An upstream that is already on the path closes a cycle.
             let (upstream, _) = dependencies[index];
             if let Some(first) = places.insert(upstream, path.len()) {
                 let mut names: Vec<_> = path[first..].iter().take(SHOWN_MAX).map(|name| shown(name)).collect();

@@ -1,17 +1,22 @@
-//! Joins any parser to any type through `erased-serde`, so that each of the two is compiled once.
+//! Deserializes through `erased-serde`, to shorten the build.
 //!
-//! A derived `Deserialize` is compiled again for each deserializer. Here it meets only one, which stands for bodies,
-//! queries, the search for an error's path and the probe for known fields.
+//! A derived `Deserialize` is normally compiled again for each deserializer. This crate has several: for bodies, for
+//! queries, for finding the path of an error, and for listing a type's fields. Behind a trait object they all count as
+//! one, so each type and each deserializer is compiled once.
+//!
+//! A caller creates an empty `Option<T>`, passes `into(&mut option)` to `read`, and takes the value with `filled`.
 
 use crate::whole::WholeFloats;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-/// Reads a value and keeps it for the caller.
+/// A closure that deserializes a value. It stores the value instead of returning it, so its type does not name `T`.
 pub(crate) type Reader<'r, 'de> =
     dyn FnMut(&mut dyn erased_serde::Deserializer<'de>) -> Result<(), erased_serde::Error> + 'r;
 
-/// Runs a reader on a parser. The error keeps its text, but not its kind.
+/// Runs a reader on a parser. `WholeFloats` lets an integer field accept a number such as `5.0`.
+///
+/// The error keeps its text, but not its kind.
 pub(crate) fn read<'de, D: Deserializer<'de>>(parser: D, reader: &mut Reader<'_, 'de>) -> Result<(), D::Error> {
     reader(&mut <dyn erased_serde::Deserializer>::erase(WholeFloats(parser))).map_err(D::Error::custom)
 }

@@ -1,4 +1,5 @@
-//! Refuses fields that a type would ignore.
+//! Rejects the fields of a user's input that its Rust type would silently ignore, such as a misspelled option. The
+//! error names the fields that are known at that place.
 //!
 //! `serde_ignored` reports the path of such a field, but not the names that are
 //! known there. [`Probe`] obtains them from the type's own `Deserialize`, so no
@@ -20,6 +21,7 @@ enum Step {
     Index(usize),
 }
 
+/// Lists the keys and indexes that lead from the root to `path`.
 fn steps(path: &Path<'_>) -> Vec<Step> {
     let (parent, step) = match path {
         Path::Root => return Vec::new(),
@@ -30,6 +32,7 @@ fn steps(path: &Path<'_>) -> Vec<Step> {
     steps(parent).into_iter().chain(step).collect()
 }
 
+/// Formats a path for an error, as in `members[2].policy`.
 fn spelled(steps: &[Step]) -> String {
     let parts = steps.iter().enumerate().map(|(position, step)| match step {
         Step::Key(key) if position == 0 => crate::shown(key),
@@ -39,14 +42,14 @@ fn spelled(steps: &[Step]) -> String {
     parts.collect()
 }
 
-/// Deserializes `T` and refuses the first field that it does not know, calling it a `what`.
+/// Deserializes `T` and refuses the first field that it does not know. `what` is the error's word for a field.
 ///
 /// Names in `ignored` pass at the top level. The inner result is the deserializer's own.
 ///
 /// # Errors
 ///
-/// The path of the object that has the field, and the refusal. This error
-/// comes first, because a mistyped field is also a missing one.
+/// The outer error describes the unknown field, with the path of its object. It takes precedence over the
+/// deserializer's error, because a mistyped field is also a missing one.
 pub fn known_fields<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
     what: &str,
@@ -57,7 +60,7 @@ pub fn known_fields<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     Ok(read.map(|()| erased::filled(place)))
 }
 
-/// Does the work of [`known_fields`], with one copy for all types.
+/// Does the work of [`known_fields`]. `reader` hides the target type, so that this is not compiled for each type.
 pub(crate) fn check<'de, D: Deserializer<'de>>(
     deserializer: D,
     what: &str,
@@ -76,6 +79,7 @@ pub(crate) fn check<'de, D: Deserializer<'de>>(
     first.map_or(Ok(read), |(path, name)| Err(refuse(&path, what, &name, reader)))
 }
 
+/// Builds the error for the unknown field `name` in the object at `path`.
 fn refuse(path: &[Step], what: &str, name: &str, reader: &mut Reader<'_, '_>) -> JsonError {
     let known = Cell::new(&[][..]);
     // The probe has no values to offer, so it always ends in an error.
@@ -85,7 +89,8 @@ fn refuse(path: &[Step], what: &str, name: &str, reader: &mut Reader<'_, '_>) ->
     JsonError { path: spelled(path), message, line: 0, column: 0, is_syntax: false, refused }
 }
 
-/// Follows a path into a type and records the fields of the struct at its end.
+/// A fake deserializer that leads a type along `path`, and records the field names that the struct at its end declares
+/// to `deserialize_struct`.
 struct Probe<'a> {
     path: &'a [Step],
     known: &'a Cell<&'static [&'static str]>,

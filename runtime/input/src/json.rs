@@ -1,14 +1,15 @@
-//! Reads JSON strictly, and words the parser's errors for people.
+//! Parses the JSON that people write, such as policies. It rejects unknown fields, and rewrites serde's errors so that
+//! they name the field's path and no Rust type.
 
 use crate::erased::{self, Reader};
 use crate::{JsonError, fields, unknown};
 use leasehold_core::error::RefusedField;
 use serde::Deserialize;
 
-/// Bytes of a found value that a message repeats.
+/// The most bytes of an offending value that an error message repeats.
 const FOUND_MAX: usize = 120;
 
-/// The parser's message for a number or a list in the place of an enum. It counts that as an error of syntax.
+/// The message that `serde_json` gives for a number or a list where an enum belongs. It counts that as a syntax error.
 const NO_VARIANT: &str = "expected value";
 
 impl JsonError {
@@ -28,11 +29,13 @@ impl JsonError {
     }
 }
 
-/// Adds the nearest name to a message of serde, and replaces the names of Rust types.
+/// Rewrites a message of serde: suggests the closest known name for an unknown one, and replaces the names of Rust
+/// types. Returns `None` if the message does not say what was expected.
 fn reworded(message: &str) -> Option<String> {
     let (found, expected) = message.rsplit_once(", expected ")?;
     for (opening, what) in [("unknown field `", "field"), ("unknown variant `", "value")] {
         if let Some(given) = found.strip_prefix(opening) {
+            // Serde lists the known names between backticks.
             let known: Vec<_> = expected.split('`').skip(1).step_by(2).collect();
             return Some(unknown(what, given.trim_end_matches('`'), &known).0);
         }
@@ -66,6 +69,7 @@ pub fn from_json_ignoring<'de, T: Deserialize<'de>>(json: &'de [u8], ignored: &[
     Ok(erased::filled(place))
 }
 
+/// Parses the whole document. `reader` deserializes the target type and keeps the value for the caller.
 fn read<'de>(json: &'de [u8], ignored: &[&str], reader: &mut Reader<'_, 'de>) -> Result<(), JsonError> {
     let mut parser = serde_json::Deserializer::from_slice(json);
     match fields::check(&mut parser, "field", ignored, reader) {
@@ -75,13 +79,14 @@ fn read<'de>(json: &'de [u8], ignored: &[&str], reader: &mut Reader<'_, 'de>) ->
     }
 }
 
-/// Reads a refused document again, for the path and the kind of its error. A good document pays for neither.
+/// Parses a rejected document again, to find the path and the kind of its error. Valid documents thus avoid the cost of
+/// tracking the path.
 fn locate<'de>(json: &'de [u8], error: &serde_json::Error, reader: &mut Reader<'_, 'de>) -> JsonError {
     let mut parser = serde_json::Deserializer::from_slice(json);
     let mut track = serde_path_to_error::Track::new();
     let is_tracked = erased::read(serde_path_to_error::Deserializer::new(&mut parser, &mut track), reader).is_err();
     let mut located = JsonError::new(&if is_tracked { track.path().to_string() } else { String::new() }, error);
-    // An error is one of syntax if a reader without a type stops at the same place.
+    // It is a syntax error if parsing into an untyped `Value` fails at the same position.
     let stop = serde_json::from_slice::<serde_json::Value>(json).err();
     located.is_syntax = stop.is_some_and(|stop| (stop.line(), stop.column()) == (error.line(), error.column()))
         || located.message == NO_VARIANT;

@@ -1,4 +1,4 @@
-//! Turns a singleton, a replacement or a debounce into an idempotency key and members of a policy.
+//! Implements the submit options singleton, replace and debounce, as an idempotency key plus fields of the policy.
 //!
 //! Such a key is sent as `KIND:KEY`, with a `dedup_window_ms` of 1. An HTTP client must do the same to share keys with
 //! the SDKs, and must not send `execution_id` or `partition_id`. A debounce puts its start time in `delay_until`, and
@@ -20,9 +20,9 @@ pub enum KeyMode {
 }
 
 impl KeyMode {
-    /// Adds the mode to a checked policy, where `null` stands for none. Returns the idempotency key.
+    /// Adds the mode to a validated policy, which is `null` if there is none yet. Returns the idempotency key.
     ///
-    /// A namespace has one set of idempotency keys, so the key begins with the kind.
+    /// All kinds in a namespace share one set of idempotency keys, so the returned key begins with the kind.
     ///
     /// # Errors
     ///
@@ -41,7 +41,7 @@ impl KeyMode {
             Self::Replacing => policy["on_duplicate"] = "replace".into(),
             Self::Debounce => policy["on_duplicate"] = "debounce".into(),
         }
-        // The key lasts as long as its execution anyway.
+        // A window of 1 ms is enough, because the key is held for as long as its execution is open anyway.
         if policy["dedup_window_ms"].as_u64().is_none_or(|ms| ms == 0) {
             policy["dedup_window_ms"] = 1.into();
         }

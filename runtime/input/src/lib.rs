@@ -1,6 +1,6 @@
-//! Reads what people type, for HTTP, the command line, the SDK and the settings alike.
+//! Parses and validates user input, such as JSON, policies and times, for HTTP, the CLI, the SDK and the settings.
 //!
-//! This crate is machinery of `leasehold`. Its items are hidden from the docs.
+//! This crate is internal to `leasehold`. Its items are hidden from the docs.
 //!
 //! Every refusal names the cause and the remedy. These checks stay out of
 //! `leasehold-core`: the engine parses stored requests again, and a stricter

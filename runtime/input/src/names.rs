@@ -2,10 +2,10 @@
 
 use crate::InputError;
 
-/// Characters of a user's text that a message repeats.
+/// The most characters of a user's text that an error message quotes.
 const SHOWN_MAX: usize = 64;
 
-/// Words of other job queues, with the path that has their meaning here.
+/// Field names from other job queues, each group with the path of the matching Leasehold field.
 const SYNONYMS: [(&[&str], &str); 8] = [
     (&["retries", "retry", "maxretries", "attempts", "maxattempts"], "policy.retry_policy.max_retries"),
     (&["backoff"], "policy.retry_policy.backoff"),
@@ -33,7 +33,7 @@ fn folded(name: &str) -> String {
 
 /// Returns the known name closest to `given`, if any is close.
 ///
-/// A typo ranks before a shared word. The result is generous: use it for hints only.
+/// A name that differs by a typo is preferred to one that shares a word. Matching is loose, so use it for hints only.
 pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let given = folded(given);
     let rank = |name: &'a str| {
@@ -49,7 +49,9 @@ pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Opt
     known.into_iter().filter_map(rank).min_by_key(|(rank, _)| *rank).map(|(_, name)| name)
 }
 
-/// Returns the end of a synonym's path, from the first part that is known here.
+/// Looks `given` up in `SYNONYMS`, and returns the field's path from its first segment that is in `known`.
+///
+/// For example, `retries` gives `retry_policy.max_retries` inside a policy, where `retry_policy` is known.
 fn synonym(given: &str, known: &[&str]) -> Option<&'static str> {
     let given = folded(given);
     let (_, path) = SYNONYMS.iter().find(|(words, _)| words.contains(&given.as_str()))?;
@@ -57,7 +59,7 @@ fn synonym(given: &str, known: &[&str]) -> Option<&'static str> {
         .find(|path| path.split('.').next().is_some_and(|first| known.contains(&first)))
 }
 
-/// Refuses a name, with the nearest known one and the list of all.
+/// Returns the error for an unknown name. It suggests the nearest known name, and lists all of them.
 pub fn unknown(what: &str, given: &str, known: &[&str]) -> InputError {
     let refused = format!("unknown {what} `{}`", shown(given));
     InputError(match synonym(given, known).or_else(|| nearest(given, known.iter().copied())) {

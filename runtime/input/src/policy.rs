@@ -1,4 +1,7 @@
-//! Checks an execution policy strictly. The engine's own reader ignores unknown members.
+//! Validates the JSON of an execution policy as a person wrote it, and rewrites its shorthands for the engine.
+//!
+//! The engine's own parser ignores unknown fields, so a misspelled option would silently have no effect. This check
+//! rejects it. A *member* here is a field of a JSON object.
 
 use crate::whole::exact;
 use crate::{Instant, from_json, from_json_ignoring, shown, text, unknown};
@@ -126,7 +129,8 @@ fn normalize_hook(value: &mut Value) -> Result<(), EngineError> {
     if value.is_string() {
         *value = json!({"execution_kind": value.take()});
     }
-    // The core refuses the hook of a hook. Reading it here would recurse once for each level.
+    // `after_failure` describes a *hook*, an execution that starts when this one fails. The core rejects a hook that
+    // has its own hook. Skip such a policy here, because checking it would recurse once for each level.
     let own = object("after_failure", value)?.get_mut("policy");
     if let Some(own) = own.filter(|own| !own.is_null() && own["after_failure"].is_null()) {
         let checked = policy(own.to_string().as_bytes()).map_err(|error| match error {

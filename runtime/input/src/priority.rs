@@ -1,4 +1,4 @@
-//! Checks a priority. The engine itself clamps, which would reorder work silently.
+//! Rejects a priority that is out of range. The engine would clamp it, and so change the order of work silently.
 
 use crate::InputError;
 use leasehold_core::command::PRIORITY_MAX;

@@ -1,4 +1,5 @@
-//! Decodes text: in the encoding that its byte-order mark names, and otherwise as UTF-8.
+//! Decodes the text that people supply, such as a configuration file. It uses the encoding that the byte-order mark
+//! names, and otherwise UTF-8.
 
 use crate::InputError;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
@@ -7,7 +8,9 @@ use std::io::{self, Read};
 
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// Decodes JSON that has a byte-order mark. Without one, the parser checks the bytes, and a field may accept bad ones.
+/// Converts JSON that has a byte-order mark to UTF-8.
+///
+/// JSON without one is returned unchanged. The parser checks those bytes, and a field may accept invalid ones.
 pub fn json_bytes(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InputError> {
     match Encoding::for_bom(bytes) {
         Some(_) => Ok(text(bytes)?.into_owned().into_bytes().into()),

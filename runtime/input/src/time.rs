@@ -1,4 +1,5 @@
-//! Reads instants and durations.
+//! Parses the instants and durations that people write in requests and on the command line. It rejects a timestamp that
+//! seems to be in the wrong unit.
 
 use crate::{InputError, shown};
 use jiff::{Span, SpanRelativeTo, Timestamp};
@@ -17,7 +18,8 @@ pub fn rfc3339(at: TimestampMs) -> String {
     Rfc3339(at).to_string()
 }
 
-/// Accepts milliseconds since 1970, unless the number is a date only in another unit.
+/// Accepts milliseconds since 1970. Rejects a number that is a plausible date only as seconds, microseconds or
+/// nanoseconds.
 ///
 /// Small numbers ("already due") and the largest ones ("never") pass.
 pub fn instant_ms(ms: i64) -> Result<TimestampMs, InputError> {

@@ -1,4 +1,8 @@
-//! Takes `60000.0` as a whole number. Python computes durations in that form.
+//! Lets an integer field accept a float without a fraction, such as `60000.0`. Python computes durations in that form,
+//! and serde would reject them.
+//!
+//! `erased.rs` wraps each parser in `WholeFloats`. The conversion is in `Relay::visit_f64`, and the rest of this file
+//! only forwards serde's calls.
 
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor};
 use std::fmt;
@@ -18,7 +22,7 @@ pub(crate) fn exact(number: f64) -> Option<i64> {
 /// To reach every depth, it also wraps the seeds and the accesses that serde passes between a parser and a type.
 pub(crate) struct WholeFloats<T>(pub T);
 
-/// The visitor that the parser meets.
+/// Wraps a type's visitor, and remembers whether the type has asked for an integer.
 struct Relay<V> {
     visitor: V,
     wants_integer: bool,

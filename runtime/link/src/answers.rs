@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use h2::RecvStream;
 use std::fmt;
 
-/// The answers to a standing question. Dropping them resets the stream.
+/// The answers to a *standing question*, a request that stays open. Dropping them resets the stream.
 ///
 /// Unread answers pause their own handler's stream after about 1 MiB, and no other.
 pub struct Answers {

@@ -11,14 +11,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// One incarnation of a node, as the local end of its links.
+/// The local end of a node's links. It belongs to one *incarnation*: the period in which the node has one id.
 #[derive(Clone)]
 pub struct Endpoint {
     /// Opens and accepts connections.
     pub network: Arc<dyn Network>,
     /// Measures every time limit.
     pub clock: Arc<dyn Clock>,
-    /// Makes the nonces of the proof.
+    /// Generates the random challenges with which each node checks that the other knows the secret.
     pub entropy: Arc<dyn Entropy>,
     /// The id of the cluster's store.
     pub store: Uuid,

@@ -8,7 +8,9 @@
 //!    ◀─────────────────────── verdict, tag("server") ──
 //! ```
 //!
-//! A tag is HMAC-SHA-256 over its label, the caller's first message and the server's nonce.
+//! A *nonce* is 16 random bytes, and a *verdict* is one byte that accepts the caller or says why not. A *tag* is the
+//! HMAC-SHA-256, with the secret as its key, of its label, the caller's first message and the server's nonce.
+//!
 //! The caller proves first, so a stranger who connects gets no tag to try secrets against.
 //! All messages have a fixed size. HTTP/2 starts after them, so a stranger never reaches its parser.
 //! The proof does not protect later bytes; TLS does.

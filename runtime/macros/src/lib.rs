@@ -49,6 +49,8 @@ fn split(method: &ImplItemFn, self_type: &Type) -> ImplItemFn {
     signature.asyncness = None;
     signature.output = parse_quote!(-> std::pin::Pin<Box<dyn Future<Output = #output> + Send + 'call>>);
 
+    // Give each argument a plain name, so that the trait's method can pass it on. The body then binds the original
+    // pattern. An argument that has no name, or an unused one, is named after its position.
     let mut arguments = Vec::new();
     // As in an `async fn`, the future owns each whole argument until it ends.
     let mut bindings = Vec::new();

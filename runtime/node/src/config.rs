@@ -1,8 +1,7 @@
 //! Loads the configuration from a file and the environment, which takes precedence.
 //!
-//! Every key has a default, [`Config::default`]; `cluster.toml` at the root of
-//! the repository says the same with a comment for each, and a test compares
-//! them. What is wrong is named by file and line, or by variable.
+//! Every key has a default in [`Config::default`]. `cluster.toml` at the root of the repository documents each key with
+//! its default, and a test compares the two. An error names its file and line, or its variable.
 
 mod access;
 mod address;
@@ -230,7 +229,7 @@ impl Serialize for Token {
     }
 }
 
-/// A number that is written down here and not zero.
+/// Converts a default value, which is never zero.
 fn of(number: u32) -> NonZeroU32 {
     NonZeroU32::new(number).unwrap_or(NonZeroU32::MIN)
 }
@@ -299,7 +298,8 @@ impl Default for Waitpoints {
 }
 
 impl Waitpoints {
-    /// The key it names; none is left to the partitions.
+    /// Validates the configured signing key. Without a secret there is nothing to check, because the engine generates
+    /// one.
     fn check(&self) -> Result<(), String> {
         if self.secret_hex.0.is_empty() {
             return Ok(());

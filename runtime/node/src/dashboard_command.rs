@@ -27,6 +27,7 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     use std::sync::Arc;
 
     let mut options = leasehold::embed::dashboard::Options::default();
+    // Normalise the path prefix: `ui/` becomes `/ui`, and `/` becomes empty.
     let words = args.prefix.split('/').filter(|word| !word.is_empty());
     options.prefix = words.flat_map(|word| ["/", word]).collect();
     options.check().map_err(|error| detail(&error))?;

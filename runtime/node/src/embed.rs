@@ -133,7 +133,7 @@ impl NodeBuilder {
     #[cfg(feature = "memory")]
     #[must_use]
     pub fn memory(self) -> Self {
-        // A codec tells the objects of two engines apart by it.
+        // The store needs a unique identity, by which a codec tells the stored objects of two engines apart.
         let identity = SystemEntropy::default().uuid();
         self.memory_store(leasehold_memory::MemoryStore::with_identity(identity))
     }
@@ -196,7 +196,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Keeps the engine on the caller's runtime. The server has no handlers, and saves two thread switches per request.
+    /// Keeps the engine on the caller's runtime. That saves `leasehold serve`, which has no handlers that could block
+    /// the engine, two thread switches per request.
     #[doc(hidden)]
     #[must_use]
     pub fn on_current_runtime(mut self) -> Self {
@@ -221,7 +222,7 @@ impl NodeBuilder {
     /// `invalid_input` without a store; `transport` for what the store
     /// refuses, such as a file that another process has open.
     pub async fn open(mut self) -> EngineResult<Node> {
-        // The server has shortened its times already, and knows which of them its user has set.
+        // Shorten the lease for a cluster. `leasehold serve`, which shares its runtime, has done that already.
         if self.cluster.is_some() && !self.shares_runtime {
             let (options, defaults) = (&mut self.options, EngineOptions::default());
             let lease = Some(options.node_lease).filter(|lease| *lease != defaults.node_lease);

@@ -1,8 +1,9 @@
-//! Connects a node to the HTTP router: its health, its keys and its backups.
+//! Gives the HTTP router what it needs from a node: health checks, metrics, API keys and backups.
 //!
-//! After a problem with the store is fixed, `/healthz` returns 200 at the node's next successful write. That can take
-//! 20 s on an idle node, or 35 s if the store was full. On a standby, the cause is that 0 of its partitions are served.
-//! If Valkey or Redis has lost all its data, `/healthz` fails, but `/readyz` may not.
+//! - After a problem with the store is fixed, `/healthz` returns 200 at the node's next successful write. That can take
+//!   20 s on an idle node, or 35 s if the store was full.
+//! - On a standby, `/healthz` fails, and gives as the cause that 0 of its partitions are served.
+//! - If Valkey or Redis has lost all its data, `/healthz` fails, but `/readyz` may not.
 
 use crate::Node;
 use crate::metrics::http_metrics;
@@ -13,8 +14,8 @@ use leasehold_backend::SystemEntropy;
 use leasehold_http::{HealthCheck, HttpOptions};
 use std::sync::Arc;
 
-/// A check that a node serves all of its partitions under a lease that holds,
-/// and that none of its worker fleets has given up.
+/// Returns a check that a node serves all partitions under a valid lease, and that none of its fleets has stopped
+/// claiming after too many failures.
 ///
 /// In a cluster every partition must have a live owner, which may be another node, and the node must reach one.
 fn health_check(engine: EngineHandle) -> HealthCheck {
@@ -65,13 +66,14 @@ pub fn http_defaults(node: &Node) -> HttpOptions {
     options
 }
 
-/// Adds the node's keys and its clock, unless the options have their own.
+/// Makes the access checks use the node's API keys and its clock, unless the options have their own.
 pub(crate) fn with_keys(engine: &EngineHandle, mut access: AccessOptions) -> AccessOptions {
     access.keystore.get_or_insert_with(|| Arc::new(engine.clone()));
     access.clock.get_or_insert_with(|| engine.env().clock.clone());
     access
 }
 
+/// Runs the health check. The error is the first problem that it finds.
 async fn check(engine: &EngineHandle) -> Result<(), String> {
     if let Some(cause) = engine.store_trouble() {
         return Err(cause);

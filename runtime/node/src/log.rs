@@ -5,10 +5,10 @@ use std::io::{IsTerminal, stderr};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-/// Crates whose name alone is a filter, and could be taken for a level.
+/// The crates whose bare name is accepted as a filter. Any other plain word must be a level.
 const TARGETS: [&str; 9] = ["leasehold", "axum", "hyper", "ractor", "redis", "rustls", "sqlx", "tokio", "tower"];
 
-/// The warning of a build with cargo's profile `dev`, which a person may mistake for the real server.
+/// The warning that a debug build shows, so that nobody judges the server's speed by it. `None` in a release build.
 pub const UNOPTIMISED: Option<&str> = if cfg!(debug_assertions) {
     Some("this server is unoptimised and several times slower; `cargo build --release` builds the optimised one")
 } else {
@@ -19,7 +19,7 @@ pub const UNOPTIMISED: Option<&str> = if cfg!(debug_assertions) {
 ///
 /// # Errors
 ///
-/// A filter that cannot be used.
+/// Fails if `log.filter` is invalid.
 pub fn init(log: &Log) -> Result<(), String> {
     // Reporting a failed write would panic once the terminal is gone.
     let logging = tracing_subscriber::fmt().log_internal_errors(false);
@@ -38,12 +38,15 @@ pub fn filter(text: &str) -> Result<EnvFilter, String> {
     builder.parse(directives.join(",")).map_err(|error| format!("log.filter: {error}"))
 }
 
-/// Refuses a word that is no level: as a target it would silence the whole log.
+/// Normalises one comma-separated part of the filter, and rejects a mistyped level such as `inof`.
+///
+/// `EnvFilter` would take such a word for the name of a crate, and would then log nothing else.
 fn directive(text: &str) -> Result<String, String> {
     if let Some((target, word)) = text.rsplit_once('=') {
         return Ok(format!("{}={}", target.trim(), level(word.trim())));
     }
     let word = level(text);
+    // These characters show that the word is a crate, a module path or a span filter.
     if word.parse::<LevelFilter>().is_ok() || word.contains(['_', ':', '[', ']']) || TARGETS.contains(&word) {
         return Ok(word.to_owned());
     }

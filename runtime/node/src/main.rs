@@ -1,7 +1,12 @@
-//! The binary: reads the command line and does what it says.
+//! The `leasehold` binary, which parses the command line and runs the subcommand.
 //!
-//! Exit codes: 0 done, 1 refused or not started, 2 wrong usage, 3 a wait was
-//! given up, 4 done but the output could not be written.
+//! The exit codes are:
+//!
+//! * 0: the command succeeded.
+//! * 1: the command was refused, or could not start.
+//! * 2: the usage was wrong.
+//! * 3: the command gave up waiting.
+//! * 4: the command succeeded, but its output could not be written.
 
 mod cluster_command;
 mod config;
@@ -17,9 +22,8 @@ mod serve;
 use leasehold_cli::{Cli, Command, output};
 use std::process::ExitCode;
 
-/// A commit takes some thousand small allocations on one thread that others
-/// free, and a few large ones; the system's allocator spends a third of the
-/// engine's time on that.
+/// A commit makes a few large allocations, and thousands of small ones that other threads free. The system's allocator
+/// would spend a third of the engine's time on that.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -90,7 +90,8 @@ struct Plan {
     encoding_risk: Option<Obstacle>,
     /// The findings of `doctor` about the loss of commits in a crash.
     durability: Vec<Finding>,
-    /// The mark of a move. It is kept apart from `obstacle`, because a move may continue on a marked store.
+    /// Set if the store takes part in a move by `--to`. Unlike an `obstacle`, this does not keep that move from
+    /// continuing.
     mark: Option<Mark>,
 }
 
@@ -219,7 +220,7 @@ async fn migrate(args: &MigrateArgs, config: &Config) -> Result<Plan, MigrateErr
     Ok(plan)
 }
 
-/// Prepares and switches the store. Names the older nodes that the switch waits for, as their node info describes them.
+/// Prepares the store and upgrades its format. It first prints the `older` nodes, for which the upgrade waits.
 async fn update(store: &dyn Backend, counts: &PartitionConfig, older: &[NodeRow]) -> StoreResult<()> {
     store.prepare(counts).await?;
     if let Some(membership) = store.membership().filter(|_| !older.is_empty()) {
@@ -339,7 +340,7 @@ fn of_postgres(report: &postgres::Report) -> Step {
         postgres::Contents::Store { version, .. } => Some(version),
         _ => None,
     };
-    // A newer schema that admits this program stays as it is.
+    // A newer schema that this version may still use stays as it is.
     let to = report.known_version.max(from.unwrap_or_default());
     Step { what: format!("schema {} of {}", report.schema, report.url), from, to }
 }

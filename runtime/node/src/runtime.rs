@@ -1,4 +1,4 @@
-//! The runtime of a program that is a node.
+//! Builds the Tokio runtime for a program that runs a node.
 
 use std::num::NonZero;
 use std::thread::available_parallelism;

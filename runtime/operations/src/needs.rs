@@ -1,26 +1,28 @@
-//! The demands of an operation on its caller: a scope, and a subject that lies in the caller's namespace.
+//! Defines the two parts of a row's `needs(Scope, Subject)`, which decide whether an API key may call an operation.
+//!
+//! The key must have the [`Scope`]. If the key is restricted to one namespace, the [`Subject`] selects further checks.
 
 use std::fmt;
 
-/// A kind of work that a key may be allowed. No scope implies another.
+/// A permission that an API key can have. No scope implies another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Scope {
-    /// All that every valid key may do. It is not among [`Scope::ALL`], and no key stores it.
+    /// Calls that every valid key may make. It is not among [`Scope::ALL`], and no key stores it.
     Any,
-    /// States, search, explanations, counts, events, errors and tags.
+    /// Reading states, search results, explanations, counts, events, errors and tags.
     Read,
-    /// Payloads, results, frames, the values of steps and signals, and the targets of schedules.
+    /// Reading user data: payloads, results, streamed output, the values of steps and signals, and schedules' targets.
     Payloads,
-    /// Creates, spawns, undos, flows, schedules and cancels.
+    /// Creating executions, children, undos, flows and schedules, and cancelling.
     Submit,
-    /// Claims, writes under a lease, the journal, spending and the registration of workers.
+    /// A worker's calls: claims, writes under a lease, the journal, spending from budgets, and its registration.
     Work,
-    /// Signals with a token, and messages.
+    /// Sending signals with a waitpoint's token, and sending messages.
     Signal,
-    /// Votes without a token.
+    /// Approving or rejecting without a waitpoint's token.
     Approve,
-    /// Replays, holds, resumes, bulk jobs, lanes, limits, waitpoint tokens, and ends without a fence.
+    /// Replays, holds, resumes, bulk jobs, lanes, limits, waitpoint tokens, and ending an execution without its lease.
     Operate,
     /// Keys, the audit, the rules of retention, backups and `/v1/admin`.
     Admin,
@@ -58,7 +60,9 @@ impl fmt::Display for Scope {
     }
 }
 
-/// The thing that a call is about. It selects the rule for a key that is confined to one namespace.
+/// The thing that a call acts on. It selects the check for a key that is restricted to one namespace.
+///
+/// Each variant states that check. A key's *private lanes* are those whose names begin with `NAMESPACE:`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Subject {
@@ -66,22 +70,22 @@ pub enum Subject {
     Nothing,
     /// Work that the call creates. It gets the key's namespace and limits, in a lane that the key may use.
     New,
-    /// Executions that the call names. A foreign one is unknown.
+    /// Executions that the call names. One in another namespace is reported as not found.
     Execution,
-    /// A flow and the members that the call names. A foreign one is unknown.
+    /// A flow and the members that the call names. One in another namespace is reported as not found.
     Flow,
-    /// A running execution. It must lie in a private lane of the key.
+    /// A running execution. It must be in a private lane of the key.
     Lease,
     /// Lanes. Only the key's private lanes count.
     Lane,
-    /// An instance of a worker. A foreign one is unknown.
+    /// An instance of a worker. One of another namespace is treated as unknown.
     Worker,
-    /// The selection of a list or a feed, or a schedule by its name. The key's namespace is forced.
+    /// The filter of a list or a feed, or a schedule by its name. The call is limited to the key's namespace.
     Filter,
-    /// A bulk job. Its filter is forced to the key's namespace.
+    /// A bulk job. Its filter is limited to the key's namespace.
     Bulk,
     /// A budget or a quota policy. It must be one of the key's own.
     Limit,
-    /// All namespaces at once. A confined key is refused.
+    /// All namespaces at once. A key that is restricted to one namespace is refused.
     Server,
 }

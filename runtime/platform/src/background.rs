@@ -33,6 +33,7 @@ thread_local! {
 
 #[derive(Debug)]
 struct Shared {
+    /// The application's runtime, from which the background runtime was started.
     application: Handle,
     is_stopped: AtomicBool,
 }
@@ -82,6 +83,7 @@ impl Background {
 pub struct BackgroundRuntime {
     handle: Handle,
     shared: Arc<Shared>,
+    /// The sender whose drop stops the runtime, and the thread that owns the runtime.
     running: Option<(oneshot::Sender<()>, std::thread::JoinHandle<()>)>,
 }
 
@@ -93,6 +95,7 @@ impl BackgroundRuntime {
     /// The operating system refuses a thread or a file descriptor.
     pub async fn start(name: &str, threads: usize) -> io::Result<Self> {
         let shared = Arc::new(Shared { application: Handle::current(), is_stopped: AtomicBool::new(false) });
+        // Each thread of the new runtime gets the application's subscriber, and a way to find its `Background`.
         let of_threads = shared.clone();
         let subscriber = dispatcher::get_default(Dispatch::clone);
         let mark_thread = move || {
@@ -157,7 +160,8 @@ impl Drop for BackgroundRuntime {
         self.shared.is_stopped.store(true, Ordering::Release);
         let Some((stop, thread)) = self.running.take() else { return };
         drop(stop);
-        // The tasks may hold the lock of a store that the application opens again next.
+        // Wait for the thread, because its tasks may hold the lock of a store that the application is about to open
+        // again.
         if thread.join().is_err() {
             tracing::error!("a background runtime panicked while it stopped");
         }

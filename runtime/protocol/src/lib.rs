@@ -1,9 +1,10 @@
-//! Holds the machine code for the binary form of all commands and replies.
+//! Compiles the binary encoding of all commands and replies in a crate of its own, to shorten the build.
 //!
-//! This crate is machinery of `leasehold`. Its items are hidden from the docs.
+//! This crate is internal to `leasehold`. Its items are hidden from the docs.
 //!
-//! [`leasehold_core::wire`] defines the form, in functions that are compiled where they are called.
-//! Only this crate calls them. It is built beside the actors and with less optimisation, and never for a remote worker.
+//! [`leasehold_core::wire`] defines the encoding, in functions that are compiled in the crate that calls them. Only
+//! this crate calls them, and `#[inline(never)]` keeps their code here. This crate is built in parallel with the actors
+//! and with less optimisation, and a remote worker does not build it at all.
 
 #![doc(hidden)]
 

@@ -1,4 +1,5 @@
-//! Holds the options that submissions, children and schedules share, and adds them to a policy.
+//! Holds the options that the builders of submissions, children and schedules share, such as retries, ordered keys and
+//! groups, and adds them to an execution's policy.
 
 use crate::hook::Hook;
 use leasehold_core::mailbox::MailboxPolicy;
@@ -67,7 +68,7 @@ impl Queueing {
     }
 }
 
-/// Defines the options on a builder that has the method `queueing`.
+/// Adds a setter for each option to a builder. The builder needs a method `queueing` that returns its `&mut Queueing`.
 macro_rules! queueing_options {
     () => {
         /// Retries a transient failure so many times. The backoff is that of its policy, by default 1 s and doubling.
@@ -107,7 +108,7 @@ macro_rules! queueing_options {
             self
         }
 
-        /// Sets the effect of its last failure on its mailbox.
+        /// Sets what happens to the later executions in its mailbox when it has failed with no retry left.
         pub fn on_failure(mut self, on_failure: $crate::OnFailure) -> Self {
             self.queueing().mailbox().on_failure = Some(on_failure);
             self

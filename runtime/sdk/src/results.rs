@@ -8,14 +8,14 @@ use serde_json::Result;
 
 /// Reads a result as JSON, and a missing result as `null`.
 ///
-/// A handler of `on` stores a `String` without quotes. So text that is not JSON is read as a string, and so is text
-/// that looks like a number or a boolean.
+/// A handler registered with `WorkerBuilder::on` stores a `String` result without quotes. So if decoding fails, text
+/// that is not JSON is read as a string, and so is text that looks like a number or a boolean.
 pub(crate) fn decode<T: DeserializeOwned>(result: Option<&[u8]>) -> Result<T> {
     // Valid JSON that is `null`, an array, an object or a string is never taken for text.
     json_or_text(result, |text| !text.trim_start().starts_with(['n', '[', '{', '"']) || !is_json(text))
 }
 
-/// Reads a step's value or a message. A number or a boolean there is never a string.
+/// Reads a step's value or a message. Unlike [`decode`], it never reads a number or a boolean as a string.
 pub(crate) fn decode_value<T: DeserializeOwned>(value: Option<&[u8]>) -> Result<T> {
     json_or_text(value, |text| !is_json(text))
 }
@@ -24,7 +24,8 @@ pub(crate) fn decode_value<T: DeserializeOwned>(value: Option<&[u8]>) -> Result<
 fn json_or_text<T: DeserializeOwned>(bytes: Option<&[u8]>, may_be_text: fn(&str) -> bool) -> Result<T> {
     let bytes = bytes.unwrap_or(b"null");
     crate::decoding::decode(bytes).or_else(|error| match str::from_utf8(bytes) {
-        // A type that also accepts a number, such as `Value`, asks for JSON. Broken JSON must stay an error for it.
+        // Decoding `0` tests whether `T` also accepts a number, as `Value` does. Such a type expects JSON, so broken
+        // JSON must stay an error for it.
         Ok(text) if may_be_text(text) && serde_json::from_slice::<T>(b"0").is_err() => {
             serde_json::from_slice(&serde_json::to_vec(text)?).or(Err(error))
         }

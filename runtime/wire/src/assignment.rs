@@ -1,4 +1,4 @@
-//! The answer of a poll, whose tasks may come with their steps.
+//! Defines the JSON of the tasks that a worker receives from a poll, and converts it from and to [`Task`].
 
 use crate::base64::Base64;
 use crate::lease::LeaseView;
@@ -92,9 +92,11 @@ pub struct AssignmentView {
 }
 
 impl AssignmentView {
-    /// Shows a task of the store `tag`. `with_json` adds the JSON form of its payload.
+    /// Builds the JSON of a task. `tag` identifies the store in the lease's handle, and `with_json` adds
+    /// `payload_json`.
     ///
-    /// Without a suspension, that field is null, or absent if `is_unread` leaves it to the worker to read.
+    /// If the task carries no suspension, the field `suspension` is null. With `is_unread` it is absent instead, which
+    /// tells the worker to read the suspension itself.
     pub fn new(task: Task, tag: BackendTag, is_unread: bool, with_json: bool) -> Self {
         let suspension = task.suspension.map(|last| Box::new(SuspensionAnswer::from(Arc::unwrap_or_clone(last))));
         let view = TaskView {
@@ -133,7 +135,8 @@ impl<'de> Deserialize<'de> for AssignmentView {
     }
 }
 
-/// Reads a task without its steps and its state. `flatten` parses them too, and fails on JSON such as `1e400`.
+/// Reads a task after removing the fields `steps` and `actor`. This is the fallback if the whole text fails to parse:
+/// `flatten` parses those fields too, and fails on a user's JSON such as `1e400`.
 fn task_alone(json: &str) -> serde_json::Result<TaskView> {
     let mut members: BTreeMap<&str, &RawValue> = serde_json::from_str(json)?;
     members.retain(|name, _| !["steps", "actor"].contains(name));

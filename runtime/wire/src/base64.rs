@@ -9,21 +9,21 @@ use serde::{Deserialize, Serialize, Serializer};
 use std::fmt;
 use utoipa::ToSchema;
 
-/// Bytes as they came or go.
+/// The bytes of a field in a request or a response.
 ///
-/// A text that is no base64 is kept as such: the field it stands in is refused
-/// like any other bad argument, rather than as bad JSON.
+/// Invalid base64 does not fail deserialization. The value then holds the reason instead of the bytes, and
+/// [`Self::decoded`] reports it as `invalid_input` with the field's name, rather than as invalid JSON.
 #[derive(Clone, Debug, PartialEq, Eq, ToSchema)]
 #[schema(value_type = String, description = "Bytes as base64, in the standard alphabet and with padding.")]
 pub struct Base64(Result<Bytes, String>);
 
 impl Base64 {
-    /// The bytes of a request's field.
+    /// Returns the bytes, or an `invalid_input` error that names `field` if the text was not valid base64.
     pub fn decoded(self, field: &str) -> Result<Bytes, EngineError> {
         self.decoded_or(field, "")
     }
 
-    /// Returns the number of its bytes.
+    /// Returns the number of decoded bytes, or 0 if the text was not valid base64.
     pub fn size(&self) -> usize {
         self.0.as_ref().map_or(0, Bytes::len)
     }

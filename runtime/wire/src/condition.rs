@@ -1,6 +1,7 @@
-//! A resume condition that refuses unknown members.
+//! Defines the JSON of the condition that resumes a suspended execution.
 //!
-//! The engine's type ignores them: a mistyped `matcher` would let every signal count.
+//! These types repeat the engine's [`ResumeCondition`], but reject unknown fields. The engine's type ignores them, so a
+//! misspelt `matcher` field would let every signal count.
 
 use leasehold_core::suspension::{CompositeBody, CountKind, ResumeCondition, SignalMatcher};
 use serde::{Deserialize, Serialize};

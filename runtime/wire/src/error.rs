@@ -154,7 +154,9 @@ impl Envelope {
         serde_json::from_slice(body).ok()
     }
 
-    /// Returns the error that the engine gave. A refusal of the HTTP layer or of a proxy becomes the nearest error.
+    /// Rebuilds the engine's error. An error of the HTTP layer or of a proxy becomes the closest engine error.
+    ///
+    /// `status` is the response's HTTP status, and `op` is the name of the operation that was called.
     pub fn into_error(mut self, status: u16, op: &'static str) -> EngineError {
         let facts = self.facts.take().unwrap_or_default();
         let root = self.of_engine(status, op, &facts).unwrap_or_else(|| self.of_status(status, op));
@@ -165,7 +167,7 @@ impl Envelope {
             .fold(root, |source, context| EngineError::Contextual { source: Box::new(source), context })
     }
 
-    /// Returns the refused field, unless its cause is newer than this client.
+    /// Returns the field that the server has rejected, unless this client is too old to know the cause.
     fn refused(&self, facts: &Facts) -> Option<RefusedField> {
         let Fault { cause, field } = self.fault.as_ref()?;
         let mut refused = serde_json::from_value::<RefusalCause>(cause.as_str().into()).ok()?.of(field);
@@ -233,7 +235,8 @@ impl Envelope {
                 ConflictKind::DependencyAlreadyExists(Box::new(edge)).into()
             }
 
-            // A denial of access has its code as the context. A 401 is excluded, so that it becomes `unauthorized`.
+            // The server marks a denial of access, such as `scope_missing`, by repeating its code as the first context.
+            // A 401 is excluded here, so that it becomes `unauthorized`.
             (code, _) if status != 401 && facts.contexts.first().is_some_and(|context| context == code) => {
                 EngineError::invalid_input(self.text())
             }

@@ -1,4 +1,5 @@
-//! The format of `POST /v1/exchange`, a batch with a compact encoding of completions and tasks.
+//! Defines the format of `POST /v1/exchange`. Like a batch, it carries several calls of a worker in one request, but it
+//! encodes completions and tasks compactly.
 //!
 //! The request and the response have the content type `application/octet-stream`. Each consists of a JSON header, the
 //! byte `0x1E` (shown here as `␞`), and then the raw results or payloads in order. This is a request and its response:
@@ -42,7 +43,7 @@ pub const PATH: &str = "/v1/exchange";
 /// The content type of requests and answers.
 pub const MEDIA: &str = "application/octet-stream";
 
-/// Ends the head. JSON cannot hold this byte.
+/// Separates the head from the tail. JSON text cannot contain this byte.
 const SEPARATOR: u8 = 0x1e;
 
 /// Returns the head and the tail of a body. Without a separator, all is head.
@@ -50,7 +51,7 @@ pub fn split(body: &[u8]) -> (&[u8], &[u8]) {
     body.iter().position(|byte| *byte == SEPARATOR).map_or((body, &[][..]), |at| (&body[..at], &body[at + 1..]))
 }
 
-/// Returns a body.
+/// Builds a body from the head as JSON, the separator, and the tail.
 pub fn join(head: &impl Serialize, tail: &[Bytes]) -> serde_json::Result<Bytes> {
     let mut body = serde_json::to_vec(head)?;
     body.reserve(1 + tail.iter().map(Bytes::len).sum::<usize>());
@@ -71,10 +72,11 @@ pub fn take(tail: &mut &[u8], size: usize) -> Option<Bytes> {
 pub struct Completion(Base64, Option<usize>, Option<String>);
 
 impl Completion {
-    /// Returns the compact form, or `None` unless the lease holder completes with a complete fence and an attempt
-    /// index.
+    /// Returns the compact form of a completion. That form needs a handle, so this returns `None` unless the lease
+    /// holder sends the completion, with a whole fence and an attempt index.
     pub fn of(args: &CompleteExecution, tag: BackendTag) -> Option<Self> {
         let fence = args.fence.shape().ok()?.filter(|_| args.source == CommandSource::LeaseHolder)?;
+        // The last argument is the lease's duration, which a completion does not use.
         let handle = Handle::short(tag, args.execution_id, args.attempt_index?, fence, 0);
         Some(Self(handle.into(), args.result_payload.as_ref().map(Bytes::len), args.result_encoding.clone()))
     }

@@ -1,4 +1,4 @@
-//! Requests and answers that create executions and change them from outside.
+//! Defines the HTTP requests and responses that create, cancel, replay and otherwise change executions.
 
 use crate::base64::Base64;
 use crate::error::ItemError;
@@ -98,7 +98,7 @@ impl TryFrom<CreateExecution> for CreateExecutionRequest {
     }
 }
 
-/// Embeds a policy as the JSON text that it is.
+/// Checks that a policy is JSON, and returns its text unchanged for use in a request.
 pub(crate) fn policy(json: &[u8]) -> EngineResult<Box<RawValue>> {
     let refuse = |detail: String| EngineError::validation(ValidationKind::InvalidPolicyJson, detail);
     let policy: Box<RawValue> = serde_json::from_slice(json).map_err(|error| refuse(error.to_string()))?;

@@ -165,6 +165,7 @@ fn summary(counts: &StateCounts) -> BTreeMap<String, u32> {
         .collect()
 }
 
+/// Reverses [`summary`], and separates the `resumable` members from the waiting ones again.
 fn counts(summary: &BTreeMap<String, u32>, resumable: u32) -> StateCounts {
     let shown = |state| summary.get(&format!("members_{state}")).copied().unwrap_or(0);
     StateCounts::from_fn(|state| match state {

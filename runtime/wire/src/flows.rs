@@ -146,7 +146,8 @@ impl TryFrom<FlowSpec> for CreateFlowRequest {
     type Error = EngineError;
 
     fn try_from(spec: FlowSpec) -> EngineResult<Self> {
-        // A member of a request has neither field, so the server could not refuse these.
+        // In the JSON, a member has no namespace and no idempotency key, so the server could not reject a wrong one.
+        // If a member has such a mistake, run the engine's validation here to get the same error.
         let mut creates = spec.nodes.iter().map(|node| &node.execution);
         if let Some(create) =
             creates.find(|create| create.namespace != spec.namespace || create.idempotency_key.is_some())

@@ -1,4 +1,7 @@
-//! Requests and answers of the grant cycle.
+//! Defines the HTTP requests and responses for claiming an execution in two calls.
+//!
+//! The first call issues a *grant*, which reserves an execution for one worker for a short time. The second call uses
+//! the grant to claim, resume or reclaim the execution. Leasehold's own workers use `poll_tasks`, which needs one call.
 
 use crate::fields;
 use crate::lease::LeaseView;

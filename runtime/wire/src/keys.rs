@@ -9,7 +9,7 @@ use leasehold_core::token::Rotated;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
-/// Reads a secret so that no request shows it.
+/// Reads a secret into a `SecretHex`, so that the `Debug` output of a request does not show it.
 fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SecretHex, D::Error> {
     String::deserialize(deserializer).map(SecretHex::new)
 }

@@ -1,4 +1,6 @@
-//! Proofs of a lease in requests, and leases in answers.
+//! Defines the JSON of a lease in responses, and the JSON with which a request proves that it holds a lease.
+//!
+//! The proof is either the fence or the *handle*: opaque bytes that come with the lease and contain the fence.
 
 use crate::base64::Base64;
 use crate::values::{Named, tagged, unreadable};
@@ -83,7 +85,7 @@ impl From<Claimed> for LeaseView {
 }
 
 impl LeaseView {
-    /// A lease that was issued with its handle.
+    /// Builds the view of a claimed execution and its handle.
     pub fn new(execution: &ClaimedExecution, handle: Handle) -> Self {
         Self {
             execution: execution.execution_id.into(),
@@ -102,7 +104,7 @@ impl LeaseView {
         }
     }
 
-    /// A lease of which only the handle is known.
+    /// Builds the view from a handle alone. It lacks `attempt_type` and `lease_expires_at`.
     pub fn of_handle(handle: Handle) -> EngineResult<Self> {
         let payload = handle.decode(handle.backend)?;
         Ok(Self {

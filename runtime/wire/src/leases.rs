@@ -376,7 +376,7 @@ fn lease_cursor((at, id): (TimestampMs, ExecutionId)) -> String {
     format!("{at}:{id}")
 }
 
-/// Reads a place in the list of expired leases.
+/// Parses a cursor that [`lease_cursor`] has written.
 fn read_lease_cursor(text: &str) -> EngineResult<(TimestampMs, ExecutionId)> {
     read_cursor(text, ':')
 }

@@ -1,12 +1,14 @@
 //! The requests and answers of the HTTP API, for the server and the client alike.
 //!
-//! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
+//! This crate is internal to `leasehold`. Applications should use only the items that the stable crates expose.
 //!
-//! * A request holds ids and words as text. [`Request::read`] or the handler parses them, so that a refusal names its
-//!   field.
-//! * An answer is the contract's own type where their JSON is the same.
-//! * An existing answer may gain fields, but never loses or changes one. Most tag their outcome
-//!   externally (`{"Created": {…}}`); states are snake_case.
+//! The types follow these conventions, where an *answer* is the body of a response:
+//!
+//! * A request holds ids and enum values as text. [`Request::read`] or the route's handler parses them, so that an
+//!   error can name the field.
+//! * If a type of `leasehold-contract` already has the right JSON, it is the answer, and this crate adds no type.
+//! * An existing answer may gain fields, but never loses or changes one. Most existing answers have their outcome as
+//!   the outer key (`{"Created": {…}}`). States are snake_case.
 //! * A new answer has instants as RFC 3339 named `…_at`, durations named `…_ms`, its outcome as
 //!   `{"outcome": …}` and lists as `{"items": […], "next": …}`.
 

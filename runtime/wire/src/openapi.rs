@@ -25,9 +25,12 @@ const STREAMED: &str = "Server-sent events. The schema describes the data of eac
 
 const SCHEMAS: &str = "#/components/schemas/";
 
+/// The name of a type, and its schema.
 type Definition = (String, RefOr<Schema>);
 
 /// A type whose schema is built on demand.
+///
+/// The function returns the type's own definition, and appends those of the types that it uses to the list.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape(fn(&mut Vec<Definition>) -> Definition);
 
@@ -131,6 +134,7 @@ impl Endpoint {
 ///
 /// Two different types have the same name. `utoipa` alone would silently keep one of them.
 pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
+    // Describe each endpoint. `used` collects the schemas of all types that the endpoints refer to.
     let mut used = Vec::new();
     let mut paths = json!({});
     let mut schemas = Map::new();
@@ -146,7 +150,8 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
         }
     }
 
-    // Add what the Rust types do not show. `name_all` must see all schemas, and an alias copies its refined member.
+    // Add what the Rust types do not show. The order matters: `name_all` must see all schemas, and `add_aliases` copies
+    // fields, so it must come after `refine` has changed them.
     for (endpoint, body) in endpoints.iter().filter_map(|endpoint| Some((endpoint, endpoint.body?))) {
         requests::complete_body(&mut schemas, &body.0(&mut Vec::new()).0, endpoint);
     }
@@ -181,6 +186,7 @@ pub fn text(endpoints: &[Endpoint]) -> Result<String, String> {
     outline::text(&document(endpoints)?, endpoints).map_err(|error| error.to_string())
 }
 
+/// Returns the OpenAPI operation object of an endpoint, and adds the schemas that it refers to to `used`.
 fn operation(endpoint: &Endpoint, used: &mut Vec<Definition>) -> Value {
     let mut operation = json!({
         "operationId": endpoint.name,
@@ -188,6 +194,8 @@ fn operation(endpoint: &Endpoint, used: &mut Vec<Definition>) -> Value {
         "responses": {"default": {"$ref": "#/components/responses/Refusal"}},
     });
     outline::describe(endpoint, &mut operation);
+
+    // The request's body is JSON, except on the exchange route, which takes raw bytes.
     if let Some(body) = endpoint.body {
         operation["requestBody"] = json!({"required": endpoint.is_body_required, "content": content(body, used)});
     }
@@ -195,12 +203,14 @@ fn operation(endpoint: &Endpoint, used: &mut Vec<Definition>) -> Value {
     if endpoint.path == crate::exchange::PATH {
         operation["requestBody"] = json!({"required": true, "content": bytes});
     }
+
     for &(status, answer) in &endpoint.answers {
         let description = if status == 201 { "Created." } else { "The request succeeded." };
         operation["responses"][status.to_string()] = match answer {
             Content::Empty => json!({"description": "Nothing to return."}),
             Content::Json(shape) => json!({"description": description, "content": content(shape, used)}),
             Content::Media(EVENT_STREAM) => {
+                // An earlier round of this loop has added the JSON answer. It becomes the schema of each event.
                 let item = &operation["responses"]["200"]["content"]["application/json"];
                 json!({"description": STREAMED, "content": {EVENT_STREAM: item}})
             }
@@ -221,6 +231,8 @@ fn parameters(endpoint: &Endpoint, used: &mut Vec<Definition>) -> Vec<Value> {
         let kind = if matches!(name, "partition" | "attempt_index") { "integer" } else { "string" };
         parameters.push(parameter(name, "path", true, json!({"type": kind})));
     }
+
+    // The fields of the query type that are not in the path are query parameters. A lane is listed under both names.
     let query = json!(endpoint.query.map(|query| query.0(used).1));
     let fields = query["properties"].as_object().into_iter().flatten();
     for (name, schema) in fields.filter(|(name, _)| endpoint.path_parameters().all(|taken| taken != *name)) {

@@ -1,4 +1,4 @@
-//! Requests and answers that move, compare and repeat work.
+//! Defines the HTTP requests and responses that reschedule an execution, compare it with a request, and replay a flow.
 
 use crate::values::Named;
 use leasehold_contract::{ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled};

@@ -42,7 +42,9 @@ impl JsonPayload {
         self.0.is_none()
     }
 
-    /// Returns this JSON or the bytes of the base64 field; `names` are the two fields in that order.
+    /// Returns the content of whichever field the request has: this JSON field, or its base64 alternative.
+    ///
+    /// `names` are the names of the two fields, in that order. Giving both is an error, unless the JSON is `null`.
     pub fn or_base64(
         self,
         base64: Option<Base64>,

@@ -1,4 +1,7 @@
-//! Converts between the JSON of a request and the parameters of its operation, for the rows marked `json(..)`.
+//! Converts between the JSON of a request and the parameters of its operation.
+//!
+//! The server and the Rust client use this for the rows marked `json(..)` in the table of operations
+//! (`leasehold-operations`).
 
 use crate::fields;
 use leasehold_contract::{EngineError, EngineResult};
@@ -67,7 +70,7 @@ impl Route {
     }
 }
 
-/// Returns the id of a path, unless the body names another.
+/// Returns the id in the path. Fails with `invalid_input` if the body names a different id.
 pub fn agreeing<T>(field: &str, in_path: T, in_body: Option<&str>) -> EngineResult<T>
 where
     T: FromStr<Err: Display> + Display + PartialEq,

@@ -427,12 +427,12 @@ pub struct ListSuspendedAnswer {
     pub next_cursor: Option<String>,
 }
 
-/// Spells a place in the list of suspended executions.
+/// Formats a position in the list of suspended executions as a cursor.
 pub fn suspended_cursor(place: SuspendedCursor) -> String {
     format!("{},{}", place.suspended_at_ms, place.execution_id)
 }
 
-/// Reads the spelling of [`suspended_cursor`].
+/// Parses a cursor that [`suspended_cursor`] has written.
 pub fn read_suspended_cursor(text: &str) -> EngineResult<SuspendedCursor> {
     read_cursor(text, ',').map(|(suspended_at_ms, execution_id)| SuspendedCursor { suspended_at_ms, execution_id })
 }

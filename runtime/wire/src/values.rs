@@ -1,4 +1,4 @@
-//! Values that the requests and answers of several concerns share.
+//! Defines the types, functions and macros that the requests and responses of several modules share.
 
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
@@ -76,7 +76,7 @@ pub fn partition_number(partition: Partition) -> EngineResult<u16> {
     Err(EngineError::invalid_input(format!("partition {partition} does not store executions")))
 }
 
-/// Refuses an answer that breaks the protocol.
+/// Returns the client's error for a response that does not follow the protocol.
 pub fn unreadable(cause: impl std::fmt::Display) -> EngineError {
     let message = format!("the server's response cannot be read: {cause}");
     EngineError::Transport { backend: "http", kind: BackendErrorKind::Protocol, message }

@@ -1,4 +1,4 @@
-//! Requests and answers that hand out tasks and wait for their end.
+//! Defines the HTTP requests and responses with which workers poll for tasks, and clients wait for results.
 
 use crate::values::millis;
 use leasehold_contract::PollTasks;

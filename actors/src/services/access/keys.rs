@@ -36,7 +36,8 @@ pub(crate) async fn create_api_key(engine: &EngineHandle, args: CreateApiKey) ->
 
 /// Returns the first lanes that belong to a namespace, whose names start with `NAMESPACE:`.
 async fn private_lanes(engine: &EngineHandle, namespace: &Namespace) -> EngineResult<Vec<LaneId>> {
-    // This is the last possible name before the prefix, because `9` precedes `:` and no byte follows `~`.
+    // The list starts after its cursor, so build the last possible name before the prefix: `NAMESPACE9~~~...`. In
+    // ASCII, `9` precedes `:`, and `~` is the last printable character.
     let before = LaneId::try_new(format!("{:~<LANE_BYTES_MAX$}", format!("{namespace}9")))?;
     let lanes = engine.env.backend.list_lanes(Some(&before), LANES_SHOWN).await;
     let mut lanes = lanes.map_err(engine.store_failed("create_api_key"))?;

@@ -1,6 +1,6 @@
-//! Implements the operations on API keys and the audit, and the node's `Keystore`.
+//! Implements the operations on API keys and the audit log, and the `Keystore` from which access checks read keys.
 //!
-//! It has no duty and no state. A key is read only when a caller presents or names it.
+//! This service has no background loop and no state. A key is read only when a caller presents or names it.
 
 mod keys;
 mod keystore;
@@ -11,7 +11,7 @@ pub(crate) use pages::{list_api_keys, list_audit};
 
 use crate::engine::EngineHandle;
 
-/// Draws the bytes of a secret.
+/// Generates the random bytes of an API key's secret.
 fn random_secret(engine: &EngineHandle) -> [u8; 32] {
     let halves = [engine.env.entropy.bytes(), engine.env.entropy.bytes()];
     std::array::from_fn(|index| halves.as_flattened()[index])

@@ -95,7 +95,9 @@ async fn send_all(engine: &EngineHandle, mut queues: BTreeMap<MailboxAddress, Qu
     }
 }
 
-/// Removes as many messages from the queue as fit into one command. Returns their indexes and the router's input.
+/// Removes as many messages from the queue as fit into one command. Returns their indexes and that command.
+///
+/// The `false` beside the command makes the partition check whether the ids exist already.
 fn take_command(address: &MailboxAddress, queue: &mut Queue) -> (Vec<usize>, (Command, bool)) {
     let mut count = 0;
     let mut bytes = 0;

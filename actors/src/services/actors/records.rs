@@ -1,4 +1,6 @@
-//! Reads an actor's state from its partition's owner, which usually has it cached, and the timers of its reminders.
+//! Reads the records of an actor: its stored state, and the timers of its reminders.
+//!
+//! The state is read through the partition's owner, which usually has it cached.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{ActorSnapshot, ActorTask, EngineResult, MailboxAddress, ReminderView};
@@ -13,8 +15,8 @@ pub(super) async fn state_of(engine: &EngineHandle, address: MailboxAddress) -> 
     Ok(engine.router.submit(ReadMailbox { address, with_state: true }).await?.stored)
 }
 
-/// Returns the actor's part of a task that is delivered again to a repeated poll. No further messages are batched with
-/// it.
+/// Returns the actor's state and message for a task that is delivered again, because its worker has retried a poll. No
+/// further messages are batched with that task.
 pub(crate) async fn task_of(engine: &EngineHandle, execution: &Execution) -> EngineResult<Option<ActorTask>> {
     let stored = match execution.message()?.filter(|message| message.is_actor) {
         Some(message) => Box::pin(state_of(engine, message.address)).await?,
@@ -34,6 +36,9 @@ pub(super) async fn add_codec_keys(
     if keys.is_empty() {
         return Ok(());
     }
+
+    // Each reminder's timer stores the command that sends its message. If the payload in that command is encrypted, the
+    // field `key` of its envelope names the codec key.
     let home = mailbox.address.subject().partition(&engine.env.options.partitions);
     for record in engine.read("describe_mailbox", home, &keys).await? {
         let Some(timer) = record.as_ref().and_then(Record::named::<Timer>) else { continue };

@@ -1,4 +1,6 @@
-//! Joins a page of mailboxes with their states. A state may have a megabyte, so few are read at once.
+//! Reads a page of mailboxes together with their actors' states, for the operations that list or export actors.
+//!
+//! A state can be as large as a megabyte, so only a few are read at once.
 
 use super::pages::{self, Cursor};
 use crate::engine::EngineHandle;
@@ -26,6 +28,7 @@ pub(super) async fn walk(
 ) -> EngineResult<Option<String>> {
     let (found, next) = pages::page(engine, op, args).await?;
     let mut bytes = 0;
+    // `found` has pairs of a partition's index and a mailbox. Each read covers a few mailboxes of one partition.
     for part in
         found.chunk_by(|one, other| one.0 == other.0).flat_map(|part| part.chunks(READ_STATES)).collect::<Vec<_>>()
     {
@@ -36,6 +39,7 @@ pub(super) async fn walk(
             let state = record.as_ref().and_then(ActorState::within).map(AsRef::as_ref);
             bytes += state.map_or(0, |state| state.json.bytes().len());
             if visit(mailbox, state).is_break() || bytes >= READ_BYTES_MAX {
+                // The walk ends early, so the next call continues after this mailbox.
                 let is_last = found.last().is_some_and(|(_, last)| last.address == mailbox.address);
                 let rest = if is_last { next } else { Some(Cursor::after(partition, &mailbox.address)) };
                 return Ok(rest.as_ref().map(Cursor::cursor));

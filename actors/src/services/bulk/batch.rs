@@ -5,10 +5,10 @@
 //! Targets are changed in numbered *waves*, and each wave finishes before the next starts. When the search meets a
 //! member of a flow, the job takes all matches in that flow, and the flow's dependencies give the waves:
 //!
-//! * A replay goes upstreams first, so that each member can wait for the replayed ones before it. A member that needs
-//!   only some of its dependencies does not wait if enough have already succeeded.
-//! * A cancel goes downstreams first, so that no cancellation lets another target start. It does not keep a member that
-//!   always runs from starting, unless that member matches too.
+//! * A replay changes each member's dependencies before the member, so that it can wait for the replayed ones. A member
+//!   that needs only some of its dependencies does not wait if enough have already succeeded.
+//! * A cancel changes each member before its dependencies, so that no cancellation lets another target start. A member
+//!   that runs whatever its dependencies' outcome can still start, unless it matches too.
 //!
 //! A replay takes the messages of mailboxes separately, oldest first. See `messages.rs`.
 //!
@@ -49,8 +49,9 @@ pub(super) struct Batch {
     pub last_message: Option<MessageOrder>,
     /// The wave of each member and message. Other targets are in the first.
     waves: BTreeMap<ExecutionId, u32>,
-    /// The flows that the job has already taken, each with the place of its last match. A member whose change was
-    /// rejected still matches, so the search meets its flow again.
+    /// The flows whose matches are already targets, each with the search position of its oldest match.
+    ///
+    /// A member whose change was rejected still matches, so the search meets its flow again, and must skip it.
     taken: BTreeMap<FlowId, SearchCursor>,
 }
 
@@ -148,8 +149,8 @@ impl Batch {
             return batch.take_messages(engine, job, messages, limit).await;
         }
 
-        // Meeting the first message of a replay switches the job to `messages`. Once that is done, messages are
-        // skipped.
+        // Search for the next matches. As soon as a replay finds a mailbox message, `messages` takes over, and hands
+        // out all of them oldest first. After that, the search skips messages.
         let convert = |found: &Execution| {
             let is_message = is_replayed_message(job, found);
             let target = job.target(found).filter(|_| !(is_message && messages.is_done()))?;
@@ -166,6 +167,7 @@ impl Batch {
         let graphs = first_met.map(|flow_id| OptionFuture::from(flow_id.map(|flow_id| engine.graph(OP, flow_id))));
         let mut graphs = stream::iter(graphs.collect::<Vec<_>>()).buffered(AT_ONCE);
 
+        // Turn the matches into targets. The first match of a flow brings all other matches of that flow with it.
         for Match { target, place, flow_id, .. } in found.items {
             if batch.targets.len() >= limit {
                 return Ok(batch);

@@ -5,11 +5,16 @@
 //!
 //! Only the position of the last message is stored, so a restart reads the matches again.
 //!
-//! Replayed messages queue behind the waiting ones, unless one of the failed messages has paused its mailbox. Up to 256
-//! older failed messages then run first, followed by the message that caused the pause, and then by the waiting
-//! messages. Any older messages beyond those 256 would run out of order, so the bulk job reports them as rejected. If
-//! the pause was caused by an actor method that uses steps, all older messages are rejected. To replay rejected
-//! messages regardless of order, run the bulk replay again.
+//! Replayed messages normally queue behind the waiting ones. But if one of the failed messages has paused its mailbox,
+//! they run in this order:
+//!
+//! 1. Up to 256 failed messages that are older than that one.
+//! 2. The message that caused the pause.
+//! 3. The waiting messages.
+//!
+//! Any older messages beyond those 256 would run out of order, so the bulk job reports them as rejected. If the pause
+//! was caused by an actor method that uses steps, all older messages are rejected. To replay rejected messages
+//! regardless of order, run the bulk replay again.
 
 use crate::engine::EngineHandle;
 use crate::services::search::scan;
@@ -97,7 +102,7 @@ impl Window {
     async fn read(&mut self, engine: &EngineHandle, job: &BulkJob, last: Option<MessageOrder>) -> EngineResult<()> {
         let convert = |found: &Execution| {
             let order = found.is_message().then(|| MessageOrder::of(found));
-            // A message whose replay was refused still matches.
+            // Skip the messages that were already handled. One whose replay was refused still matches the filter.
             let is_new = order.is_none() || order > last;
             job.target(found).filter(|_| is_new).map(|target| (order, target))
         };

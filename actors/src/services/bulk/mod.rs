@@ -137,7 +137,7 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
 struct JobState {
     /// The number of the last turn that this node started.
     turn: u64,
-    /// The stored targets, with their waves.
+    /// The stored targets, grouped into the *waves* in which they must be changed (`batch.rs`).
     batch: Option<Batch>,
     messages: Messages,
 }
@@ -175,7 +175,8 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
         None => Batch::recover(engine, job).await?,
     };
 
-    // Each command carries a copy of the job, so leave out the long list of targets.
+    // Change the stored targets, one wave after another. Each command carries a copy of the job, so leave out the long
+    // list of targets.
     let bare = Arc::new(BulkJob { targets: Vec::new(), ..job.clone() });
     let mut acted = vec![Ok(false); job.targets.len()];
     for wave in last.waves() {
@@ -187,7 +188,8 @@ async fn turn(engine: &EngineHandle, job: &BulkJob, state: &mut JobState) -> Eng
         }
     }
 
-    // A permanent error of the search is stored with the turn, in `found`.
+    // Find the next targets, and store them with this turn's results. A permanent error of the search is stored too, in
+    // `found`.
     let next = unless_transient(last.next_batch(engine, job, &mut state.messages).await)?;
     let found = next.as_ref().map(|next| (next.targets.clone(), next.next)).map_err(Clone::clone);
     let next = next.unwrap_or_default();

@@ -4,6 +4,9 @@
 //! mark and blank each execution ─▶ its other records ─▶ its events ─▶ losses, audit, samples ─▶ mark as complete
 //! ```
 //!
+//! Erasing *blanks* the values, and keeps the records that held them. The fourth stage removes failure and cancellation
+//! reasons from the records of lost work, the audit log and the nodes' error samples (`notes.rs`).
+//!
 //! No stage stores its progress. After an interruption, the caller repeats the call, which skips what is already blank.
 //!
 //! Events are found by their time, so some may be missed if the store's clock was set back during the execution's
@@ -37,10 +40,10 @@ use std::sync::Arc;
 
 const OP: &str = "erase_executions";
 
-/// The most executions that are worked on together. Their steps share commits.
+/// The most executions that are erased concurrently. Their commands share commits.
 const AT_ONCE: usize = 8;
 
-/// An execution, with the stage of its erasure after the first step.
+/// An execution, with the stage that its erasure has reached after [`begin`].
 type Target = (Arc<Execution>, EraseStage);
 
 pub(crate) async fn erase_executions(engine: &EngineHandle, args: EraseExecutions) -> EngineResult<ExecutionsErased> {
@@ -89,6 +92,7 @@ const fn outcome(stage: EraseStage, is_dry: bool) -> EraseOutcome {
     }
 }
 
+/// Sends one part of an erasure to the execution's partition, and returns the stage that the erasure has reached.
 async fn step(engine: &EngineHandle, execution: &Execution, part: ErasePart) -> EngineResult<EraseStage> {
     engine.router.submit(Erase { execution_id: execution.id, created_at: execution.spec.created_at, part }).await
 }
@@ -102,7 +106,8 @@ async fn begin(engine: &EngineHandle, id: ExecutionId, args: &EraseExecutions) -
     if stage == EraseStage::Absent {
         return Ok(None);
     }
-    // It may have gained attempts, steps or a stream between the first read and the step.
+    // Read it again, because it may have gained attempts, steps or a stream before it was marked. Another `created_at`
+    // would mean that its id has been reused.
     let marked = engine.find(OP, id).await?.filter(|found| found.spec.created_at == seen.spec.created_at);
     Ok(Some((marked.unwrap_or(seen), stage)))
 }

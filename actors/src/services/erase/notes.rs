@@ -18,12 +18,14 @@ use leasehold_core::time::TimestampMs;
 /// The name of the call to each node.
 pub(crate) const FORGET_SAMPLES: &str = "forget_samples";
 
+/// Removes the reasons of these executions from the stored records, and then from the memory of every node.
 pub(super) async fn blank(engine: &EngineHandle, executions: &[&Execution]) -> EngineResult<()> {
     let Some(since) = executions.iter().map(|execution| execution.spec.created_at).min() else { return Ok(()) };
     let ids: Vec<_> = executions.iter().map(|execution| execution.id).collect();
     for kind in [RecordKind::Loss, RecordKind::AuditEntry] {
         blank_kind(engine, kind, &ids, since).await?;
     }
+
     forget_samples_here(engine, &ids);
     // A node that does not answer may still show a sample, so its silence fails the call.
     let peers = engine.env.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();

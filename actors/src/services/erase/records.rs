@@ -1,4 +1,6 @@
-//! Blanks or deletes the attempts, signals, steps and frames of a marked execution, a page at a time.
+//! Erases the records that belong to an execution: its attempts, signals, steps and stream frames.
+//!
+//! The execution is already marked as being erased. To *blank* a record is to remove its values and keep the rest.
 
 use super::{OP, step};
 use crate::engine::EngineHandle;
@@ -6,12 +8,15 @@ use leasehold_contract::EngineResult;
 use leasehold_core::command::ErasePart;
 use leasehold_core::record::{Execution, Record};
 
-/// The records of one scan and one step. A record may take 128 KiB.
+/// The number of records in one read of the store, and in one command. A record may take 128 KiB.
 pub(super) const PAGE: usize = 64;
 
+/// Blanks or deletes all these records of one execution, a page at a time.
 pub(super) async fn blank(engine: &EngineHandle, execution: &Execution) -> EngineResult<()> {
     let backend = &engine.env.backend;
     let id = execution.id;
+
+    // Blank the earlier attempts, if there are any.
     let mut after = None;
     let mut has_more = execution.total_attempt_count > 1;
     while has_more {
@@ -21,7 +26,8 @@ pub(super) async fn blank(engine: &EngineHandle, execution: &Execution) -> Engin
         blank_page(engine, execution, page.into_iter().map(Record::Attempt).collect()).await?;
     }
 
-    // In this order a record is blank before the bytes that it refers to are deleted.
+    // Then handle each other kind of record. `ranges` orders the kinds so that a record is blanked before the bytes
+    // that it refers to are deleted.
     for kind in execution.ranges() {
         let mut after = None;
         loop {
@@ -44,6 +50,7 @@ async fn blank_page(engine: &EngineHandle, execution: &Execution, page: Vec<Reco
         match record.erased(execution.id)? {
             Some(blank) if blank == record => {}
             Some(blank) => records.push(blank),
+            // A deletion needs only the key, so send the record without its content.
             None => records.push(record.stand_in()),
         }
     }

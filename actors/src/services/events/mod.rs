@@ -3,10 +3,11 @@
 //! Each partition has its own log, which it writes in the commits that cause the events. An *entry* of a log contains
 //! one or more events, which the code calls *notices*. Its id is the partition's epoch and a number that counts from 1
 //! within that epoch. A log's *head* is its last durable entry, or number 0 if the current epoch has none yet. A
-//! subscriber's cursor has one place for each log.
+//! subscriber's cursor has one position for each log.
 //!
-//! A create without tags logs nothing, and a renewal logs nothing until it is stored. Tags beyond 1,024 bytes are
-//! logged as 64-bit digests, or each renewal would repeat them. That is safe because tag filters do not control access.
+//! To keep the logs small, creating an execution without tags logs nothing, and a lease renewal is logged only when it
+//! is stored. Entries carry their execution's tags, for filtering. Tags beyond 1,024 bytes are logged as 64-bit
+//! digests, because each renewal would otherwise repeat them. That is safe because tag filters do not control access.
 //!
 //! Ids jump between epochs, so a reader cannot detect a gap from them. A trim therefore stores the last id that it has
 //! removed, in the record `LogStart`.

@@ -1,6 +1,10 @@
 //! Checks a subscriber's cursor against the stored logs, to detect that the store was restored from a backup.
 //!
-//! A restored store continues in a higher epoch, so comparing ids with the head cannot show that entries were lost. A
+//! Each partition has a log, whose entries are identified by the owner's epoch and a number. The log's *head* is its
+//! latest position, and a cursor holds one *place* for each log.
+//!
+//! A restored store continues in a higher epoch, so comparing a place with the head cannot show that entries were lost.
+//! For example, a cursor is at entry 90 of epoch 5, the backup ends at entry 70, and the new head is in epoch 6. A
 //! place in an earlier epoch is therefore valid only if the log has its entry, or has trimmed it.
 //!
 //! For that to work, a cursor must only point at real entries. The head of an epoch without entries is not one, so it
@@ -32,6 +36,7 @@ pub(super) async fn checked_ends(
     Ok(heads)
 }
 
+/// Returns the last real entry of one log. Fails if the log never reached the cursor's `place`.
 async fn checked_end(
     engine: &EngineHandle,
     partition: Partition,

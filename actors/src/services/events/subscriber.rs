@@ -1,7 +1,9 @@
-//! Runs one subscription.
+//! Runs one subscription to the event logs, for `subscribe_events`.
 //!
-//! A subscriber compares its cursor with the heads of the logs and reads the difference from the store. Then it
-//! takes pushed entries for as long as each continues its cursor. After any break it compares again.
+//! Each partition has a log, and the subscriber's cursor holds a position in each. The subscriber compares those with
+//! the logs' *heads*, their latest positions, and reads the difference from the store. It then follows *pushes*, the
+//! entries that the node broadcasts as they become durable. If a push is not the next entry after the cursor, some were
+//! missed, and it compares again.
 //!
 //! It runs as a task, so a consumer that stops reading holds one page and no connection to the store.
 
@@ -76,8 +78,8 @@ pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineRe
     let pushes = log.pushes.subscribe();
     let heads = heads(engine)?;
 
-    // Tie the cursor to this store. A given cursor is tied first, so that it can be checked. `NOW` must wait for the
-    // checked ends, which become its places.
+    // `bound` validates the cursor for this store, and turns `NOW` into real positions. A caller's own cursor is bound
+    // first, so that `checked_ends` can check it. `NOW` is bound afterwards, to the ends that were found.
     let is_from_now = args.cursor == EventCursor::NOW;
     if !is_from_now {
         args.cursor = args.cursor.bound(store, &heads)?;
@@ -104,6 +106,7 @@ pub(crate) async fn open(engine: &EngineHandle, mut args: Subscribe) -> EngineRe
         }
     }
 
+    // Start the task. The feed's first item is a checkpoint with the starting cursor.
     let (items, mut queue) = mpsc::channel(QUEUE);
     let engine = engine.clone();
     let caught_up = behind.is_empty();

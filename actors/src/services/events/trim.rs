@@ -1,8 +1,8 @@
 //! Trims the old end of the event logs, by age and by their total length.
 //!
-//! One call of `trim_log` is a turn, which removes a bounded number of entries. A log's length follows from its ids,
-//! because the entries of an epoch are numbered without gaps. The length and the time of the oldest entry stay in
-//! memory as an `Extent`, so a turn with nothing to remove does not call the store.
+//! Each partition has one log. One call of `trim_log` is a *turn*, which removes a bounded number of entries. A log's
+//! length follows from its ids, because the entries of an epoch are numbered without gaps. The length and the time of
+//! the oldest entry stay in memory as an `Extent`, so a turn with nothing to remove does not call the store.
 //!
 //! Finding exactly the oldest entries would mean reading every log. Instead, a turn estimates a cutoff time by assuming
 //! that the entries are spread evenly, and widens the estimate if it finds too few.
@@ -64,7 +64,8 @@ impl EngineHandle {
         let total: u64 = logs.iter().map(|(_, extent)| extent.count).sum();
         let excess = max_entries.map_or(0, |max| total.saturating_sub(max));
         let oldest = logs.first().map_or(now, |(_, extent)| extent.oldest_at);
-        // Each miss doubles the estimate. The limit on the shift only prevents an overflow.
+        // `misses` counts the turns in a row whose cutoff was too early to remove the excess. Each doubles the
+        // estimate. The limit on the shift only prevents an overflow.
         let widened_excess = excess.saturating_mul(1 << trimmer.misses.min(40));
         let count_cutoff = cutoff(oldest, now, widened_excess, total);
         let age_cutoff = max_age_ms.map(|age| now.minus(age));
@@ -86,7 +87,7 @@ impl EngineHandle {
             .collect::<Vec<_>>()
             .await;
 
-        // Find each log's new start.
+        // Walk each log from its oldest entry for as long as entries are due. The last of those is its new `start`.
         let mut removed = 0;
         let mut more = false;
         let mut trims = Vec::new();
@@ -107,7 +108,8 @@ impl EngineHandle {
                     None => self.log_page(partition, extent.removed_through, size.min(extent.count)).await,
                 };
                 let Some(page) = trimmer.unless_corrupt(partition, extent.removed_through, began, page)? else {
-                    // The excess counted this log. The next turn leaves it out.
+                    // This log is corrupt, but `excess` includes its entries. Stop here, or the other logs would lose
+                    // too many. The next turn leaves it out of the total.
                     is_miscounted = true;
                     break;
                 };
@@ -196,7 +198,7 @@ impl EngineHandle {
         // Only the owner of the system partition has an epoch for it, and trims all logs. Other nodes trim none.
         let epoch = heads.iter().find(|(partition, _)| *partition == Partition::SYSTEM).map(|(_, head)| head.epoch);
         if epoch.is_none() || epoch != swept_in {
-            // Another node trims or has trimmed these logs.
+            // Another node trims these logs, or may have since this node's last turn. So the cached extents are stale.
             trimmer.extents.extend(all.iter().map(|partition| (*partition, None)));
         }
         trimmer.sweeps_in = epoch;

@@ -1,4 +1,6 @@
 //! Holds what one trim of the event logs remembers for the next, so that it need not read the store again.
+//!
+//! Retention trims the logs periodically in *turns*, each of which deletes their oldest entries (`trim.rs`).
 
 use leasehold_contract::EngineResult;
 use leasehold_core::event::EventId;
@@ -15,7 +17,9 @@ const DAMAGE_PAUSE: Duration = Duration::from_secs(60);
 pub(super) struct Extent {
     /// The last entry that has been trimmed.
     pub(super) removed_through: Option<EventId>,
+    /// The newest entry.
     pub(super) head: EventId,
+    /// The number of stored entries.
     pub(super) count: u64,
     /// No entry is older.
     pub(super) oldest_at: TimestampMs,
@@ -36,7 +40,8 @@ pub(crate) struct Trimmer {
 }
 
 impl Trimmer {
-    /// Returns `None` for a read that met a corrupt entry, and sets that log aside.
+    /// Passes on the result of reading a log from `after`. If the read met a corrupt entry, this returns `None`
+    /// instead, and marks the log as damaged, so that it is not read again for [`DAMAGE_PAUSE`].
     pub(super) fn unless_corrupt<T>(
         &mut self,
         partition: Partition,

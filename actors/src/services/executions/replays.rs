@@ -1,5 +1,8 @@
 //! Implements the replays, and refuses those that could build on reversed work.
 //!
+//! Work is *reversed* once an undo has run for it. For example, a failed workflow has refunded its payment step. A
+//! replay that kept that step's stored result would continue as if the payment still stood.
+//!
 //! A rule cannot read a whole journal, so the journal is reviewed here first. The command then carries the replay count
 //! that was reviewed, and the rule refuses it if the execution has run again in between.
 
@@ -36,6 +39,8 @@ pub(crate) async fn replay_keeping_steps(
 }
 
 /// Checks a replay by id, and returns its warnings. Sets `if_replays` to the replay count that it has checked.
+///
+/// `from` is the journal entry from which the caller wants to repeat, if it has chosen one.
 pub(crate) async fn check_replay(
     engine: &EngineHandle,
     id: ExecutionId,
@@ -49,7 +54,8 @@ pub(crate) async fn check_replay(
     }
     execution.check_replays(if_replays.replace(execution.replay_count))?;
 
-    // The parent of a posted child may be in another partition, where the rule cannot read it.
+    // A child that was created through a post may be in another partition than its parent. The rule cannot read that
+    // parent, so check it here.
     if let Some(link) = execution.parent()?.filter(|_| execution.is_posted())
         && let Some(parent) = engine.find(OP, link.id).await?
     {
@@ -62,7 +68,7 @@ pub(crate) async fn check_replay(
 pub(crate) async fn check_target(engine: &EngineHandle, target: Target) -> EngineResult<()> {
     let is_unchanged = |found: &Execution| found.replay_count == target.replay_count && found.vector().is_terminal();
     match engine.find(OP, target.execution_id).await? {
-        // The rule refuses a child, with a better reason.
+        // Skip a child of a workflow. The rule refuses to replay it anyway, and gives a better reason.
         Some(found) if is_unchanged(&found) && !found.is_attached()? => {
             review(engine, &found, None, false).await.map(drop)
         }
@@ -73,14 +79,14 @@ pub(crate) async fn check_target(engine: &EngineHandle, target: Target) -> Engin
 /// Checks the members that the replay of a flow would run again, and returns them.
 pub(super) async fn check_members(engine: &EngineHandle, args: &ReplayFlow) -> EngineResult<Vec<Target>> {
     let graph = engine.graph("replay_flow", args.flow_id).await?;
-    // The rule makes the same plan, and returns its error.
+    // If there is no valid plan, the rule finds that too, and returns the error.
     let Ok(plan) = graph.plan_replay(args.from.as_deref()) else { return Ok(Vec::new()) };
     let members: BTreeMap<_, _> = graph.distances(true).map(|(member, _)| (member.id, member)).collect();
 
     let mut reviewed = Vec::new();
     for step in plan {
         let Some(replay_count) = step.replay_count else { continue };
-        // A member that waits for its upstreams again repeats all its steps.
+        // A member that waits for its dependencies again (`resets_join`) repeats its journal from entry 1.
         review(engine, members[&step.execution_id], step.resets_join.then_some(1), args.force).await?;
         reviewed.push(Target { execution_id: step.execution_id, replay_count });
     }

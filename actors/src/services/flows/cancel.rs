@@ -20,6 +20,7 @@ const AT_ONCE: usize = 64;
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 impl EngineHandle {
+    /// Cancels a flow, and then waits for the members that were selected for cancellation, if `wait` asks for that.
     pub(super) async fn cancel_and_wait(&self, args: CancelFlow, wait: CancelWait) -> EngineResult<CancelFlowOutcome> {
         let requested = args.cancellation_policy;
         let header = self.submit_to_flow(args.flow_id, args).await?;
@@ -32,6 +33,7 @@ impl EngineHandle {
         cancel_flow_outcome(requested, header, wait, waited)
     }
 
+    /// Waits up to `longest` for all members to end. The result lists those whose end could not be confirmed.
     async fn until_ended(&self, members: &[ExecutionId], longest: Duration) -> CancelWaited {
         let ended = stream::iter(members.iter().copied())
             .map(|id| async move { (id, self.until_one_ended(id).await) })

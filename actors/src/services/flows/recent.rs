@@ -1,8 +1,8 @@
 //! Implements `list_recent_flows`, which lists the flows of all partitions, newest first.
 //!
-//! There is no index by time. Instead, each owner remembers the newest flows of its partitions, and this module merges
-//! them. It scans a partition only the first time after a takeover, when a page reaches beyond what the owner
-//! remembers, or when no owner responds.
+//! There is no index by time. Instead, each owner remembers the newest flows of its partitions, in the `flows` of each
+//! partition's in-memory statistics (its *tally*). This module merges those lists. It scans a partition only the first
+//! time after a takeover, when a page reaches beyond what the owner remembers, or when no owner responds.
 
 use super::reads::header;
 use crate::engine::records::unless_removed;
@@ -35,6 +35,7 @@ pub(crate) struct Wanted {
 pub(crate) struct Newest {
     /// The partitions that `places` covers.
     partitions: BTreeSet<u16>,
+    /// The creation time and id of each flow, oldest first.
     places: BTreeSet<FlowCursor>,
 }
 
@@ -118,6 +119,7 @@ impl EngineHandle {
         for ((partition, tally), kept) in tallies.into_iter().zip(kept) {
             newest.partitions.insert(partition.index);
             if !kept.is_whole_after(newest.places.first().copied().filter(|_| newest.places.len() >= wanted.count)) {
+                // Fill the partition's list from the scan, so that later calls need not repeat it.
                 let mark = tally.lock().flows.mark();
                 let scanned = self.scan_flows(partition, wanted, &mut newest).await?;
                 tally.lock().flows.learn(mark, scanned);
@@ -126,7 +128,7 @@ impl EngineHandle {
         Ok(newest)
     }
 
-    /// Offers every flow of a partition. Returns its newest ones, whether they are wanted or not.
+    /// Scans all flows of a partition into `newest`. Returns the partition's newest flows, whether wanted or not.
     async fn scan_flows(
         &self,
         partition: Partition,

@@ -1,4 +1,4 @@
-//! Converts flow records to read models.
+//! Converts the stored records of a flow to the types that the API returns.
 
 use leasehold_contract::{EdgeGroupSnapshot, FlowSnapshot, InboundEdge};
 use leasehold_core::error::EngineError;
@@ -30,7 +30,7 @@ pub(super) fn flow_snapshot(
     }
 }
 
-/// Describes how a member's dependencies stand, or returns `None` if it has none.
+/// Counts a member's dependencies by their outcome, or returns `None` if it has none.
 pub(super) fn group(member: &Member) -> Option<EdgeGroupSnapshot> {
     let group = &member.inbound;
     (group.staged() > 0).then(|| EdgeGroupSnapshot {

@@ -1,4 +1,7 @@
-//! Asks an execution's budgets and quota for admission, for the grants and claims that name one execution.
+//! Asks an execution's budgets and quota whether it may start, for the grants and claims that name one execution.
+//!
+//! A *grant* reserves an execution for one worker. The permission of its limits is its
+//! [admission](crate::write::limits).
 //!
 //! The command is first sent without admission, which is enough for an execution without limits. Otherwise the
 //! partition responds with `NEEDS_ADMISSION`. This module then asks the limits, and sends the command again with the
@@ -12,7 +15,8 @@ use leasehold_core::command::limits::{Admitted, HoldBack, NEEDS_ADMISSION};
 use leasehold_core::error::{BugKind, ContentionKind, EngineError};
 use leasehold_core::ids::ExecutionId;
 
-/// The most requests for admission. An audit or a competing claim can invalidate a ticket before it is used.
+/// The most requests for admission. A ticket can become invalid before it is used, through a competing claim or an
+/// *audit*, the quota's check for unused slots.
 const TRIES: usize = 3;
 
 impl EngineHandle {
@@ -22,6 +26,7 @@ impl EngineHandle {
         execution_id: ExecutionId,
         op: O,
     ) -> EngineResult<O::Outcome> {
+        // An execution without limits needs only this call.
         let first = self.submit(execution_id, op.clone());
         match first.await {
             Err(error) if error == NEEDS_ADMISSION => {}
@@ -30,6 +35,7 @@ impl EngineHandle {
 
         let command = op.into_command();
         for _ in 0..TRIES {
+            // Ask the limits. If one refuses, block the execution until that limit has room.
             let execution = self.get(O::NAME, execution_id).await?;
             let quota = execution.quota_id();
             let Some((_, admission)) = ask::admission_results(&self.env, &self.router, &[execution], None).await.pop()
@@ -44,6 +50,7 @@ impl EngineHandle {
                 }
             };
 
+            // Send the command again with the ticket. `NEEDS_ADMISSION` now means that the ticket is no longer valid.
             let answer = self.router.submit(Admitted { execution_id, ticket, command: command.clone() }).await;
             // The slot was not used, so have the quota free it early.
             if let Some(quota) = ticket.and(quota).filter(|_| answer.is_err()) {

@@ -1,7 +1,9 @@
 //! Implements `claim_for_worker`, which searches the stored queues for an execution to grant to a worker.
 //!
-//! It does not use the dispatcher. It reads the first candidates of each partition from the store, and tries to issue a
-//! grant for each in turn. Other callers do the same, so losing a candidate is normal.
+//! A *grant* reserves an execution for one worker, which then claims it with a second call.
+//!
+//! The search does not use the dispatcher. It reads the first candidates of each partition from the store, and tries to
+//! issue a grant for each in turn. Other callers do the same, so losing a candidate is normal.
 
 use crate::engine::{EngineHandle, arguments};
 use leasehold_backend::{PAGE_MAX, StoreError};
@@ -141,6 +143,7 @@ impl EngineHandle {
         }
     }
 
+    /// Tries to grant each execution that suits the worker, until one succeeds or [`CANDIDATES`] have been tried.
     async fn grant_among(
         &self,
         args: &ClaimForWorker,

@@ -1,4 +1,4 @@
-//! Turns the inbox entries of outside writers into executions, with one actor per node.
+//! Turns the entries that applications insert into the store's inbox into executions, with one actor per node.
 //!
 //! ```text
 //!  announce, watch ──▶ hint ─┐
@@ -10,9 +10,13 @@
 //!
 //! # Model
 //!
-//! Each sweep starts at the beginning, because a low entry number may become visible after a higher one. It
-//! skips partitions that this node does not serve. It also skips entries in flight, and those answered while
-//! the page was being read. Messages, and entries that replace or debounce, keep the order of their key.
+//! A *sweep* reads the whole inbox, and sends each entry to its partition, which *admits* it by creating the execution.
+//! Each sweep starts at the beginning, because a low entry number may become visible after a higher one. It skips
+//! partitions that this node does not serve. It also skips entries in flight, and those answered while the page was
+//! being read.
+//!
+//! Entries for one mailbox keep their order, and so do those that replace or debounce under one idempotency key. The
+//! [`Sequencer`] lets only one entry of each such key be in flight.
 //!
 //! # Bounds
 //!
@@ -161,7 +165,7 @@ impl Actor for InboxActor {
             tick_timer: None,
             tasks,
         };
-        // The first look comes with the partitions.
+        // No sweep starts yet. The node sends a hint once it serves partitions.
         state.rest();
         Ok(state)
     }
@@ -279,6 +283,8 @@ impl InboxState {
             }
             let partition = execution.home();
             let item = (execution, Admit::new(number, execution, &create));
+            // A message beyond the first page may have overtaken one that committed late, so it waits for the next
+            // sweep. An entry also stays if an earlier one with its key does, or if it cannot be sent now.
             let is_early =
                 !is_first_page && self.router.routes().get(partition).is_some() && self.sequencer.is_early(&item);
             if is_early || self.sequencer.must_stay(&item) || !self.can_send(number, execution) {
@@ -343,8 +349,8 @@ impl InboxState {
             let error = match reply {
                 Ok(reply) => {
                     let next = self.sequencer.succeed(number);
-                    // A successor does not count. A new sweep after each entry of a long queue would find room for only
-                    // one more.
+                    // If the key's next entry takes this one's place, no room was freed. Otherwise every entry of a
+                    // long queue would start a new sweep, which could send only one more.
                     has_freed_room |= next.is_none();
                     successors.extend(next);
                     self.postponed.remove(&number);

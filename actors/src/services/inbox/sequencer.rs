@@ -1,6 +1,8 @@
-//! Keeps the order of the entries for one mailbox, and of those that replace or debounce under one idempotency key.
+//! Keeps inbox entries in order where that matters, while `actor.rs` sweeps the inbox and sends them to partitions.
 //!
-//! Such entries go to their partition one at a time. If one stays in the inbox, so do all after it.
+//! Order matters among the messages for one mailbox, and among the submits that replace or debounce under one
+//! idempotency key. The mailbox or that idempotency key is the entry's [`Key`]. The entries of one key go to their
+//! partition one at a time. If one stays in the inbox, so do all after it.
 
 use leasehold_core::command::Admit;
 use leasehold_core::ids::ExecutionId;
@@ -11,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// A decoded entry with the execution that it names.
 pub(super) type Item = (ExecutionId, Admit);
 
-/// The digest of an address or an idempotency key. Two keys with one digest only wait for each other.
+/// A hash of a mailbox address or an idempotency key. A collision is harmless, and only makes entries wait longer.
 type Key = u64;
 
 /// The most message numbers that a sweep remembers for the next one.
@@ -26,6 +28,7 @@ fn mailbox_of(admit: &Admit) -> Option<Key> {
 
 /// Returns the key of an entry whose order matters.
 pub(super) fn key_of(admit: &Admit) -> Option<Key> {
+    // `changes_holder` is true for a submit that replaces or debounces.
     let Some(create) = admit.create().ok().filter(|create| create.changes_holder()) else { return mailbox_of(admit) };
     let name =
         format!("{} {} {}", create.execution_id.partition(), create.namespace, create.idempotency_key.as_deref()?);
@@ -56,7 +59,9 @@ impl Sequencer {
 
     /// Notes an entry beyond the first page. Returns true for a message that must wait for the next sweep.
     ///
-    /// An earlier message may have committed after this sweep passed its number. The next sweep meets that one first.
+    /// A sweep reads its pages at different times. For example, message 5 commits after the first page was read, and
+    /// message 300 for the same mailbox follows. This sweep sees only 300, which must not go first. The next sweep sees
+    /// both, in order.
     pub fn is_early(&mut self, (_, admit): &Item) -> bool {
         let is_message = mailbox_of(admit).is_some();
         if is_message && self.met.len() < MET_MAX {

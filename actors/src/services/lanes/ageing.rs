@@ -4,8 +4,10 @@
 //! priority above the lowest, the lane may age one execution. So an idle lane, or one without priorities, costs
 //! nothing.
 //!
-//! A walk spends that share. It visits each priority of each queue in turn, and ages the first executions that have
-//! waited long enough. If the share runs out, the next walk continues at the same place.
+//! That allowance is the lane's *share*. After counting claims for [`TURN`], this duty *walks* the lane to spend it. A
+//! lane has one queue for each partition and set of required capabilities. The walk visits each priority of each queue,
+//! and ages the first executions that have waited long enough. If the share runs out, the next walk continues at the
+//! same place.
 
 use crate::engine::EngineHandle;
 use crate::shared::workers::{Overtaking, URGENT_TURNS, rank_below};
@@ -31,7 +33,7 @@ const PAGE: usize = 32;
 /// The position at which a walk continues: a queue, and the priority below which that queue has not been visited yet.
 type Cursor = ((Arc<ReadyGroup>, Partition), i32);
 
-/// Takes a turn whenever a lane has earned one.
+/// Runs the duty: walks each lane that has had claims above the lowest priority, at most once in each [`TURN`].
 pub(crate) async fn run(engine: EngineHandle) {
     if !engine.env.options.automatic {
         return;
@@ -49,6 +51,9 @@ pub(crate) async fn run(engine: EngineHandle) {
 }
 
 /// Walks once around the lane's queues. Returns the place at which its share or its reads ran out.
+///
+/// `overtaking` has the number of claims above the lowest priority, and their highest priority. Only work below that
+/// priority is aged.
 async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from: Option<Cursor>) -> Option<Cursor> {
     engine.router.read_lanes(std::slice::from_ref(lane)).ended(&*engine.env.clock).await;
     // Skip the queues that still begin with aged work. No worker is taking it, so ageing more would not help.
@@ -85,6 +90,7 @@ async fn age(engine: &EngineHandle, place: &Cursor, share: &mut usize) -> Engine
     let after = Some((rank_below(engine.env.time.now(), *below), Uuid::nil()));
     let page = engine.env.backend.scan_ready(*partition, group, after, PAGE).await;
     let mut page = page.map_err(engine.store_failed("age"))?;
+    // After a full page, continue below the priority of its last execution. A shorter page ends the queue.
     let page_end = page.get(PAGE - 1).map_or(0, |last| last.priority);
 
     let now = engine.env.time.now();

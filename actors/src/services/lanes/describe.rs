@@ -1,7 +1,7 @@
 //! Implements `describe_lane`.
 //!
 //! Ready work is counted in the store's index, up to a limit. The counts of all open work come from the nodes' memory,
-//! and are left out if they are not exact in time.
+//! and are left out if the nodes cannot give exact numbers within a second.
 
 use crate::engine::EngineHandle;
 use crate::services::stats::read_stats;
@@ -23,7 +23,7 @@ use std::time::Duration;
 /// The number of partitions that are read at once.
 const READERS: usize = 4;
 
-/// The longest wait for the counts of open work. They need a response from each node, and a census after a restart.
+/// The longest wait for the counts of open work. Each node must respond, and after a restart it must recount first.
 const COUNT_WAIT: Duration = Duration::from_secs(1);
 
 /// The interval between counts while a caller waits for the lane to become empty.
@@ -84,6 +84,7 @@ pub(crate) async fn describe_lane(engine: &EngineHandle, args: DescribeLane) -> 
         ready.extend(part);
     }
 
+    // Build the response from the settings, the open work and the ready work.
     let mut description = LaneDescription::default();
     if let Some(order) = order {
         description.state = order.state;

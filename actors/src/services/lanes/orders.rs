@@ -1,7 +1,10 @@
 //! Copies a lane's settings, its `LaneOrder`, from the system partition to all other partitions.
 //!
-//! The caller that changes a lane does this itself, and then marks the order as `settled`. If it crashes or disconnects
+//! An *order* is one version of those settings ("order" as in instruction). The call that changes a lane copies it
+//! itself, and then marks it as `settled`, which here means that it is complete. If that call crashes or disconnects
 //! first, the duty in this file completes the order.
+//!
+//! An order that makes a lane fair is complete only once the ready work has been re-sorted too (`shares.rs`).
 
 use super::{PAUSE, shares};
 use crate::engine::EngineHandle;

@@ -1,7 +1,10 @@
 //! Turns fair sharing on or off for a lane.
 //!
-//! A fair lane orders its queue by round instead of by age, and each fair key gets its share of a round. Work that
-//! was ready before the lane became fair has no round, so this module rewrites those executions to give them one.
+//! In a fair lane, the fair keys, such as customers, take turns. Each ready execution gets the number of a *round*, in
+//! which each key has a share by its weight, and the queue is sorted by round instead of by age. Work that was ready
+//! before the lane became fair has no round, so this module rewrites those executions to give them one.
+//!
+//! The setting is stored as a `LaneOrder`, which `orders.rs` copies to all partitions.
 
 use super::{PAUSE, warn_if_new};
 use crate::engine::EngineHandle;
@@ -63,6 +66,7 @@ pub(super) async fn start_turns(engine: &EngineHandle) {
     loop {
         engine.env.workers.fair.notified().await;
         for lane in engine.env.workers.take_newly_fair() {
+            // `off: None` leaves an operator's choice to turn fairness off in place.
             let command = OrderShares { lane_id: lane.clone(), off: None, weights: BTreeMap::new() };
             if let Err(error) = async { carry_out(engine, &engine.router.submit(command).await?).await }.await {
                 tracing::debug!(%lane, %error, "a lane's fairness settings have not reached every partition; retrying");

@@ -3,8 +3,11 @@
 //! Each lease records the id of the request that claimed it. A repeat asks the partitions for those leases, rebuilds
 //! the tasks from the store, and marks them as delivered, so that they are not also returned to their queue.
 //!
-//! If the request id contains a `PollId`, `recover` handles the repeat: it has time limits, never fails, and renews the
-//! leases. For any other id, an error fails the poll.
+//! There are two paths, depending on the request id:
+//!
+//! * If it contains a `PollId`, `recover` handles the repeat. It has time limits, renews the leases that it finds, and
+//!   never fails: a task that it misses runs again after its lease has expired.
+//! * For any other id, there is no such time limit or renewal, and an error fails the poll.
 
 use crate::cluster::remote_claims;
 use crate::engine::EngineHandle;
@@ -57,8 +60,9 @@ impl EngineHandle {
         self.deliver_again(self.tasks_of(ids, request_id, worker, most).await?, worker).await
     }
 
-    /// Marks tasks as delivered, and drops those whose lease has ended. Redelivery restarts an attempt's timeout, so
-    /// the new one is read for workers that enforce it.
+    /// Marks tasks as delivered, and drops those whose lease has ended.
+    ///
+    /// Redelivery restarts an attempt's timeout. If the worker enforces timeouts itself, this reads the new one for it.
     async fn deliver_again(&self, tasks: Vec<Task>, worker: &WorkerSpec) -> EngineResult<Vec<Task>> {
         let tasks = redeliver(&self.router, tasks).await?;
         if !worker.capabilities.contains(TIMEOUTS_CAPABILITY) {

@@ -34,7 +34,7 @@ impl Work for EngineHandle {
         self.router.admit_claims()?;
         self.asks_for_work(&args.worker_instance_id, &args.lanes, &args.capabilities);
 
-        // Record the polls that get nothing, for the finding `work_stalled`.
+        // Record whether this poll gets a task. The finding `work_stalled` is based on the polls that get none.
         let unserved = &self.env.workers.unserved;
         let lanes = args.lanes.clone();
         unserved.polled(&lanes, &args.capabilities, self.env.clock.monotonic());
@@ -77,12 +77,16 @@ impl EngineHandle {
         // Give those reads a moment, so that the first partition to finish does not overtake more urgent work.
         reads.ordered(clock).await;
         let dispatcher = self.node.dispatcher.get();
+        // Keep what the later steps need from `spec`: for a claim at other nodes if the worker has a free slot, and for
+        // the wait below if the poll has no wait of its own.
         let worker_for_peers = self.env.cluster.as_ref().filter(|_| credits > prefetch).map(|_| spec.clone());
         let offered = max_wait.is_zero().then(|| spec.capabilities.clone());
         // Dropping the inbox gives back any task that was claimed for it but not taken, even if the caller disconnects.
         let mut inbox = PollInbox::open(self.router.clone(), dispatcher.clone(), spec, credits, prefetch);
 
-        // Before giving up, wait for work that is about to become ready: an actor's next message, and unread queues.
+        // Wait for the first task. Before giving up, also wait for work that is about to become ready: a durable
+        // actor's next message, which a `finish_messages` call in flight unblocks, and the queues that are still being
+        // read.
         let given_up = async {
             clock.sleep_until(until).await;
             if let Some(offered) = &offered {
@@ -97,6 +101,7 @@ impl EngineHandle {
             () = given_up => {}
         }
 
+        // Collect the claims that are still being committed.
         let least = if max_wait.is_zero() { IMMEDIATE_CLAIMS_WAIT } else { CLAIMS_WAIT };
         inbox.collect(least, lease_ttl_ms).await;
 

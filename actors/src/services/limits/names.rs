@@ -1,4 +1,6 @@
 //! Validates the name of a new limit.
+//!
+//! A limit's id is derived from its name, so the two must match. A name that is a UUID stands for that id.
 
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};

@@ -38,8 +38,8 @@ pub(crate) struct LimitKind<T> {
 impl<T: Kinded> LimitKind<T> {
     /// Returns a page in the order of partition and id, with the next cursor.
     ///
-    /// If `skip_to` returns a key for a record, that record is left out. If it ends a read, the next read starts after
-    /// that key, which skips a whole range of unwanted records.
+    /// `skip_to` returns `None` for a wanted record. For an unwanted one, it returns the key at the end of the unwanted
+    /// range. If a read ends with such a record, the next read starts after that key.
     pub async fn page(
         &self,
         engine: &EngineHandle,
@@ -105,6 +105,7 @@ impl<T: Kinded> LimitKind<T> {
             };
 
             match recount.await {
+                // `wrong` is true if the stored count differed from the recount.
                 Ok(Some(wrong)) => {
                     counts.processed += 1;
                     counts.wrong += u32::from(wrong);

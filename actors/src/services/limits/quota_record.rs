@@ -1,4 +1,7 @@
 //! Locates and reads the record of a quota policy or of one of its keys.
+//!
+//! A policy can apply separately to each quota key, such as a customer. A key below its limit needs no record of its
+//! own. The concurrency slots that such keys use are *pooled*: they are stored together in `PooledSlots` records.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::EngineResult;
@@ -28,7 +31,8 @@ pub(crate) async fn pooled(engine: &EngineHandle, policy: &Quota) -> EngineResul
     Ok(records.iter().flatten().filter_map(Record::named).collect())
 }
 
-/// Completes the quota of a key with its pooled slots and the present terms of its policy.
+/// Returns the quota of a key with the current settings of its policy. If the key has no full record of its own, this
+/// also counts its slots in `pages`, the result of [`pooled`].
 pub(crate) fn of_key(mut quota: Quota, policy: &Quota, pages: &[Arc<PooledSlots>]) -> EngineResult<Quota> {
     if !quota.is_of_key() {
         quota.active += pages.iter().map(|page| page.of(quota.id).len() as u64).sum::<u64>();

@@ -1,16 +1,21 @@
-//! Builds the warnings for settings that do less than they seem to: a quota's 0, and a create of an existing limit.
+//! Builds the warnings for requests that create a budget or a quota policy, and do less than they seem to.
+//!
+//! * A quota limit of 0 means no limit, although it looks as if it allowed nothing.
+//! * Creating a limit that already exists keeps the stored settings, and ignores the given ones.
+//!
+//! A policy's *total* is its optional limit across all its quota keys.
 
 use leasehold_core::record::limits::{BudgetTerms, OwnTerms, QuotaTerms, ResetCalendar};
 use serde_json::{Value, json};
 
-/// Returns a warning for each limit of 0.
+/// Returns a warning for each limit of 0. `rate` limits the starts in a window, and `cap` the concurrent executions.
 pub(super) fn quota_zeros(rate: Option<u64>, cap: Option<u64>) -> Vec<String> {
     let limits = [("max_requests_per_window", rate), ("max_concurrent", cap)].into_iter();
     let zeros = limits.filter(|(_, limit)| *limit == Some(0));
     zeros.map(|(field, _)| format!("{field}: 0 means no limit; `leasehold quota stop` stops all work")).collect()
 }
 
-/// Returns a warning for each field of a second create that has no effect.
+/// Returns a warning for each given field that differs from the stored one. `word` names the kind of limit.
 fn differences(word: &str, stored: &Value, given: &Value) -> Vec<String> {
     let fields = given.as_object().into_iter().flatten().filter(|(field, given)| stored[field] != **given);
     let warn = |(field, given)| format!("{field}: the {word} exists and keeps {}, not {given}", stored[field]);

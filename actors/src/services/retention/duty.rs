@@ -1,4 +1,8 @@
-//! Paces the sweep and the trimming of the log. Nothing reaches the store while nothing is due.
+//! The retention duty, which decides when to delete finished work (the *sweep*) and when to trim the event logs.
+//!
+//! Each *round* runs what is due: one bounded *turn* of the sweep (`sweep.rs`), and a trim. In between, the duty sleeps
+//! until more is due, or until a *report* says that work has finished or a rule has changed. Nothing reaches the store
+//! while nothing is due.
 //!
 //! Deletion slows down or stops in these cases:
 //!
@@ -45,7 +49,7 @@ const BACKLOG_PAUSE: u32 = 9;
 
 struct Duty {
     engine: EngineHandle,
-    /// The work of the pass under way.
+    /// Counts what the sweep has done since it last caught up.
     work: Work,
     /// The monotonic time at which the log is trimmed next.
     log_at: Duration,
@@ -76,6 +80,7 @@ pub(crate) fn run(engine: EngineHandle) -> BoxFuture<'static, ()> {
         loop {
             // After a restart or takeover, leave the first minute to the waiting work.
             let settling = (now + MINUTE).saturating_sub(env.clock.monotonic());
+            // `inherited` means that this node has taken partitions that had an owner before.
             if env.retention.reports.lock().inherited {
                 wait(&env, Wait::Pause(settling)).await;
             }
@@ -180,7 +185,8 @@ impl Duty {
     fn log_turn(&mut self, log: Keep, began: Duration) -> (Duration, bool) {
         let every =
             log.max_count.map(|_| SECOND).or(log.max_age_ms.map(Duration::from_millis)).unwrap_or(MINUTE).min(MINUTE);
-        // A commit brings the next trim forward. The flag is cleared only when a trim is due.
+        // A commit may have added events, so it brings the next trim forward. `fetch_and` reads the `committed` flag,
+        // and clears it only if a trim is due now.
         if self.engine.env.retention.committed.fetch_and(began < self.log_at, Ordering::AcqRel) {
             self.busy_at = began;
             self.log_at = self.log_at.min(began + every);
@@ -215,7 +221,7 @@ impl Duty {
         if trims && self.log_trimmed(engine.trim_log(log.max_age_ms, log.max_count).await, every, began) {
             return Ok(Wait::Pause(clock.monotonic().saturating_sub(began).min(SECOND)));
         }
-        // The pause gathers the next reports.
+        // Pause, so that the next report covers more changes.
         clock.sleep(SECOND.min(self.log_at.saturating_sub(began))).await;
         Ok(Wait::Until(self.log_at))
     }
@@ -226,6 +232,7 @@ impl Duty {
             return self.assist().await;
         }
 
+        // Find out what is due. `ended` is the earliest newly reported finish of an execution, if there is one.
         let engine = &self.engine.clone();
         let env = &engine.env;
         let mut plan = env.retention.plan.lock().await;
@@ -249,6 +256,7 @@ impl Duty {
         let log_has_more = trimmed.is_some_and(|trimmed| self.log_trimmed(trimmed, every, began));
         let more = sweep_has_more? || log_has_more;
 
+        // Choose a pause, which new reports do not cut short.
         if sweeps && !more {
             let Work { entries, executions, flows, .. } = std::mem::take(&mut self.work);
             tracing::debug!(entries, executions, flows, "retention has caught up");
@@ -257,11 +265,14 @@ impl Duty {
         }
         let took = env.clock.monotonic().saturating_sub(began);
         if more && plan.backlog && ended.is_some() {
+            // There is a backlog while executions are finishing, so leave most of the store's time to them.
             pause = (took * BACKLOG_PAUSE).min(5 * SECOND);
         } else if log_has_more && plan.pass.is_none() && !plan.counting {
+            // Only the logs have more to remove. Trim them at most about half of the time.
             pause = took.min(SECOND);
         }
 
+        // Without a pause, sleep until the sweep or the next trim is due.
         let until = match plan.due_at(&rules, env.retention.first_end(false)) {
             Some(at) if at <= env.time.now() => Duration::ZERO,
             Some(at) => env.time.reaches(at).min(self.log_at),

@@ -11,8 +11,9 @@
 //! | `preview.rs` | Counts what a rule would delete |
 //!
 //! A *class* is the executions under one rule: the default, or a lane's own. An *end* is an execution's entry in the
-//! store's index by completion time. Whatever is due at a time of its own has a `CleanupMarker`, which some fields and
-//! commands call a reminder.
+//! store's index by completion time. Some things are due for deletion at a time that this index does not show, such as
+//! an execution with its own retention period. Each has a `CleanupMarker`, which some fields and commands call a
+//! reminder.
 //!
 //! The store does not remember deleted ids, so a 404 cannot tell you whether an id ever existed. The error message says
 //! up to what time retention has deleted finished executions in that partition. The operation `read_removal_horizon`
@@ -139,6 +140,7 @@ pub(crate) async fn set_here(engine: &EngineHandle, args: SetRetention) -> Engin
     let change = change(engine, &args)?;
     let mut plan = shared.plan.lock().await;
     if engine.env.cluster.is_some() {
+        // Fail if this node no longer owns the system partition.
         engine.router.handle(Partition::SYSTEM)?;
     }
 
@@ -185,6 +187,7 @@ pub(crate) async fn trim_retention(engine: &EngineHandle, args: TrimRetention) -
 fn force_rescan(engine: &EngineHandle) -> bool {
     let env = &engine.env;
     if env.cluster.is_some() {
+        // Act as after a takeover, and as if every partition had a marker that is long overdue.
         env.retention.reports.lock().inherited = true;
         env.options.partitions.flows().for_each(|home| env.retention.report_reminder(home, TimestampMs(0)));
     }

@@ -1,4 +1,6 @@
-//! Counts what a rule would remove now. It only reads.
+//! Previews a retention rule for `set_retention`: counts the executions or events that the rule would delete now.
+//!
+//! It changes nothing. A count that stops at [`READ_MAX`] is marked as partial.
 
 use crate::engine::EngineHandle;
 use leasehold_backend::PAGE_MAX;
@@ -36,8 +38,10 @@ pub(super) async fn count(
     let mut before =
         if keep.max_count.is_none() { age_cutoff.map(|at| SearchCursor::first_at(at.plus(1))) } else { None };
     for _ in 0..READ_MAX / PAGE_MAX {
+        // `true` selects the finished executions.
         let read = engine.env.backend.list_newest(true, before.map(|SearchCursor(at, id)| (at, id)), PAGE_MAX);
         let page = engine.env.search.read(read).await.map_err(engine.store_failed(OP))?;
+        // Leave out the executions that fall under another rule, have their own retention, or are being deleted.
         let ruled = page.iter().filter(|ended| rules.class_of(&ended.lane_id) == class);
         for ended in ruled.filter(|ended| ended.own_retention_ms().is_none() && !ended.is_being_removed()) {
             let is_too_old = ended.ended_at() <= age_cutoff;

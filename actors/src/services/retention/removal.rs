@@ -1,7 +1,10 @@
 //! Sends the commands that delete executions and flows. The [parent module](super) explains the terms.
 //!
-//! The sweep only proposes candidates, and their partitions check each against the cutoffs. An execution with many
-//! records is first hidden, so that readers no longer see it, and a cleanup marker then has it purged page by page.
+//! The sweep only proposes candidates. Their partitions check each against the *cutoffs*, which say for each retention
+//! rule up to which finish time executions may be deleted.
+//!
+//! An execution with many records does not fit into one commit. It is first *hidden*, so that readers no longer see it.
+//! A cleanup marker then brings the sweep back to it, to *purge* its records page by page.
 
 use crate::engine::EngineHandle;
 use futures::future::{join_all, try_join_all};
@@ -60,6 +63,7 @@ pub(super) async fn remove_due(
     work.entries += ids.len();
     let mut flows = reminded.clone();
 
+    // Delete the executions, in commands of one partition each. The responses name the flows of any flow members.
     ids.sort_unstable();
     let steps = ids.chunk_by(|one, two| one.home() == two.home()).flat_map(|ids| ids.chunks(STEP));
     let steps: Vec<_> =
@@ -102,18 +106,21 @@ pub(super) async fn handle_markers(
     let mut ids = Vec::new();
     let mut flows = BTreeSet::new();
     let mut hidden = Vec::new();
+
+    // Sort the markers into executions, flows, and hidden executions whose records remain.
     for CleanupMarker { of, .. } in due.iter().flat_map(|step| &step.reminders).map(Arc::as_ref) {
         match of {
             Reminded::Execution(id) | Reminded::Failure(id) => ids.push(*id),
             Reminded::Remains(id) => hidden.push(*id),
             Reminded::Flow(id) | Reminded::FlowRemains(id) | Reminded::FlowAgain(id) => _ = flows.insert(*id),
+            // An idempotency key needs no step here beyond dismissing its marker.
             Reminded::Key(_) => work.entries += 1,
         }
     }
 
     remove_due(engine, cuts, ids, flows, work).await?;
 
-    // The remaining executions keep their cleanup markers for the next turn.
+    // Purge only some hidden executions. The others keep their cleanup markers for the next turn.
     hidden.truncate(AT_ONCE);
     for (id, purged) in hidden.iter().zip(join_all(hidden.iter().map(|id| purge(engine, *id))).await) {
         match unless_corrupt(purged.map(Some))? {

@@ -6,8 +6,9 @@
 //! The sweep works in *passes*, and each turn does the first of these that applies:
 //!
 //! 1. If no pass is running, it counts the new ends for the rules with a `max_count` (the *tally*). It then begins a
-//!    pass by fixing each class's *cut*, the last end that is due.
-//! 2. It handles the cleanup markers that are due. The store, the commands and the `Plan` call them reminders.
+//!    pass by fixing each class's *cut*, the last end that may be deleted.
+//! 2. It handles the due *cleanup markers*, which schedule the deletions that the index does not show, such as that of
+//!    an execution with its own retention period. The store, the commands and the `Plan` call them reminders.
 //! 3. It reads a page of ends for the class that is furthest behind, and deletes the executions up to the cut.
 //! 4. In a store from before format 3, it frees old idempotency keys.
 //! 5. It ends the pass.
@@ -111,8 +112,8 @@ pub(super) async fn turn(
         }
     } else {
         plan.pass = None;
-        // The end of a pass also ends a backlog, unless the tally is behind (`counting`) and has yet to count some of
-        // the ends up to `since`, which belong to that backlog.
+        // The backlog is what was already due at the time `since`. It is gone at the end of a pass, unless the tally is
+        // behind (`counting`) and has not reached that time yet.
         let has_uncounted_backlog = plan.counting && plan.progress.counted < Some(SearchCursor::behind(plan.since));
         plan.backlog &= has_uncounted_backlog;
     }

@@ -95,7 +95,9 @@ async fn read(engine: &EngineHandle, home: Partition, after: EventId, limit: usi
     engine.env.search.read(read).await.map_err(engine.store_failed(OP))
 }
 
-/// Returns a place shortly before the first entry of a time. It bisects the epochs, and then the pages of one.
+/// Returns a position in a partition's log that is shortly before the first entry at or after `time`.
+///
+/// An entry's id is an epoch and a number within that epoch, so this runs one binary search for each.
 pub(crate) async fn seek(engine: &EngineHandle, home: Partition, time: TimestampMs) -> EngineResult<EventId> {
     let mut found = EventId { epoch: 0, number: 0 };
     // The first round finds the epoch, and the second finds the page within that epoch.

@@ -26,12 +26,13 @@ pub(crate) async fn find_execution(engine: &EngineHandle, args: FindExecution) -
         return Err(EngineError::invalid_input(detail));
     }
 
+    // The key alone determines the partition, so any UUID will do here.
     let home = ExecutionId::keyed(&namespace, &key, Uuid::nil(), &engine.env.options.partitions).home();
     let name = RecordKey::Idempotency(IdempotencyKey { namespace: namespace.clone(), key: key.into() });
     let Some(Some(Record::Idempotency(known))) = engine.read(OP, home, &[name]).await?.pop() else {
         return Err(EngineError::execution_not_found());
     };
-    // After a removal the id may return in another namespace.
+    // Once an execution has been deleted, its id can be reused in another namespace.
     let execution = engine.find(OP, known.execution_id).await?.filter(|found| found.spec.namespace == namespace);
     let execution = execution.ok_or_else(EngineError::execution_not_found)?;
 

@@ -1,7 +1,12 @@
 //! Reads the journal and the relatives of an execution, for its explanation and for the check before its replay.
 //!
-//! `explain` reads the last 100,000 entries, and as many in total of up to 1,000 children. Beyond that, it gives the
-//! warning `journal_unchecked`, and a replay needs `force`.
+//! The relatives are its parent and further ancestors, its children and their descendants, and the earlier executions
+//! with the same key that it waits for. A `Review` summarises one journal, and shows for example whether undos have
+//! reversed steps that a replay would keep.
+//!
+//! `explain` reads the last 100,000 entries of the execution's journal. It also reads up to 1,000 children, with
+//! another 100,000 entries among them. Beyond that, it gives the warning `journal_unchecked`, and a replay needs
+//! `force`.
 //!
 //! In a large workflow, the two `descendant_` warnings can also be missing. Their checks read at most 256 children, and
 //! the last 64 journal entries of at most 15 descendants.
@@ -41,7 +46,8 @@ pub(crate) async fn review_replay(
     from: Option<u64>,
 ) -> EngineResult<Review> {
     let reader = Reader { engine, op: "replay_execution" };
-    // A replay from the start keeps no step. It can only repeat a step whose undo has failed.
+    // A replay from the start keeps no step, so its own journal matters only if an undo has failed: it would then
+    // repeat a step that was never reversed. `kept_steps` lists the steps with such undos.
     let starts_over = from.map_or(!has_failed(execution), |from| from <= 1);
     let has_failed_undo = has_failed(execution) && !execution.kept_steps()?.is_empty();
     let mut review =
@@ -54,6 +60,8 @@ pub(crate) async fn review_replay(
 pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Execution) -> EngineResult<Tree> {
     let reader = Reader { engine, op };
     let mut tree = Tree::default();
+
+    // Review a finished execution as for a replay. For a parked workflow, the last entries show what it waits for.
     match execution.journal()? {
         Some(_) if needs_review(execution) => tree.review = reader.review_for_replay(execution).await?,
         Some(Journal { park: Some(park), .. }) => {
@@ -69,6 +77,7 @@ pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Ex
             engine.load_named(op, execution.id.home(), message.address.record_key(RecordKind::Mailbox)).await?;
     }
 
+    // A failure may involve the ancestors and descendants. Any other execution may be waiting for a predecessor.
     if has_failed(execution) {
         tree.parent = reader.find(execution.parent()?.map(|link| link.id)).await?;
         reader.ancestors(execution, &mut tree.review).await?;
@@ -112,6 +121,7 @@ impl Reader<'_> {
     /// Reviews the journal of a finished execution, and those of the descendants that its replay would resume.
     async fn review_for_replay(&self, execution: &Execution) -> EngineResult<Review> {
         let mut review = self.review(execution, ENTRIES_MAX).await?;
+        // `left` has the children still to review, each with the field that receives its review.
         let mut left = review.resumed_mut();
         let mut entries_left = ENTRIES_MAX;
         for _ in 0..RESUMED_MAX {
@@ -131,12 +141,14 @@ impl Reader<'_> {
 
     /// Notes in `review` whether the workflows to which a child belongs have reversed work.
     async fn ancestors(&self, execution: &Execution, review: &mut Review) -> EngineResult<()> {
+        // Climb while each ancestor still accepts its child's outcome. Stop at the first that may have reversed work,
+        // for which `note_ancestor` returns true.
         let mut link = execution.parent()?;
         let mut is_parent = true;
         while let Some(spawn) = link.filter(|link| link.role == ChildRole::Attached)
             && let Some(ancestor) = self.find(Some(spawn.id)).await?
             && ancestor.journal()?.is_some_and(|journal| spawn.is_heard_by(&ancestor, &journal))
-            // The child of an open parent is not replayed alone.
+            // Stop at a parent that is still open, because its child cannot be replayed alone anyway.
             && (ancestor.vector().is_terminal() || !is_parent)
             && !review.note_ancestor(ancestor.id, &self.review(&ancestor, ENTRIES_MAX).await?, spawn.seq)
         {

@@ -1,5 +1,9 @@
 //! Counts the ready executions that cannot start because of a paused or disabled lane, a spent budget or a full quota.
 //!
+//! `read_lane_demand` subtracts this count, so that an autoscaler starts no workers for work that cannot run. A limit's
+//! *room* is the number of executions that it would still admit. A quota policy can give each key, such as a customer,
+//! its own quota, and can also have a *total*, which is one limit across all keys.
+//!
 //! Executions in the state `rate_limited` are not included in any field of `LaneDemand`. If several lanes share a
 //! quota, each lane assumes that it can use all of the quota's free capacity, so their combined demand can be too high.
 
@@ -53,7 +57,8 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
         }
     }
 
-    // Each policy may also have a total across its keys, and pooled slots that belong to its keys.
+    // Read the room of each policy's total. Also read its pooled slots: a key without a record of its own has its used
+    // slots stored with the policy.
     let mut blocked = 0;
     let mut pools = BTreeMap::new();
     let mut total_rooms = BTreeMap::new();

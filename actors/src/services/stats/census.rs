@@ -1,16 +1,18 @@
 //! Runs the *census*, which scans the stored executions to give the in-memory counts their starting values.
 //!
 //! Only a partition that had an owner before needs it. This duty reads pages, and the partition's actor adds them to
-//! its `Inventory`. During a read, the inventory notes concurrent changes, which override the page. The *edge* is the
-//! position up to which a partition has been counted. There are two ways to walk:
+//! the [`Inventory`] in its `Tally`, which holds its in-memory counts. During a read, the inventory notes concurrent
+//! changes, which override the page. The *edge* is the position up to which a partition has been counted. There are two
+//! ways to walk:
 //!
-//! * **By time.** A partition may have stored counts of the executions that finished before a certain time. All such
-//!   partitions are walked together, through the store's lists by time: first the later ends (finished executions),
-//!   and then the open ones. A first walk begins at the takeover, because the inventory has seen every end since.
+//! * **By time.** A partition may have stored counts of the executions that finished before a certain time, so those
+//!   need not be read. All such partitions are walked together, through the store's two lists that are ordered by time:
+//!   first the executions that finished later (the *ends*), and then the open ones. A first walk skips the ends after
+//!   this node took the partition, because the inventory has counted those as they happened.
 //! * **By id.** Any other partition is read completely. Counts that would need over 1,000 entries are not stored.
 //!
 //! The full census runs only once somebody wants the counts, for example with a metrics scrape. Until then, only the
-//! ends are walked, once, so that their counts can be stored.
+//! ends are walked, once, so that their counts can be stored. `is_wanted` tells these two cases apart.
 //!
 //! An execution that is deleted by hand stays in the stored counts.
 
@@ -35,7 +37,7 @@ use uuid::Uuid;
 /// The executions of one read.
 const PAGE: usize = 500;
 
-/// The executions between two pauses.
+/// The number of executions that are read between two pauses.
 const BURST: usize = 2000;
 
 /// On a busy node, a pause is this many times as long as the reads before it, so the census uses 5 % of the time.
@@ -50,7 +52,9 @@ const UNASKED_MAX: u64 = 100_000;
 /// The work since the last pause.
 #[derive(Default)]
 struct Pace {
+    /// The number of executions read.
     read: usize,
+    /// The time spent on reading and counting them.
     took: Duration,
     /// The node's commits before the last pause.
     commits: u64,
@@ -64,6 +68,7 @@ struct Census {
     pace: Pace,
 }
 
+/// Runs the census each time that it is requested, and repeats it after a retryable failure.
 pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let env = engine.env.clone();
@@ -114,6 +119,8 @@ impl Census {
         });
 
         let walked = self.walk_by_time(&tallies, is_wanted).await;
+        // A walk that has not finished is abandoned. If nobody wants the counts, a walk that has seen all ends is
+        // complete for its purpose, and keeps its progress.
         for mut tally in tallies.values().map(|tally| tally.lock()) {
             tally.is_tried |= !walked.as_ref().is_err_and(EngineError::is_retryable);
             if is_wanted || !tally.inventory.knows_ends() {
@@ -160,6 +167,7 @@ impl Census {
                 let records = self.engine.read("census", *partition, &keys).await?;
                 unreversed.extend(records.iter().flatten().filter_map(Record::as_execution).cloned());
             }
+            // `saved` is the number of executions that the stored counts spare this walk from reading.
             saved += stored.counts.values().sum::<u64>();
             times.push(stored.until);
             walking.insert(*partition, tally.clone());
@@ -172,7 +180,8 @@ impl Census {
         let mut edge = live_after.into_iter().flatten().max().map_or(CensusCursor::Unreversed, |time| {
             CensusCursor::Ended(Reverse((time.plus(1), ExecutionId::from_parts(0, Uuid::nil()))))
         });
-        // `allowance` is the number of executions that the walk may still read without a use for them.
+        // `allowance` is the number of executions that the walk may still read before it gives up. If the counts are
+        // wanted, only those of other partitions use it up. Otherwise every execution does.
         let (goal, mut allowance) =
             if is_wanted { (CensusCursor::End, saved) } else { (CensusCursor::AllEnded, UNASKED_MAX) };
 
@@ -228,7 +237,7 @@ impl Census {
         page.map_err(|error| engine_error("census", self.engine.tag(), error))
     }
 
-    /// Sends each partition its executions from a page, with the new edge. Pauses after a burst.
+    /// Sends each partition its executions from a page, with the new edge. May pause after every `BURST` executions.
     async fn count(&mut self, walking: &Tallies, page: Page, edge: CensusCursor) -> EngineResult<()> {
         let env = &self.engine.env;
         let pace = &mut self.pace;
@@ -261,7 +270,7 @@ impl Census {
             env.meters.progress.notify_waiters();
         }
 
-        // Pause only if the node has committed other work since the last burst.
+        // Pause only if the node has committed other work since the last check, so that an idle node counts quickly.
         pace.took += env.clock.monotonic().saturating_sub(begun);
         if pace.read >= BURST {
             let commits = env.meters.totals().commit_rows.count();

@@ -1,5 +1,8 @@
 //! Implements `list_errors`, which merges the groups of failures of all nodes.
 //!
+//! Each node counts its failures in memory, in groups of similar errors (`shared/meters/failures.rs`). It reports one
+//! *part* of a group for each lane, and this file adds up the parts.
+//!
 //! Failed undos are grouped separately. `failed` still counts an execution after it has been replayed. Expired leases
 //! and errors that a handler catches are not counted.
 //!
@@ -104,7 +107,9 @@ fn search(group: &ErrorGroup) -> BulkFilter {
     let error = Some(format!("{IN_GROUP}{}", group.id));
     // A search orders open executions by creation, which may be long before the failure, so they get no `since`.
     let (state, error, since) = match group.failed {
+        // Only steps have failed, and their workflows are `delayed` until the next try.
         0 if group.retried == group.step_tries => ("delayed", None, None),
+        // Attempts have failed, but each was retried.
         0 => ("open", error, None),
         _ => ("failed,expired", error, Some(group.first_at)),
     };

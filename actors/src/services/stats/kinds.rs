@@ -1,4 +1,7 @@
-//! Implements `list_kinds`, which merges the counts of all nodes.
+//! Implements `list_kinds`, which reports recent statistics for each namespace, task kind and lane.
+//!
+//! Each node keeps its own counts in memory, in *steps* of five minutes (`shared/meters/kinds.rs`). This file sums the
+//! steps of the requested window, and then the results of all nodes.
 
 use super::{known_since, within};
 use crate::engine::{EngineHandle, remote_calls};
@@ -18,6 +21,8 @@ pub(crate) async fn list_kinds(engine: &EngineHandle, args: ListKinds) -> Engine
     within("window_ms", args.window_ms.unwrap_or(HOUR_MS), 1..=HOUR_MS)?;
     let ListKinds { namespace, lane_id, kind, .. } = args.clone();
     Filter { namespace, lane_id, kind, ..Filter::default() }.check()?;
+
+    // Add the other nodes' counts to this node's. The page is partial if a node did not answer.
     let (others, missing) = remote_calls::gather::<KindPage>(engine, CALL, &args).await;
     let mut page = here(engine, &args);
     page.is_partial |= !missing.is_empty();
@@ -34,6 +39,9 @@ pub(crate) async fn list_kinds(engine: &EngineHandle, args: ListKinds) -> Engine
 pub(crate) fn here(engine: &EngineHandle, args: &ListKinds) -> KindPage {
     let env = &engine.env;
     let mut page = KindPage::default();
+
+    // Steps are numbered by a clock that never jumps. The window is widened to the start of its first step, but cannot
+    // begin before this node's counts do.
     let now_ms = env.meters.steady(env.clock.monotonic()).since(TimestampMs(0));
     let first = now_ms.saturating_sub(args.window_ms.unwrap_or(HOUR_MS)) / STEP_MS;
     page.window_ms = (now_ms - first * STEP_MS).min(env.time.now().since(known_since(engine).0));

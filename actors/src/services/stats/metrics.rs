@@ -1,4 +1,7 @@
-//! Gathers the metrics of a node for a scrape.
+//! Gathers the metrics of a node for a Prometheus scrape.
+//!
+//! The values come from the counts that the node keeps in memory (`shared/meters`), and from each partition's
+//! *watchdog*, a check that counts its stuck executions.
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::table::Metric;
@@ -32,6 +35,8 @@ impl EngineHandle {
         self.write_cluster(&mut samples);
         self.write_node(&mut samples);
         crate::apps::live::write_metrics(self, &mut samples);
+
+        // A duty computes the findings in the background. Wake it, and export the result of its last run.
         meters.scraped.notify_one();
         for (labels, count) in &*meters.findings.lock() {
             samples.count(Metric::Findings, &labels.each_ref().map(String::as_str), *count);
@@ -68,6 +73,8 @@ impl EngineHandle {
             samples.longest(Metric::StoreTime, &[call], ms);
         }
 
+        // Divide the threads' mean busy time since the last scrape by the time that has passed. `longest` divides its
+        // argument by 1,000, so the metric runs from 0 to 1.
         let threads = runtime.num_workers();
         let busy =
             (0..threads).map(|thread| runtime.worker_total_busy_duration(thread)).sum::<Duration>() / threads as u32;
@@ -76,6 +83,7 @@ impl EngineHandle {
         samples.longest(Metric::Busy, &[], thousandths.unwrap_or(0).min(1000) as u64);
     }
 
+    /// Writes each lane's executions by state, its longest wait for a worker, and its workers' slots.
     fn write_lanes(&self, samples: &mut SampleSet) {
         let (mut depths, _) = self.env.meters.depths(None);
         let free = self.node.dispatcher.get().free_slots();
@@ -99,6 +107,7 @@ impl EngineHandle {
         }
     }
 
+    /// Writes the number of partitions in each state, the age of the oldest post, and the suspended executions.
     fn write_partitions(&self, samples: &mut SampleSet) {
         let tallies = self.env.meters.tallies();
         let routes = self.router.routes();

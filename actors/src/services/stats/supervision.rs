@@ -1,9 +1,12 @@
-//! Implements `describe_supervision` from the memory of all nodes.
+//! Implements `describe_supervision`, which reports how many components of each role run, and how often they failed.
+//!
+//! Each node keeps these counts in memory. This file sums them over all nodes.
 
 use crate::engine::{EngineHandle, remote_calls};
 use crate::supervision::Role;
 use leasehold_contract::{DescribeSupervision, EngineResult, Supervised, SupervisionTree};
 
+/// The name of the call between nodes.
 pub(crate) const CALL: &str = "describe_supervision";
 
 pub(crate) async fn describe_supervision(
@@ -23,6 +26,7 @@ pub(crate) async fn describe_supervision(
     Ok(tree)
 }
 
+/// Adds another node's counts for the same role, and keeps the later of the two failures.
 fn add(sum: &mut Supervised, other: Supervised) {
     sum.running += other.running;
     sum.restarts += other.restarts;

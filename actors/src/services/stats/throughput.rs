@@ -1,4 +1,7 @@
-//! Implements `read_throughput`, which merges the minutes of all nodes.
+//! Implements `read_throughput`, which returns how many executions were created and finished in each recent minute.
+//!
+//! Each node keeps these counts in memory, by lane. The node that gets the request asks the others, and adds up their
+//! series.
 
 use super::{known_since, within};
 use crate::engine::{EngineHandle, remote_calls};
@@ -15,7 +18,7 @@ pub(crate) struct Asked {
     args: ReadThroughput,
     start_at: Rfc3339,
     minutes: usize,
-    /// One more than the page has, which shows that another follows.
+    /// The number of lanes to return. It is one more than the page size, which reveals whether another page follows.
     lanes: usize,
 }
 
@@ -52,7 +55,7 @@ fn add(sums: &mut [Throughput], minutes: &[Throughput]) {
     sums.iter_mut().zip(minutes).for_each(|(sum, minute)| *sum += *minute);
 }
 
-/// Returns the minutes of this node.
+/// Returns this node's counts for each minute, in total and for a page of lanes.
 pub(crate) fn throughput_here(engine: &EngineHandle, asked: &Asked) -> ThroughputSeries {
     let Asked { args, start_at, minutes, lanes } = asked;
     let env = &engine.env;
@@ -72,6 +75,7 @@ pub(crate) fn throughput_here(engine: &EngineHandle, asked: &Asked) -> Throughpu
     let mut series = ThroughputSeries::new(*start_at, known_since(engine), (*minutes).max(1));
     let mut listed = BTreeSet::new();
     for (minute, by_lane) in kept.range(first..) {
+        // The key `None` has the counts of the lanes for which the node had no room in that minute.
         series.is_partial |= by_lane.contains_key(&None);
         for (lane, counts) in by_lane.iter().filter(|(lane, _)| is_wanted(lane.as_ref())) {
             series.total[index_of(*minute)] += *counts;

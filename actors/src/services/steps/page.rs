@@ -1,7 +1,8 @@
-//! Reads a page of a journal from the store.
+//! Implements `list_steps`, which reads a page of a workflow's journal from the store.
 //!
-//! Entries never change, so a page is consistent although it takes several reads. Only a restart, an erasure and
-//! retention delete records, and each changes the execution first.
+//! Entries never change, so a page is consistent although it takes several reads. They are deleted only by a restart of
+//! the workflow, an erasure of its personal data, or retention. Each of those changes the execution's record first, so
+//! a second read of that record tells a deleted entry from a lost one.
 
 use crate::engine::EngineHandle;
 use crate::engine::records::missing;

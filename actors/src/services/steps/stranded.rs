@@ -9,8 +9,8 @@
 //! * A running parent with a lost child is listed for the operator, because the journal does not keep the child's
 //!   payload.
 //!
-//! One node scans all executions about 30 seconds after each start or failover. The scan covers the results of children
-//! and of `ask` calls.
+//! One node scans all executions about 30 seconds after each start or failover. This *sweep* covers the results of
+//! children and of `ask` calls. A parent is *unwinding* while it runs its undos.
 
 use super::page::READ_ENTRIES;
 use crate::engine::EngineHandle;
@@ -72,8 +72,11 @@ async fn sweep(engine: &EngineHandle) -> EngineResult<bool> {
         sweep.unless_failed(collected);
     }
 
-    // An intent is deleted only after it has taken effect. These phases follow the path from the spawn to the end,
-    // so a post that moves on between two of them is seen by a later one.
+    // Clear the suspects whose post is only late. A stored post is deleted only after it has taken effect. The three
+    // checks follow the order of events, so a post that is delivered between two of them is seen by the later one:
+    // 1. The post that creates the child is still stored.
+    // 2. The child is open by now.
+    // 3. The post with the child's outcome is still stored.
     sweep.drop_undelivered(|spawn| (spawn.parent, spawn.child)).await;
     for (spawn, _) in std::mem::take(&mut sweep.suspects) {
         sweep.add_unless_open(spawn).await;
@@ -102,6 +105,7 @@ async fn sweep(engine: &EngineHandle) -> EngineResult<bool> {
 #[derive(Clone, Copy)]
 struct Spawn {
     parent: ExecutionId,
+    /// The number of the child's entry in the parent's journal.
     seq: u64,
     child: ExecutionId,
 }
@@ -128,6 +132,7 @@ impl Sweep<'_> {
         result.ok()
     }
 
+    /// Adds the suspects among the children that this partition's executions wait for.
     async fn collect(&mut self, partition: Partition) -> EngineResult<()> {
         let engine = self.engine;
         let mut after = None;
@@ -145,6 +150,7 @@ impl Sweep<'_> {
         }
     }
 
+    /// Reads the child, and makes its spawn a suspect unless the child is still open.
     async fn add_unless_open(&mut self, spawn: Spawn) {
         let key = RecordKey::Execution(spawn.child.uuid());
         let child = self.engine.read_one::<Execution>(OP, spawn.child.home(), key).await;

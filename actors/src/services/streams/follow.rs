@@ -1,8 +1,14 @@
 //! Implements `follow_execution` on the partition's owner.
 //!
-//! A follower tails the stream of each attempt in turn. It yields the frames, a `Skipped` item for any that were
-//! trimmed, a `Closed` item after each attempt that wrote frames, and finally the execution's outcome. Each item has a
-//! cursor of the form `ATTEMPT:FRAME`, from which another follower can continue.
+//! A handler can write output while it runs. Each piece is a *frame*, and each attempt has its own stream of frames. A
+//! follower reads these streams one after another, and waits for new frames with a [`Tail`]. It yields:
+//!
+//! * each frame,
+//! * a `Skipped` item in place of frames that were trimmed before it could read them,
+//! * a `Closed` item after each attempt that wrote frames,
+//! * finally the execution's outcome.
+//!
+//! Each item has a cursor of the form `ATTEMPT:FRAME`, from which another follower can continue.
 
 use super::page::{self, Query};
 use super::tail::Tail;
@@ -150,6 +156,7 @@ impl Follower {
     /// Queues the next page. At the end of an attempt's stream, it moves to the next attempt or queues the outcome.
     async fn advance(&mut self) -> EngineResult<()> {
         let page = self.tail.next().await?;
+        // `closure` is set once the attempt has ended. It is *fenced* if the attempt neither completed nor failed.
         let fenced = page.closure.is_some_and(Closure::is_fenced);
         for frame in &page.frames {
             self.skip_to(FrameId { seq: frame.id.seq - 1, ..frame.id });
@@ -159,6 +166,7 @@ impl Follower {
 
         match (page.closure, page.execution) {
             _ if page.has_more => {}
+            // The attempt has ended, and all of its remaining frames are queued.
             (Some(Closure { reason, .. }), _) => {
                 self.skip_to(page.last_id);
                 let attempt_index = self.tail.query.stream.attempt_index;
@@ -168,6 +176,7 @@ impl Follower {
                     self.queue(FollowItem::Closed { attempt_index, reason, fenced });
                 }
             }
+            // The execution has finished, and has no further attempt to follow.
             (None, Some(execution)) if execution.vector().is_terminal() => self.end(execution.replay_count).await?,
             (None, None) if page.last_id.seq == 0 => return Err(EngineError::execution_not_found()),
             _ => {}

@@ -1,4 +1,8 @@
-//! Runs tails and followers on the owner of their execution, which alone can push its frames.
+//! Sends `tail_stream` and `follow_execution` to the node that owns the execution's partition.
+//!
+//! Both calls wait for new output of a handler (see the [parent module](super)), and only the owner learns of that
+//! output as it is committed. If the partition moves meanwhile, the call continues at the new owner. A `peer` of `None`
+//! means that this node is the owner.
 
 use super::follow::{END, PAUSES_MAX, follow_here};
 use super::tail_here;
@@ -9,6 +13,7 @@ use leasehold_contract::{
 };
 
 pub(crate) async fn tail_stream(engine: &EngineHandle, args: TailStream) -> EngineResult<StreamFrames> {
+    // Any node can answer a call that does not wait, or reject a wait that is too long.
     let Some(block_ms) = args.block_ms.filter(|ms| (1..=TAIL_BLOCK_MS_MAX).contains(ms)) else {
         return tail_here(engine, args).await;
     };
@@ -64,6 +69,8 @@ impl Follower {
                 Some(Err(error)) => error,
                 None => break,
             };
+
+            // The feed has failed. If the partition has moved or the connection broke, open it again at the owner.
             self.feed = loop {
                 let has_moved =
                     Peer::is_routing_error(&error) || matches!(error, EngineError::StreamDisconnected { .. });

@@ -1,12 +1,13 @@
 //! Reads the output streams of executions.
 //!
-//! Each attempt has its own stream of frames. A read returns stored frames (`page.rs`). A *tail* also waits for new
-//! ones (`tail.rs`). A *follower* tails one attempt after another, and ends with the execution's outcome (`follow.rs`).
-//! Only the partition's owner can push new frames, so `forward.rs` runs tails and followers there.
+//! A handler can write output while it runs. Each piece is a *frame*, and each attempt has its own stream of frames. A
+//! read returns stored frames (`page.rs`). A *tail* also waits for new ones (`tail.rs`). A *follower* tails one attempt
+//! after another, and ends with the execution's outcome (`follow.rs`). Only the partition's owner can push new frames,
+//! so `forward.rs` runs tails and followers there.
 //!
-//! A frame is a record named by its execution, attempt, mode and position. So trimming can compute the names without a
-//! read, and one mode never evicts another. Frames are numbered consecutively, so a reader knows how many it has
-//! missed.
+//! A frame has a *mode*, such as durable or best-effort. It is stored as a record whose name consists of its execution,
+//! attempt, mode and position. So the code that trims old frames can compute their names without a read, and one mode
+//! never evicts another. Frames are numbered consecutively, so a reader knows how many it has missed.
 //!
 //! # Transcripts
 //!
@@ -24,8 +25,11 @@
 //!
 //! Each frame of a step has the step's label in `correlation_id`. The label is the step's name, preceded by a number
 //! after a restart. A frame of the type `step_retry` withdraws the earlier frames with its label, and its own payload
-//! is not part of the text. Outside a mailbox, older readers do not know this frame type. So its payload is empty after
-//! text, which they concatenate, and repeats the last value after JSON, which they parse.
+//! is not part of the text.
+//!
+//! Outside a mailbox, older readers do not know the type `step_retry`, and treat such a frame as output. Its payload is
+//! chosen to do them no harm. After text, which they concatenate, it is empty. After JSON, which they parse, it repeats
+//! the last value.
 
 mod follow;
 mod forward;

@@ -1,4 +1,4 @@
-//! Reads a page of frames from the store.
+//! Reads a page of *frames*, the pieces of an attempt's output stream, from the store.
 //!
 //! Each mode of a stream, such as durable or best-effort, stores its frames under its own consecutive numbers, called
 //! places. Frame ids are ordered across all modes, so a page merges the modes by id.
@@ -49,8 +49,9 @@ pub(super) struct Page {
     pub has_more: bool,
     /// The id of the stream's newest frame.
     pub last_id: FrameId,
+    /// When and why the stream was closed, once its attempt has ended.
     pub closure: Option<Closure>,
-    /// The execution. It is absent from a page of pushed frames.
+    /// The execution. It is absent if the frames came from the owner's buffer instead of the store (see `tail.rs`).
     pub execution: Option<Arc<Execution>>,
 }
 
@@ -71,7 +72,9 @@ async fn load(engine: &EngineHandle, stream: StreamId, keys: &[RecordKey]) -> En
     Ok(loaded.map_err(engine.store_failed("read_stream"))?.records)
 }
 
-/// Loads the head or the summary of a stream, and a page without frames.
+/// Loads one record of a stream, which `T` selects: its head or its summary document.
+///
+/// Also returns a page without frames, which has the execution and says whether the stream is closed.
 pub(super) async fn open<T: Kinded>(engine: &EngineHandle, stream: StreamId) -> EngineResult<(Option<Arc<T>>, Page)> {
     if stream.execution_id.partition() >= engine.partition_count() {
         return Ok((None, Page::default()));
@@ -132,6 +135,7 @@ pub(super) async fn read(engine: &EngineHandle, query: &Query) -> EngineResult<P
             }
         }
 
+        // Move the frame with the lowest id to the page.
         let oldest = runs.iter_mut().min_by_key(|run| run.loaded.front().map_or(FrameId::MAX, |frame| frame.id));
         let Some(frame) = oldest.and_then(|run| run.loaded.pop_front()).filter(|frame| frame.id <= query.to) else {
             return Ok(page);

@@ -1,6 +1,9 @@
 //! Tails a stream: reads the store until it has caught up, and then receives new frames from the owner's buffer.
 //!
-//! The buffer has a version, which changes whenever its readers must go back to the store.
+//! A *frame* is one piece of an attempt's output. The node that owns the partition copies each committed frame to an
+//! in-memory buffer (`shared/tails.rs`), so a reader that keeps up needs no reads of the store. The buffer's *version*
+//! changes after anything that its frames do not show, such as the end of the attempt. The tail then reads the store
+//! again.
 
 use super::page::{self, Page, Query};
 use crate::engine::EngineHandle;
@@ -12,6 +15,7 @@ use std::sync::Arc;
 pub(super) struct Tail {
     pub engine: EngineHandle,
     pub query: Query,
+    /// This tail's registration with the buffer.
     permit: TailPermit,
     /// The version of the buffer and the number of the newest frame, while the tail has caught up.
     caught_up: Option<(u64, u64)>,
@@ -32,7 +36,7 @@ impl Tail {
         self.look_again();
     }
 
-    /// Takes the next page from the store, without waiting.
+    /// Makes the next call of [`Self::next`] read the store, instead of waiting for new frames.
     pub fn look_again(&mut self) {
         self.caught_up = None;
     }

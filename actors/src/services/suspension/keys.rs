@@ -14,6 +14,7 @@ use leasehold_core::token::{Keyring, Seeded};
 const AT_ONCE: usize = 16;
 
 impl EngineHandle {
+    /// Gives each partition its first signing key. `kid` is the id of a key.
     pub(super) async fn seed_all(&self, args: &SeedHmacSecret) -> EngineResult<Seeded> {
         let seeded = stream::iter(0..self.partition_count()).map(|partition| {
             self.router.submit(SeedWaitpointHmacSecret {
@@ -26,6 +27,7 @@ impl EngineHandle {
         summed(&args.kid, outcomes)
     }
 
+    /// Makes a new key the signing key of each partition, and returns each partition's result.
     pub(super) async fn rotate_all(&self, args: &RotateHmacSecret) -> Vec<PartitionRotation> {
         // Validate the arguments on an empty ring, which has no other reason to reject them.
         let checked =

@@ -1,4 +1,10 @@
 //! Implements suspensions, signals, and the operations on the keys that sign waitpoint tokens.
+//!
+//! Most writes only build a command and submit it to the execution's partition. The reads are in `reads.rs`, and
+//! `keys.rs` seeds and rotates the signing keys.
+//!
+//! A worker identifies its lease with a `Handle`, an opaque token that `self.open` decodes. `Minted` marks a command
+//! whose ids were just generated, so that the partition need not look them up in the store.
 
 mod keys;
 mod reads;

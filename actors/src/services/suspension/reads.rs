@@ -116,6 +116,7 @@ impl EngineHandle {
         Ok(signals)
     }
 
+    /// Returns the token with which a signal can be sent to a waitpoint, and the execution that the waitpoint is for.
     pub(super) async fn token_of(
         &self,
         partition: Partition,
@@ -133,6 +134,7 @@ impl EngineHandle {
         }))
     }
 
+    /// Returns a page of an execution's open waitpoints, ordered by id.
     pub(super) async fn pending_waitpoints(&self, args: ListPendingWaitpoints) -> EngineResult<PendingWaitpointPage> {
         const OP: &str = "list_pending_waitpoints";
         let execution = self.get(OP, args.execution_id).await?;
@@ -170,6 +172,7 @@ impl EngineHandle {
         Ok(page)
     }
 
+    /// Returns a page of a partition's suspended executions.
     pub(super) async fn suspended(
         &self,
         partition: Partition,
@@ -198,7 +201,7 @@ impl EngineHandle {
         Ok(Page { entries: entries.collect(), next_cursor })
     }
 
-    /// Returns the ids of the keys in a partition's key ring.
+    /// Returns the ids (*kids*) of the keys with which a partition signs waitpoint tokens.
     pub(super) async fn kids(&self, partition: Partition) -> EngineResult<Kids> {
         let partition = self.flow_partition(partition)?;
         let ring = self.read_wait::<Keyring>("list_waitpoint_hmac_kids", partition, WaitKey::Keyring).await?;

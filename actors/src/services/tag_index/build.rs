@@ -1,10 +1,11 @@
 //! Indexes the executions that a store had before format 7, and tells searches when that is done.
 //!
-//! Each partition stores its own progress with its entries, so a crash or the failover of one shard cannot leave
-//! progress without them.
+//! The tag index has one *entry* for each indexed tag of an execution. A duty builds it in *steps*: each is one
+//! `IndexTags` command, which adds the entries of some executions. The same commit stores the partition's progress, so
+//! a crash or the failover of one shard cannot keep the progress and lose the entries.
 //!
-//! An indexed execution carries a mark, so a commit knows which entries exist even during the build. The build rewrites
-//! each tagged execution once.
+//! An execution's record has a flag that says whether it is indexed, so other commits know which entries exist even
+//! during the build. To set that flag, the build rewrites each tagged execution once.
 
 use crate::engine::EngineHandle;
 use futures::{StreamExt, stream};
@@ -118,8 +119,9 @@ async fn build_partition(engine: &EngineHandle, partition: Partition) -> EngineR
         let from = progress(engine, partition).await?;
         let mut step = IndexTags { partition, ids: Vec::new(), from, to: Some(TagProgress::Started) };
         match from {
-            // Start with an empty step. The owner may not have seen the upgrade yet, and would keep creating executions
-            // without entries. It rejects this step until it has, and commits it after all those executions.
+            // Start with an empty step. The partition's owner may not have seen the format upgrade yet, and would keep
+            // creating executions without entries. It rejects this step until it has seen the upgrade. So once the step
+            // is committed, all executions without entries are in the store, where the scan finds them.
             None => {}
             Some(TagProgress::Started) => add_page(engine, &mut step, None).await?,
             Some(TagProgress::Reached(last)) => add_page(engine, &mut step, Some(Uuid::from_u128(last))).await?,

@@ -26,12 +26,12 @@ pub(crate) fn start() -> AuditCursor {
     AuditCursor { pass: EXECUTIONS, ..AuditCursor::default() }
 }
 
-/// Returns true if the place lies in one of these passes.
+/// Returns true if the cursor lies in one of these passes.
 pub(crate) const fn covers(place: &AuditCursor) -> bool {
     matches!(place.pass, EXECUTIONS | ENTRIES)
 }
 
-/// Checks one page, adds its results to the outcome, and returns the next place.
+/// Checks one page, adds its results to the outcome, and returns the next cursor, or `None` after the last page.
 pub(crate) async fn page(
     engine: &EngineHandle,
     place: &AuditCursor,
@@ -83,6 +83,7 @@ impl Check<'_> {
         let page = page.map_err(engine.store_failed(OP))?;
         self.outcome.processed += page.len() as u32;
 
+        // Once the index is built, no execution may still be waiting to be indexed.
         for execution in page.iter().filter(|execution| is_built && TagEntry::are_pending(execution)) {
             if !self.dry_run {
                 engine.router.submit(IndexTags { partition, ids: vec![execution.id], from: None, to: None }).await?;
@@ -90,6 +91,7 @@ impl Check<'_> {
             self.report(IndexFlawKind::Misindexed, execution.id);
         }
 
+        // Each entry that an indexed execution should have must exist.
         let expected: Vec<_> = page.iter().flat_map(|execution| TagEntry::stored(execution)).collect();
         let keys: Vec<_> = expected.iter().map(Named::key).collect();
         for (entry, stored) in expected.into_iter().zip(engine.read(OP, partition, &keys).await?) {
@@ -118,6 +120,7 @@ impl Check<'_> {
         Ok(page.get(AUDIT_PAGE - 1).and_then(|last| last.key().kept()).map(|(_, name)| name[1..].to_vec()))
     }
 
+    /// Asks the partition to check a suspect entry, and reports the flaw if the partition confirms it.
     async fn repair(&mut self, kind: IndexFlawKind, entry: TagEntry) -> EngineResult<()> {
         let id = entry.place.1;
         if self.engine.router.submit(RepairTagEntry { entry, dry_run: self.dry_run }).await? {

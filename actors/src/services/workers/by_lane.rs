@@ -1,4 +1,6 @@
-//! Finds the workers of a lane, registered or not.
+//! Finds the workers of a lane, so that the engine can tell an operator why the lane's work is waiting.
+//!
+//! A worker need not register, so the registry alone is not enough. Leases and recent polls also reveal workers.
 
 use super::registry;
 use crate::engine::EngineHandle;
@@ -31,7 +33,9 @@ impl From<Serving> for Offer {
 }
 
 impl EngineHandle {
-    /// Records a poll. The first with a capability also starts `requeue_stranded`.
+    /// Records a poll.
+    ///
+    /// The first poll that offers a capability also starts `requeue_stranded`, a repair for stores older than format 3.
     pub(crate) fn asks_for_work(&self, instance: &WorkerInstanceId, lanes: &[LaneId], offered: &CapabilitySet) {
         self.requeue_stranded(offered);
         self.env.workers.saw(instance, lanes, offered, self.env.clock.monotonic());
@@ -57,6 +61,7 @@ impl EngineHandle {
 
     /// Merges the four sources of [`Self::workers_of`].
     fn serving(&self, lane: &LaneId, held: &registry::Holdings, living: &[Arc<Registration>]) -> Vec<Serving> {
+        // Describes a worker of which only the capabilities are known.
         let plain = |instance: &WorkerInstanceId, offered: &CapabilitySet| Serving {
             instance: instance.clone(),
             capabilities: offered.clone(),

@@ -1,4 +1,7 @@
-//! Implements the operations of the worker registry.
+//! Implements the operations of the worker registry, the stored list of workers that `leasehold workers` shows.
+//!
+//! A worker registers and then sends heartbeats. These writes are commands to the partition of global records.
+//! `registry.rs` reads the list from the store, and `tasks.rs` has the catalogue of the kinds that workers can run.
 
 mod by_lane;
 pub(crate) mod registry;
@@ -34,6 +37,8 @@ pub(crate) async fn list_workers(engine: &EngineHandle, args: ListWorkers) -> En
     if !(1..=LIMIT_MAX).contains(&limit) {
         return Err(EngineError::invalid_input(format!("limit: must be from 1 to {LIMIT_MAX}, but is {limit}")));
     }
+
+    // Start at the wanted namespace or at the cursor, whichever comes later.
     let mut after = args.namespace.as_ref().map(|namespace| Registration::key_of(namespace.as_str(), ""));
     if let Some(cursor) = args.cursor.as_deref().filter(|cursor| !cursor.is_empty()) {
         let key = parse(cursor).ok_or_else(|| {
@@ -70,6 +75,7 @@ pub(crate) async fn list_workers(engine: &EngineHandle, args: ListWorkers) -> En
         }
     }
 
+    // Build the response, in which each worker has the executions that it holds a lease on.
     let mut page = WorkerPage::default();
     page.next = last.map(|last| format!("{}:{}:{}", last.namespace.as_str().len(), last.namespace, last.instance));
     if !found.is_empty() {

@@ -127,6 +127,7 @@ pub(crate) async fn sweep(engine: EngineHandle) {
             Ok(true) => {}
             Err(error) => tracing::debug!(%error, "postponed the cleanup of the worker list"),
         }
+        // A registered worker may still expire, or the sweep has failed, so request another one.
         engine.env.workers.registry.notify_one();
     }
 }

@@ -21,14 +21,16 @@ const READ_SIZE: usize = 64;
 /// The most reads for one page. They cover a full namespace.
 const READS_MAX: usize = 65;
 
-/// The most other lanes that a reason names.
+/// The most other lanes that [`EngineHandle::handlers_of`] lists as having a handler for a kind.
 const ELSEWHERE_MAX: usize = 4;
 
 pub(crate) async fn declare_tasks(engine: &EngineHandle, args: DeclareTasks) -> EngineResult<TasksDeclared> {
     engine.router.submit(args).await
 }
 
-/// Handles a task for which its worker has no handler. The rule decides what happens from who else could run it.
+/// Handles a task for which its worker has no handler.
+///
+/// What happens to it depends on whether other workers could run it, so this looks that up and passes it to the rule.
 pub(crate) async fn decline_task(engine: &EngineHandle, call: DeclineTask) -> EngineResult<TaskDeclined> {
     const OP: &str = "decline_task";
     let execution = engine.get(OP, call.execution_id).await?;

@@ -154,9 +154,9 @@ pub(crate) struct Inventory {
     pub new_ends: u64,
     /// The position up to which the census has counted.
     pub edge: CensusCursor,
-    /// The time up to which stored counts stand in for ended executions, in a walk by time.
+    /// In a walk by time, the stored counts cover the executions that finished up to this time.
     stored_until: Option<TimestampMs>,
-    /// The time after which each end was counted when it was made, in a walk by time.
+    /// In a walk by time, the executions that finished after this time were counted as they finished.
     pub live_after: Option<TimestampMs>,
     /// The changes since the census requested its current page.
     meanwhile: Option<Versions>,
@@ -168,7 +168,9 @@ impl Inventory {
         Self { edge: if empty { CensusCursor::End } else { CensusCursor::Start }, ..Self::default() }
     }
 
-    /// Prepares a walk by time, starting from the stored counts. The store must hold no end after `live_after`.
+    /// Prepares a walk by time, starting from the stored counts.
+    ///
+    /// No execution that is already in the store may have finished after `live_after`.
     pub fn resume(stored: &EndedCounts, live_after: Option<TimestampMs>) -> Self {
         let mut inventory =
             Self { ended: stored.clone(), stored_until: Some(stored.until), live_after, ..Self::default() };
@@ -239,7 +241,7 @@ impl Inventory {
         for (execution, by) in counted.into_iter().flatten() {
             self.ended.count(execution, by);
         }
-        // The new version goes first, so that the lane's entry stays.
+        // Add the new version before removing the old one, so that the lane is not forgotten as empty in between.
         for (execution, by) in counted.into_iter().flatten().rev() {
             self.count(execution, by);
         }
@@ -279,6 +281,7 @@ impl Inventory {
         adjust(&mut depth.unreversed, is_unreversed);
 
         let is_open_undo = !execution.vector().is_terminal() && is_undo(execution);
+        // For the findings, count the execution under each cause for which it may need an operator.
         let causes = [
             Cause::of(execution),
             is_unreversed.then_some(Cause::UndoFailed),
@@ -288,6 +291,7 @@ impl Inventory {
             self.waits.count(execution, cause, since, by);
         }
 
+        // Update the sets of times from which the lane's oldest runnable execution and oldest undo are found.
         for (spans, since) in
             [(runnable_spans, since), (undos_since, is_open_undo.then_some(execution.spec.created_at))]
         {

@@ -4,9 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Admits the first `MAX` names. After that a namespace still gets a tenth of `MAX`, up to five times `MAX` in all.
+/// The names that may be used as values of one label.
 ///
-/// No name is displaced, because a counter that moved to another label would read as a burst.
+/// The first `MAX` names are always admitted. After that, a namespace can add a name only while it has added fewer than
+/// a tenth of `MAX`, and the set has fewer than five times `MAX`.
+///
+/// A name is never removed, because a counter that moved to another label would look like a sudden spike.
 #[derive(Clone)]
 pub(super) struct Labels<T, const MAX: usize> {
     names: BTreeSet<T>,

@@ -156,7 +156,9 @@ impl Meters {
         tally
     }
 
-    /// Opens a loaded partition to the census. No earlier owner has written after `written_until`.
+    /// Marks a partition as loaded, so that the census may count it.
+    ///
+    /// `history` is its stored counts of finished executions. No earlier owner has written after `written_until`.
     pub fn loaded(&self, tally: &SharedTally, history: Option<Arc<EndedCounts>>, written_until: TimestampMs) {
         let mut tally = tally.lock();
         if !tally.is_loaded && !tally.inventory.is_exact() {

@@ -1,4 +1,7 @@
-//! Makes the alert rules, the dashboard and the manual's table from the table of metrics, and compares the files.
+//! Generates the Prometheus alert rules, the Grafana dashboard and the list of metrics in `docs/monitoring`.
+//!
+//! All three derive from `table.rs`. The test at the end fails if a checked-in file is outdated, and
+//! `cargo xtask monitoring` rewrites the files.
 
 use super::table::{Kind, Metric, PREFIX, Row, TABLE};
 use serde_json::{Value, json};
@@ -6,7 +9,8 @@ use std::fmt::Write;
 
 /// The growth of a counter in ten minutes. `increase` misses the first sample, so a new series counts whole.
 ///
-/// A series is not new if only the scrapes are: its node must have been scraped before, or have started since.
+/// An old series also looks new when Prometheus has only just begun to scrape its node. So a series counts as new only
+/// if its node was already scraped ten minutes ago, or has started since then.
 macro_rules! growth {
     ($counter:literal) => {
         concat!(

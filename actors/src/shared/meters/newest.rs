@@ -1,7 +1,7 @@
 //! Remembers a partition's newest flows. Stores order flows by id, so only a full scan could find them there.
 //!
-//! A `FlowCursor` orders flows by creation. The partition reports new and removed flows. After a takeover the older
-//! flows are unknown, until a reader has scanned them and passed them to [`NewestFlows::learn`].
+//! This lets a list of flows show the newest first. The partition reports new and removed flows. After it has moved to
+//! this node, the older flows are unknown, until a reader has scanned them and passed them to [`NewestFlows::learn`].
 
 use leasehold_core::ids::{FlowId, Namespace};
 use leasehold_core::time::TimestampMs;
@@ -68,7 +68,8 @@ impl NewestFlows {
     /// The scan is ignored if a flow was removed since `mark`, because it may still contain that flow.
     pub fn learn(&mut self, mark: Mark, scanned: BTreeMap<FlowCursor, Namespace>) {
         if mark.removals == self.removals {
-            // Reset the floor, unless it rose during the scan. The flow that was dropped then may be missing from it.
+            // The scan has the flows that were dropped before it, so clear the floor to let them in again. If the floor
+            // rose during the scan, keep it, because the scan may have missed the flow that was dropped then.
             self.floor.take_if(|floor| Some(*floor) == mark.floor);
             for (place, namespace) in scanned {
                 self.insert(place, namespace);

@@ -111,9 +111,10 @@ impl Totals {
         self.series.entry(key).or_default()
     }
 
-    /// Gives stored executions their series, so that a scrape sees zeros before the first change.
+    /// Creates the series for the lanes and kinds of stored executions, so that a scrape sees zeros before the first
+    /// change.
     ///
-    /// They get at most half of each bound. The rest is left to work that runs.
+    /// These series may use at most half of each limit on labels. The rest is left for work that actually runs.
     pub fn expect<'a>(
         &mut self,
         stored: impl Iterator<Item = (&'a LaneId, &'a Arc<str>, &'a Namespace)>,
@@ -171,7 +172,7 @@ impl Totals {
         self.schedule_lag.merge(&traffic.schedule_lag);
     }
 
-    /// Counts a commit under the first failure among its parts.
+    /// Counts a commit. It has one part for each partition, and its result is that of the first part that failed.
     pub fn committed(&mut self, answer: &StoreResult<Vec<PartOutcome>>, rows: usize, took: Duration) {
         let failed = answer.as_ref().map(|parts| parts.iter().find(|part| !matches!(part, PartOutcome::Applied)));
         let result = match failed {

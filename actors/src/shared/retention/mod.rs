@@ -45,7 +45,7 @@ pub(crate) struct Retention {
     /// True if anything was committed since the log was last trimmed.
     pub committed: AtomicBool,
     pub reports: Mutex<Reports>,
-    /// The earliest new end, or `i64::MAX`.
+    /// The earliest time at which an execution has ended since the duty last took this value, or `i64::MAX` if none.
     ended: AtomicI64,
 }
 
@@ -70,7 +70,7 @@ impl Retention {
         }
     }
 
-    /// Reports a durable end.
+    /// Reports that an execution ended at `at`, once that is committed.
     pub fn report_end(&self, at: TimestampMs) {
         if self.ended.fetch_min(at.0, Ordering::AcqRel) > at.0 {
             self.wake.notify_one();
@@ -89,7 +89,9 @@ impl Retention {
         self.wake.notify_one();
     }
 
-    /// Returns the earliest new end, and forgets it if `take` is true. Until then, later ends do not wake the duty.
+    /// Returns the earliest end that was reported, and forgets it if `take` is true.
+    ///
+    /// While that time is remembered, reports of later ends do not wake the duty.
     pub fn first_end(&self, take: bool) -> Option<TimestampMs> {
         let at = if take { self.ended.swap(i64::MAX, Ordering::AcqRel) } else { self.ended.load(Ordering::Acquire) };
         (at < i64::MAX).then_some(TimestampMs(at))

@@ -1,4 +1,6 @@
-//! Plans the retention sweep, which walks the index of executions by the time at which they ended.
+//! Plans the retention sweep, which walks the index of finished executions by their *end*, the time they finished.
+//!
+//! The sweep itself is in `services/retention`. This file tracks how far it has come, and when it must run next.
 //!
 //! A *class* is the executions that one retention rule covers. Each class has a *cut*, the position in the index up to
 //! which its executions may be deleted, and a cursor (`progress.judged`), up to which they have been examined.
@@ -6,7 +8,8 @@
 //! A *pass* fixes the cuts, and moves each cursor up to its cut. Each turn of the sweep does a bounded part of that,
 //! such as one page. A page starts at the lowest cursor, and serves all classes that it reaches.
 //!
-//! A rule that keeps a number of executions gets its cut from a running tally of the ended executions.
+//! For a rule with a maximum age, the cut follows from the clock. For a rule with a maximum count, it follows from the
+//! *tally*, a running count of the finished executions.
 //!
 //! `reminders` holds the time of each partition's next `CleanupMarker`, at which it has something else to delete.
 
@@ -17,10 +20,11 @@ use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The age at which the tally counts an end. Before that, a commit in flight may still add an earlier end.
+/// The tally counts an execution only this long after its end. Until then, a commit in flight may add an earlier end.
 pub(crate) const COUNT_LAG_MS: u64 = 250;
 
-/// The span of ends that is examined again after a change of owner, because their reports may be lost.
+/// After a partition changes its owner, the executions that ended within this period are examined again, because the
+/// previous owner's reports of them may be lost.
 const UNREPORTED_MS: u64 = 600_000;
 
 /// The state of the sweep between two turns.
@@ -33,7 +37,7 @@ pub(crate) struct Plan {
     pub progress: SweepProgress,
     /// The number of index entries that a restart would read again, because `progress` is not saved.
     pub unsaved: usize,
-    /// The earliest cleanup marker of each partition that may have one.
+    /// The time of the earliest cleanup marker of each partition that may have one.
     pub reminders: BTreeMap<Partition, TimestampMs>,
     /// The cuts of the pass under way.
     pub pass: Option<Arc<Cutoffs>>,
@@ -41,11 +45,11 @@ pub(crate) struct Plan {
     pub counting: bool,
     /// The time at which the rules were last read anew.
     pub since: TimestampMs,
-    /// True until all that was due at that time is removed.
+    /// True until everything that was due for deletion at `since` is removed.
     pub backlog: bool,
     /// The cursor of the walk over old idempotency keys.
     pub key_cursor: Option<Vec<u8>>,
-    /// The classes that the pass has not finished.
+    /// The indexes of the classes that the pass has not finished.
     open: Vec<usize>,
     /// The earliest end that was reported since the last pass began.
     ended: Option<TimestampMs>,
@@ -79,7 +83,8 @@ impl Plan {
         self.ended = earlier(self.ended, at);
     }
 
-    /// Returns the time of the next turn, given the earliest end that was not noted yet.
+    /// Returns the time at which the sweep must run next. `ended` is the earliest end that has been reported but not
+    /// yet passed to [`Self::note_end`].
     pub fn due_at(&self, rules: &RetentionRules, ended: Option<TimestampMs>) -> Option<TimestampMs> {
         // A new end matters to a maximum count once it is counted, and to a maximum age once it is that old.
         let ages = rules.classes().filter_map(|keep| keep.max_count.map(|_| COUNT_LAG_MS).or(keep.max_age_ms));

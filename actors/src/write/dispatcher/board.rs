@@ -3,11 +3,18 @@
 //! The board only plans claims; the partitions decide them. It exists because a lane's executions are spread over all
 //! partitions, so only a view of all of them shows which should run next. The [dispatcher](super) describes the model.
 //!
-//! For each claim, the board chooses a worker, the lane whose turn it is, and the partition with the lowest
-//! [rank](leasehold_core::record::Execution::rank) in that lane. Two bounds keep the claim from overtaking work in
-//! other partitions: its floor is the least urgent [band](leasehold_core::record::band) that it may take, and its
-//! horizon is the last rank. A worker's credits beyond its free slots are spent by [`prefetch`]. Claims also cross
-//! nodes: a *fetch* is a claim that goes to another node, and a *guest* is another node's worker that claims here.
+//! A *summary* describes one ready queue of one partition, and a *credit* is a worker's request for one task. An
+//! execution's [rank](leasehold_core::record::Execution::rank) is its position by priority and age, and its
+//! [band](leasehold_core::record::band) is the priority alone. For both, lower is more urgent.
+//!
+//! For each claim, the board chooses a worker, the lane whose turn it is, and the partition with the lowest rank in
+//! that lane. Two bounds keep the claim from overtaking work in other partitions:
+//!
+//! * Its *floor* is the least urgent band that it may take.
+//! * Its *horizon* is the last rank that it may take.
+//!
+//! A worker's credits beyond its free slots are spent by [`prefetch`]. Claims also cross nodes: a *fetch* is a claim
+//! that goes to another node, and a *guest* is another node's worker that claims here.
 
 mod prefetch;
 
@@ -92,7 +99,7 @@ pub(super) struct Board {
     pub(super) summaries: Summaries,
     /// The work of other nodes, in a cluster.
     pub(super) remote_work: Option<RemoteWork>,
-    /// The settings and the current rounds of the fair lanes.
+    /// The settings and the current rounds of the fair lanes, in which keys such as tenants alternate (`rounds.rs`).
     pub(super) fair: FairLanes,
     /// The claims that each quota key has refused since the partitions were last told to hold its work back.
     refusals: BTreeMap<LimitId, usize>,
@@ -107,11 +114,12 @@ pub(super) struct Board {
     /// The bytes that each worker may still prefetch. Once its backlog ends, a worker has no entry until it offers
     /// credits again.
     prefetching: BTreeMap<WorkerKey, PollBudget>,
-    /// First worker of the next round. It rotates so that no worker is always first.
+    /// The worker with which the next matching pass begins. It rotates so that no worker is always first.
     turn: WorkerKey,
     /// The dispatcher has been told to match.
     pub(super) match_queued: bool,
-    /// Set if a committer waits for the queued matching pass. Each claim of that pass holds a clone.
+    /// A guard that is set if a committer waits for the queued matching pass. Each claim of that pass holds a clone.
+    /// It is unrelated to the rounds of fair lanes.
     pub(super) round: Option<Round>,
     /// The number of executions in claims that are not durable yet. Counted only while `in_flight_max` is set.
     pub(super) in_flight: usize,
@@ -401,6 +409,8 @@ impl Board {
     }
 
     /// Spends a worker's credits on a local summary, without overtaking work of a higher priority.
+    ///
+    /// `turn` is the queue that was chosen, and `remote_band` the most urgent band that waits at other nodes.
     fn claim(&mut self, key: WorkerKey, turn: &NextQueue, remote_band: i64, claim_batch: u32) -> Option<Vec<Match>> {
         let prefetch_allows = self.prefetch_allows(self.workers.get(&key)?);
         let worker = self.workers.get_mut(&key)?;
@@ -430,6 +440,7 @@ impl Board {
             vec![portion]
         };
 
+        // Build one claim for each partition that contributes executions.
         let claim = |portion: &Portion| Match {
             partition: portion.partition,
             worker: key,
@@ -459,7 +470,8 @@ impl Board {
 
     /// Spends credits of a worker on the best work that other nodes have in a lane.
     ///
-    /// The credits are added to an earlier claim for the same node, unless they could then overtake work at a quota.
+    /// The credits are added to an earlier entry of `fetches` for the same node, unless they could then overtake more
+    /// urgent work that competes for a quota.
     fn fetch(&mut self, key: WorkerKey, lane: &LaneId, most: u32, fetches: &mut Vec<Fetch>) {
         let (Some(remote_work), Some(worker)) = (&mut self.remote_work, self.workers.get_mut(&key)) else { return };
         let Some((node, need)) = remote_work.best(std::slice::from_ref(lane), &worker.spec.capabilities) else {

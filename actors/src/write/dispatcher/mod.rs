@@ -23,10 +23,12 @@
 //! - The work is on this node, and has the highest priority in the backlog.
 //! - In each of the worker's lanes, the next work may be prefetched: it need not start as soon as it is claimed.
 //!
-//! A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
-//! A committer waits for the claims of a worker with few slots. One commit can thus end an execution and claim the
-//! next. It waits until all copies of the guard `board.round` are dropped (see `gather`). That guard is unrelated to
-//! the `Rounds` of fair lanes.
+//! Two shortcuts save commits:
+//!
+//! - A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
+//! - If a worker has few slots, the committer waits for its next claims. One commit can thus end an execution and claim
+//!   the next. The wait ends when all copies of the guard `board.round` are dropped (see `gather.rs`). That guard is
+//!   unrelated to the `Rounds` of fair lanes.
 //!
 //! # Authority
 //!

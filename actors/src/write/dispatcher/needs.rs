@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Need {
     pub lane_id: LaneId,
     pub requirements: CapabilitySet,
-    /// The best rank.
+    /// The lowest rank among the executions, which is that of the most urgent one.
     pub rank: i64,
     /// The number of ready executions.
     pub count: u32,
@@ -22,7 +22,9 @@ pub(crate) struct Need {
     pub has_limit: bool,
 }
 
-/// For each lane, the best band that the sender of a claim knows of elsewhere. The claim takes no lower priority.
+/// For each lane, the highest priority of the ready work that the sender of a claim knows of on other nodes.
+///
+/// Each is given as a [band](leasehold_core::record::band). The claim takes no work of a lower priority.
 pub(crate) type Floors = Vec<(LaneId, i64)>;
 
 /// All needs of a node. The list with the higher serial is newer.

@@ -6,7 +6,9 @@
 //! lane and priority that require the same capabilities.
 //!
 //! Each fair key puts as many executions into a round as its weight, and claims take the lowest rounds first. A key
-//! with a large backlog thus fills rounds far ahead, while a new key enters the round after the `present` one.
+//! with a large backlog thus fills rounds far ahead, while a new key enters the round after the *present* one, which
+//! claims have reached. For example, the present round is 10, and key A has filled the rounds 11 to 1,000. The first
+//! execution of key B then gets round 11, and does not wait for A's backlog.
 //!
 //! Only each execution's round is stored. A key stays in memory while it has waiting work that got its round here.
 
@@ -24,8 +26,10 @@ use std::sync::Arc;
 /// A lane, a priority and the requirements of a group.
 type QueueId = (LaneId, i32, CapabilitySet);
 
-/// A fair key, and true for its *late* executions, whose round passed while they waited for a limit. They take turns as
-/// a separate key, because the limit reserves capacity for them until they are claimed.
+/// A fair key, and a flag that is true for its *late* executions.
+///
+/// An execution is late if its round passed while it waited for a budget or a quota. Late executions take turns as a
+/// separate key, because the limit reserves capacity for them until they are claimed.
 type KeyId = (Arc<str>, bool);
 
 /// The state of one fair key in one queue.
@@ -169,8 +173,10 @@ impl Rounds<'_> {
         *key.waiting.entry(partition).or_default() += 1;
     }
 
-    /// Moves the present to a claimed round, or to a lower one that is still waiting, which a claim by id may have
-    /// passed. `is_counted` is true if the execution was counted by [`Self::enter`].
+    /// Makes the round of a claimed execution the present one. If a lower round is still waiting, as it can be after a
+    /// claim by id, that one becomes the present instead.
+    ///
+    /// `is_counted` is true if the execution was counted by [`Self::enter`].
     pub fn advance(&mut self, execution: &Execution, round: FairRound, is_counted: bool) {
         let offered =
             lowest(&queue_id(execution, round), round.number, |group, near| self.summaries.lowest(group, near));
@@ -180,6 +186,7 @@ impl Rounds<'_> {
         let queue = self.open(execution, round);
         queue.claim = claim;
         queue.present = offered.map_or(round.number, |offered| offered.min(round.number));
+        // An uncounted execution shows that there may be more of them. That doubt ends when no work is offered.
         queue.has_backlog = !is_counted || queue.has_backlog && offered.is_some();
     }
 

@@ -5,8 +5,11 @@
 //! [summary](super::summary) for each [group](leasehold_backend::ReadyGroup). Priorities are compared by
 //! [band](leasehold_core::record::band), and `offered` is always the set of capabilities that the worker has.
 //!
-//! A partition holds only the start of each queue in memory, so less urgent work must wait until the unread rest has
-//! been read.
+//! A *turn* is the choice of one lane, and of its best summary, for a worker's next claim. A worker's lanes alternate,
+//! so that a busy lane cannot starve the others.
+//!
+//! A partition holds only the start of each queue in memory. The *unread* rest may have more work of the same priority,
+//! so less urgent work must wait until that rest has been read.
 
 mod horizon;
 
@@ -236,7 +239,8 @@ impl Summaries {
 
     /// Gives one of a worker's lanes its turn.
     ///
-    /// Lanes whose best work has the highest priority alternate. Another joins once it has missed [`URGENT_TURNS`].
+    /// The lanes whose best work has the highest priority alternate. A less urgent lane competes too once it has missed
+    /// [`URGENT_TURNS`] turns.
     pub fn turn(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<NextQueue> {
         if let [lane] = lanes {
             return self
@@ -252,6 +256,7 @@ impl Summaries {
             // The lane that has missed the most turns goes first.
             .min_by_key(|(rank, partition, state)| (Reverse(state.passed.get()), *rank, *partition))?;
 
+        // Count a missed turn for every lane. `serve` then resets the count of the chosen one.
         group.is_new.set(false);
         let mut most = usize::MAX;
         for (rank, _, state) in entrants() {

@@ -4,10 +4,12 @@
 //! due. It reads the limit from the store, sends commands to the partitions of the executions, and then stores its
 //! results with one `TendLimit` command.
 //!
-//! A quota's slot leaks if its claim never happens, so an *audit* asks the execution's partition whether the slot is in
-//! use. Slots are stored in pages, one for each partition of executions. If a policy has a quota for each key, such as
-//! a customer, the slots of keys below their limit are pooled in the policy's pages, which saves writes. `total.rs`
-//! maintains the limit across all keys. A limit's version and its count of waiters are in its `Head`.
+//! A quota reserves one of its concurrency *slots* for an execution before that is claimed. The slot leaks if the claim
+//! never happens, so an *audit* asks the execution's partition whether the slot is in use. Slots are stored in pages,
+//! one for each partition of executions.
+//!
+//! A policy can have a quota for each key, such as a customer. The slots of keys below their limit are then *pooled* in
+//! the policy's pages, which saves writes. It can also have a *total*, one limit across all keys (`total.rs`).
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;
@@ -103,6 +105,8 @@ impl LimitMaintenance<'_> {
             return Ok(first);
         }
 
+        // Maintain each limit whose own alarm is due. `ExpireRecords` then deletes the records, such as reservations,
+        // that the other alarms are about.
         let limits: Vec<_> =
             alarms.iter().filter(|alarm| alarm.about == About::Limit).map(|alarm| alarm.limit).collect();
         let tended = join_all(limits.into_iter().map(|limit| self.maintain(limit, until))).await;
@@ -127,7 +131,7 @@ impl LimitMaintenance<'_> {
             }
         }
 
-        // `calls` returns the number of waiters to wake now.
+        // `head` has the limit's version and its count of waiters. `calls` returns the number of waiters to wake now.
         // `absent` counts the executions that were woken earlier but not claimed in time.
         let now = self.env.time.now();
         let (head, max_wakes, absent) = match (&budget, &quota) {
@@ -266,6 +270,7 @@ impl LimitMaintenance<'_> {
         let mut doubts = Vec::new();
         let mut has_total = false;
 
+        // Count a budget's reservations or a quota's slots, and then the waiters.
         let head = match self.load(limit).await? {
             (Some(budget), _) => {
                 let visit = |held: Arc<Reservation>| {
@@ -289,6 +294,7 @@ impl LimitMaintenance<'_> {
         };
         self.each(limit.uuid(), |_: Arc<Waiter>| waiting += 1).await?;
 
+        // The limit's partition compares these sums with its counters, unless the limit has changed meanwhile.
         let home = self.home;
         let version = head.version;
         let wrong = self.router.submit(RecountLimit { home, limit, version, waiting, active, reserved, mends }).await?;

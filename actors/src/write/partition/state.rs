@@ -56,7 +56,8 @@ pub struct State {
     pub(super) reconcilers: Reconcilers,
     pub(super) commit: Commit,
     pub(super) scanners: Scanners,
-    /// The metrics of running attempts, and the ownership term. The table of leases is `generation.leases`.
+    /// The metrics of running attempts, and the *ownership term*: the period in which this node is certainly the only
+    /// owner, so that live actors may run. The table of leases is `generation.leases`.
     pub(super) leases: Leases,
 }
 
@@ -195,7 +196,7 @@ impl State {
             self.reload_if_asked();
 
             // Run the decisions that need no message: timer adjustments after a clock step, the one-by-one retries
-            // after a failed commit, and unfinished cascades.
+            // after a failed commit, and the changes to flows that did not fit into one commit.
             self.sweep();
             self.run_alone();
             self.advance_flows();

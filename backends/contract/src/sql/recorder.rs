@@ -1,4 +1,4 @@
-//! Records commits, so that tests can inspect them.
+//! Records the commits of a SQL store while a test has switched recording on, so that the test can inspect them.
 
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -1,8 +1,11 @@
 //! Reads the first pages of many partitions in one statement. Each page is an index scan of its own.
 //!
-//! A node that takes hundreds of partitions would otherwise need minutes on a distant server to read
-//! [those pages](leasehold_backend::HeadPages). `packed_in!` adds the executions whose claim is so far stored only in a
-//! [pack](crate::write::packs). In SQL texts, `@name` is an object in the store's schema.
+//! A node that takes a partition first reads [a page each](leasehold_backend::HeadPages) of its active executions,
+//! ready queues, timers and some other records. With hundreds of partitions and a distant server, separate reads would
+//! take minutes.
+//!
+//! `packed_in!` adds the executions whose claim is so far stored only in a [pack](crate::write::packs), one row for
+//! many recent claims. In SQL texts, `@name` is an object in the store's schema.
 
 use super::group_text;
 use super::ready::{GroupColumns, group, jump};
@@ -26,7 +29,9 @@ const ACTIVE: i64 = 0;
 const GROUPS: i64 = -1;
 const DUE: i64 = -2;
 
-/// Active executions, ready groups, timers and kept records, each as the scan of one partition reads them.
+/// Reads the active executions, ready groups, timers and [kept records](leasehold_backend#terms) of each partition.
+///
+/// The column `place` is the partition's position in the request, counted from 1.
 const HEADS: &str = concat!(
     "SELECT r.id, r.record, p.place, r.list, r.lane, r.requirements, r.due_at, r.name \
     FROM unnest(?::int4[]) WITH ORDINALITY AS p (partition, place) CROSS JOIN LATERAL ( \
@@ -58,7 +63,7 @@ const QUEUES: &str = concat!(
     "AND lane = ? AND requirements = @group_key(?::text) ORDER BY rank, id LIMIT ?) AS r ORDER BY p.place, r.rank, r.id"
 );
 
-/// Reads a column that counts from 1, and returns the index in a list of that length.
+/// Reads the column `at`, which holds a position counted from 1, and returns it as an index into a list of `length`.
 fn index_in(length: usize, row: &Row, at: usize) -> StoreResult<usize> {
     let column = Column::of(row, "partitions", &"?");
     let index = (column.count(at, "place")? as usize).checked_sub(1).filter(|index| *index < length);

@@ -70,8 +70,10 @@ const ATTEMPTS: &str = "SELECT idx, record FROM @attempts \
 /// Lanes of all partitions by name.
 const LANES: &str = "SELECT DISTINCT lane FROM @lanes WHERE lane > ? ORDER BY lane LIMIT ?";
 
-/// Events of a partition in commit order. A row holds up to 64 events, so the subquery uses the event numbers to work
-/// out how many rows fill the page.
+/// Events of a partition in commit order, after the epoch `$2` and the number `$3`.
+///
+/// A row holds up to 64 events, so a page of `$4` events may need fewer than `$4` rows. The subquery uses the event
+/// numbers to work out how many rows fill the page.
 const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FROM @events \
         WHERE partition = $1 AND (epoch, number) > ($2, $3) ORDER BY epoch, number LIMIT 1) \
     SELECT epoch, number, record FROM @events WHERE partition = $1 AND (epoch, number) > ($2, $3) \
@@ -101,7 +103,8 @@ impl Lists for PostgresBackend {
         after: Option<Uuid>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
-        // The index can use `id >= ?`. The next condition excludes the cursor itself, except on the first page.
+        // The index can use `id >= ?`. The next condition excludes the cursor itself, except on the first page. The
+        // first five values are bound twice, once for each table.
         let (from, first, limit) = (after.unwrap_or_default(), after.is_none(), page(limit));
         let binds =
             || Binds::of(&[&partition, &from, &first, &from, &limit, &partition, &from, &first, &from, &limit, &limit]);

@@ -29,7 +29,9 @@ enum Kind {
     Attempt,
     Idempotency,
     Lane,
+    /// A payload or a result.
     Blob,
+    /// Any other record, which is stored as bytes under a name.
     Kept,
 }
 

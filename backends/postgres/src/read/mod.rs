@@ -1,4 +1,6 @@
-//! Implements the reads. Each is one statement, so it sees one snapshot, and returns a short page.
+//! Implements the reads of the PostgreSQL store.
+//!
+//! Each read is one statement, so it sees one snapshot. It returns at most one short page.
 
 mod inbox;
 mod joint;

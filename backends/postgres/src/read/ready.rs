@@ -22,7 +22,10 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// Lists the groups that have ready executions. It jumps from one group to the next in the index, instead of reading
-/// all entries. For a very long set of requirements the column has only a key, so the record is selected too.
+/// all entries.
+///
+/// A value of `requirements` with over 400 characters may have been shortened by `group_key`, so the record, which has
+/// the whole set, is then selected too.
 macro_rules! jump {
     ($partition:literal, $after:literal) => {
         concat!(

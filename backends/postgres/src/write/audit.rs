@@ -44,9 +44,10 @@ const OWNED: &str = concat!(
 impl Audits for PostgresBackend {
     async fn audit(&self, from: &AuditCursor) -> StoreResult<AuditPage> {
         let Some(&table) = TABLES.get(usize::from(from.pass)) else { return Ok(AuditPage::default()) };
+        // The first two of `TABLES` hold executions.
         let has_executions = from.pass < 2;
 
-        // Each table is read in the order of its primary key.
+        // Each table is read in the order of its primary key. `place` lists the cursor's placeholders in that order.
         let (columns, order, place) = if has_executions {
             ("id, record".to_owned(), "partition, id", "$1, $2")
         } else {

@@ -1,9 +1,9 @@
 //! Builds the first query of every commit, which rejects the commit unless the node still owns its partitions. It does
 //! so by advancing the committer's row in `heads`.
 //!
-//! That row must have the expected `seq`, which counts the committer's batches, and the expected `fence`, which a
-//! takeover raises whenever the node gains or loses a partition. A batch updates one such row, however many partitions
-//! it covers. Only takeovers write the rows of partitions.
+//! That row, the committer's *head*, must have the expected `seq`, which counts the committer's batches. It must also
+//! have the expected `fence`, a counter that a takeover raises whenever the node gains or loses a partition. A batch
+//! updates one such row, however many partitions it covers. Only takeovers write the rows of partitions.
 
 use super::number;
 use crate::binds::Binds;
@@ -33,13 +33,13 @@ pub(super) const ADVANCE: &str = "\
 pub(super) struct Advance<'b> {
     pub(super) committer: usize,
     pub(super) batch: &'b Batch,
-    /// The partitions whose parts are left out.
+    /// The partitions whose changes are left out, because the node no longer owns them. The head records them.
     pub(super) refused: &'b BTreeSet<Partition>,
     /// The fence that the head must have.
     pub(super) fence: i64,
-    /// The minimum sequence number of each of the node's heads.
+    /// The `seq` that each of the node's heads is known to have reached. A lower one shows that a commit was lost.
     pub(super) reached: [i64; HEADS],
-    /// The commits that have caused changes in the batch.
+    /// The earlier commits, of any node, that have caused changes in the batch. The store must still have them.
     pub(super) causes: &'b [Acknowledged],
 }
 

@@ -19,9 +19,12 @@ const TAKE_BACK: &str = "UPDATE @heads SET seq = $3 WHERE node = $1 AND committe
 
 /// Returns, for each part, whether it was applied.
 ///
-/// A committer sends one batch at a time, so its head is either where this batch found it or one further. The head
-/// therefore only needs to remember the refused parts of the last commit. If all parts were refused, the committer does
-/// not count the batch and will reuse its number, so the increment is undone.
+/// The committer's row in `heads` is its *head*. A committer sends one batch at a time, so the head's `seq` is either
+/// the batch's number, if the batch was not applied, or one more. The head therefore only needs to remember the refused
+/// parts of the last commit.
+///
+/// If all parts were refused, the committer does not count the batch and will reuse its number, so the increment is
+/// undone.
 pub(crate) async fn landed(store: &PostgresBackend, committer: usize, batch: &Batch) -> StoreResult<Vec<bool>> {
     let seq = number("commit sequence", batch.seq)?;
     let head = || Binds::of(&[&batch.node.as_uuid(), &(committer as i32)]);
@@ -49,7 +52,9 @@ fn by_part(row: &Row, batch: &Batch, seq: i64) -> StoreResult<(i64, Vec<bool>)> 
     let steps = column.int(0, "seq")?.saturating_sub(seq);
     let refused = row.partitions(&column, 1, "refused")?;
     let landed = |partition| match steps {
+        // The batch was not committed.
         ..=0 => false,
+        // It was the committer's last commit, so `refused` describes it.
         1 => !refused.contains(partition),
         _ => true,
     };

@@ -16,14 +16,19 @@
 //!
 //! # Failures
 //!
-//! A statement that the server rejects writes nothing. After a permanent or corruption error, the ownership
-//! is read again. If the fence has changed, the batch is sent again without the lost partitions. Otherwise
-//! the error is returned. A node that is dead, unknown or out of sequence has all its parts refused. The
-//! committer resolves an unknown outcome through `landed`.
+//! A statement that the server rejects writes nothing. A takeover makes it fail with a permanent or corruption error,
+//! so after such an error the ownership is read again:
 //!
-//! A background task, [`unpack`], writes [packed claims](packs) to their executions' rows. On a slow server that task
-//! or the store's own takeover can hold a row for longer than the lock timeout. A failed commit would need a takeover,
-//! which would fail the next commit. So after a lock timeout the batch is sent once more, while neither runs.
+//! * If the fence has changed, the batch is sent again without the partitions that the node has lost.
+//! * If it has not, the error is returned.
+//! * If the node is dead or unknown, or its head does not have the batch's number, all parts are refused.
+//!
+//! If no response arrives, the committer finds out through `landed` whether the batch was applied.
+//!
+//! A background task, [`unpack`], writes [packed claims](packs) to their executions' rows. On a slow server, that task
+//! or this node's own takeover can hold a row for longer than a commit's lock timeout. If the commit then failed, the
+//! node would take its partitions again, and that takeover could time out the next commit. So after a lock timeout the
+//! batch is sent once more, while neither runs.
 
 mod audit;
 mod erasure;
@@ -72,7 +77,8 @@ impl Commits for PostgresBackend {
         1
     }
 
-    /// All but one borrow a reader's connection, so that one is always left for reads.
+    /// Returns the number of committers. All but one borrow a reader's connection, and one reader's connection is
+    /// always left for reads.
     fn committers_max(&self) -> usize {
         self.pools.readers.size.min(COMMITTERS)
     }
@@ -112,7 +118,7 @@ impl Commits for PostgresBackend {
         let mut rows = Rows::of(batch)?;
         let mut refused = BTreeSet::new();
         let mut ownership = self.ownership_cache().of(self, committer, batch).await?;
-        let mut planned = self.packs.plan(batch, &mut rows, self.pools.dialer.clock.monotonic());
+        let mut changed_packs = self.packs.plan(batch, &mut rows, self.pools.dialer.clock.monotonic());
         let causes: Vec<_> = prerequisites.iter().map(|needed| needed.commit).collect();
         let mut exclusive_upkeep = None;
 
@@ -123,10 +129,11 @@ impl Commits for PostgresBackend {
                 return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
             };
 
-            let lost = cached.lost(batch);
-            if !lost.is_subset(&refused) {
-                rows.drop_partitions(&lost);
-                refused.extend(lost);
+            // Leave out the partitions that the node no longer owns.
+            let not_owned = cached.lost(batch);
+            if !not_owned.is_subset(&refused) {
+                rows.drop_partitions(&not_owned);
+                refused.extend(not_owned);
             }
 
             let reached = self.ownership_cache().reached(batch.node);
@@ -138,8 +145,9 @@ impl Commits for PostgresBackend {
                 if refused.len() < batch.parts.len() {
                     self.ownership_cache().note_applied(committer, batch);
                 }
-                planned.retain(|(term, _)| !refused.contains(&term.partition));
-                if self.packs.note(planned) {
+                changed_packs.retain(|(term, _)| !refused.contains(&term.partition));
+                // `note` returns true if there are packed claims, and no task is running to unpack them.
+                if self.packs.note(changed_packs) {
                     unpack::start(self);
                 }
 
@@ -160,7 +168,8 @@ impl Commits for PostgresBackend {
                 return Err(error);
             }
 
-            // A head that does not advance looks like damaged data. If the fence has changed, the cause was a takeover.
+            // The statement reports a head that does not advance as damaged data. If the fence has changed, the real
+            // cause was a takeover, so try again.
             ownership = self.ownership_cache().reload(self, committer, batch).await?;
             if ownership.as_ref().is_some_and(|now| now.fence == cached.fence) {
                 // It was no takeover. The head also does not advance if a failover has lost a commit that this batch

@@ -18,8 +18,10 @@ use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-/// Reads a live node's fence and partitions. Returns no rows unless the committer's head has the batch's number, and no
-/// head is behind its minimum.
+/// Reads a live node's fence and partitions.
+///
+/// It returns no rows unless the row in `heads` of the committer `$3` has the batch's number `$2`, and each of the
+/// node's rows there has at least its remembered count in the array `$4`.
 const OWNERSHIP: &str = "\
     SELECT n.fence, p.partition, p.epoch, p.nonce \
     FROM @nodes AS n LEFT JOIN @partitions AS p ON p.owner = n.node WHERE n.node = $1 AND NOT n.dead \
@@ -32,7 +34,7 @@ const OWNERSHIP: &str = "\
 pub(super) struct CachedOwnership {
     node: NodeId,
     pub(super) fence: i64,
-    /// Epoch and nonce by partition.
+    /// The epoch of each owned partition, and the random number (*nonce*) with which the node has taken it.
     owned: HashMap<Partition, (u64, u64)>,
 }
 
@@ -43,7 +45,7 @@ impl CachedOwnership {
         let node = batch.node;
         let seq = number("commit sequence", batch.seq)?;
         let reached = store.ownership_cache().reached(node);
-        let asked = || {
+        let bind_values = || {
             let mut binds = Binds::default();
             binds.uuid(node.as_uuid());
             binds.int(seq);
@@ -51,7 +53,7 @@ impl CachedOwnership {
             binds.ints(reached.into_iter());
             binds
         };
-        let rows = store.read(OWNERSHIP, asked).await?;
+        let rows = store.read(OWNERSHIP, bind_values).await?;
         let Some(first) = rows.first() else { return Ok(None) };
         let column = Column::of(first, "nodes", &node);
         let fence = column.int(0, "fence")?;
@@ -89,7 +91,7 @@ pub(crate) struct OwnershipCache {
 }
 
 impl OwnershipCache {
-    /// Returns the number that each head of a node must have at least.
+    /// Returns the commit count that each of a node's rows in `heads` is known to have reached.
     pub(super) fn reached(&self, node: NodeId) -> [i64; HEADS] {
         self.reached.lock().get(&node).copied().unwrap_or_default()
     }
@@ -116,7 +118,8 @@ impl OwnershipCache {
         self.set(None);
     }
 
-    /// Returns the cached ownership if it covers the whole batch. A part is never refused without a fresh read.
+    /// Returns the cached ownership if it has every partition of the batch. Otherwise the caller reads it again, so
+    /// that an outdated cache never causes a refusal.
     fn known(&self, batch: &Batch) -> Option<Arc<CachedOwnership>> {
         let known = self.latest.lock().clone()?;
         (known.node == batch.node && batch.parts.iter().all(|part| known.owns(&part.expected))).then_some(known)

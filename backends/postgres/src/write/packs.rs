@@ -12,9 +12,10 @@
 //! * Any other change of a member writes all running members back to their rows, in the same commit.
 //! * New claims replace the pack with one that also has its running members.
 //!
-//! A takeover empties the pack, so each epoch begins without one and its owner knows every later one. An unknown
-//! outcome ends the epoch. The node may still remember a pack that `unpack` has emptied. It then writes records
-//! that the rows already have, which does no harm.
+//! The owner keeps a copy of each pack in memory, and never has to read one. A takeover empties the pack, so each epoch
+//! begins without one, and only the owner fills it afterwards. A commit with an unknown outcome ends the epoch, so it
+//! leaves no doubt either. The copy may still list members that `unpack` has written to their rows. The node then
+//! writes records that the rows already have, which does no harm.
 
 use super::rows::{EncodedExecution, Rows};
 use leasehold_backend::sql::rows::InPartition;
@@ -34,13 +35,14 @@ const CLAIMS_MIN: usize = 4;
 /// The ids must fit into one page of the database.
 const MEMBERS_MAX: usize = 256;
 
-/// The most running members that may be rewritten per new claim. Above that, new claims go to their own rows.
+/// Replacing a pack rewrites its running members. If there are more than this many for each new claim, the new claims
+/// go to their own rows instead.
 const CARRIED_MAX: usize = 4;
 
 /// The most bytes of entries. Beyond one page the server compresses them, and must decompress all to read one.
 const BYTES_MAX: usize = 160 * 1024;
 
-/// The bytes of an entry beside its record and its worker: id, expiry, two lengths and their padding.
+/// The bytes of an entry, apart from its record and its worker: id, expiry, two lengths and their padding.
 const ENTRY_BYTES: usize = 38;
 
 /// One period in which a node owns a partition. Packs are cached under it, so that a late response from an earlier
@@ -119,7 +121,7 @@ impl Packs {
 
             // Work on a copy. `note` stores it once the commit has succeeded.
             let mut pack = self.known().packs.get(&term).map(|pack| Pack::clone(pack)).unwrap_or_default();
-            let were_running = pack.running.len();
+            let running_before = pack.running.len();
 
             // A pack is outdated if the batch writes a member's row, because the entry would override the new record.
             let written: HashSet<_> = updated.iter().chain(inserted).map(|(_, row)| row.execution.id.uuid()).collect();
@@ -141,15 +143,16 @@ impl Packs {
                 rows.hot.updated.extend(members.map(|(_, row)| (partition, Arc::unwrap_or_clone(row))));
             }
 
-            let is_new = add_claims(&mut pack, &mut updated, now);
-            if is_new {
+            // Pack the new claims if that is worthwhile. The remaining updates go to their own rows.
+            let has_new_claims = add_claims(&mut pack, &mut updated, now);
+            if has_new_claims {
                 rows.packed.push((partition, pack.running.iter().map(|(_, row)| Arc::clone(row)).collect()));
             } else if is_outdated {
                 rows.emptied.push((partition, ()));
             }
             rows.hot.updated.append(&mut updated);
 
-            if is_new || is_outdated || pack.running.len() < were_running {
+            if has_new_claims || is_outdated || pack.running.len() < running_before {
                 planned.push((term, pack));
             }
         }

@@ -13,8 +13,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The most bytes of several events in a row. The server compresses a row above 2,032 bytes, which costs more than
-/// another row.
+/// The most bytes of events that share one row of the log. The server compresses a row above 2,032 bytes, which costs
+/// more than another row.
 const LOG_ROW_BYTES: usize = 1950;
 
 /// An execution with its encoding and its index entries.
@@ -52,8 +52,9 @@ pub(super) struct Rows {
     pub(super) new_blobs: Vec<InPartition<(BlobKey, Blob)>>,
     pub(super) blobs: Vec<InPartition<(BlobKey, Blob)>>,
     pub(super) deleted_blobs: Vec<InPartition<BlobKey>>,
-    /// The names and bytes of new kept records, which leaves in `common` only those that exist already.
+    /// The names and bytes of new [kept records](leasehold_backend#terms). Changes to existing ones are in `common`.
     pub(super) new_kept: Vec<InPartition<(Vec<u8>, Vec<u8>)>>,
+    /// The rows of the other tables, which both SQL stores group in the same way.
     pub(super) common: CommonRows,
 }
 
@@ -84,7 +85,7 @@ fn is_plain_claim(old: &Execution, new: &Execution, entries: &IndexEntries) -> b
 }
 
 impl Rows {
-    /// Sorts and encodes a batch.
+    /// Encodes a batch, and groups its rows by table.
     ///
     /// # Errors
     ///

@@ -1,8 +1,8 @@
 //! Builds the commit statement from the [ownership check](super::head), the [sections](super::sections) that write the
 //! tables, and the final checks.
 //!
-//! The text depends on the sections, and on whether their rows are passed as arrays or, in a small batch, as plain
-//! values. `shapes` bounds the combinations.
+//! The text depends on which sections have rows, and on whether those rows are passed as arrays or, in a small batch,
+//! as plain values. A [`Shape`] identifies one such variant. `shapes.rs` limits the number of variants in use.
 //!
 //! The SQL functions `damaged` and `exists_already` raise an error, which is how a check fails the statement.
 //!
@@ -20,8 +20,12 @@ use crate::lookup::row_of;
 use leasehold_backend::StoreResult;
 use leasehold_backend::sql::rows::InPartition;
 
-/// The key that determines the statement's text. It has a bit per section, per [`DuplicateCheck`] and for a small
-/// batch. For a small batch, it also holds the row counts of the sections that take several rows.
+/// The key that determines the statement's text. Its bits, from the lowest:
+///
+/// * Bits 0 to 22 are set for the sections that have rows.
+/// * In a small batch, bits 23 to 28 hold the row counts of the three sections that can then have several rows.
+/// * Bits 29 and 30 are set for each [`DuplicateCheck`] that is needed.
+/// * Bit 31 is [`SMALL`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape(u32);
 
@@ -34,8 +38,8 @@ const COUNT_BITS: usize = 2;
 const _: () =
     assert!(SECTIONS.len() <= COUNTS_OFFSET && FEW == 1 << COUNT_BITS, "each section has a bit below the numbers");
 
-/// The index key of a set of requirements. Only long sets use the function, because a call costs more than
-/// the rest of the column.
+/// The SQL for the index key of an execution's required capabilities. `group_key` shortens a long text. It is called
+/// only for those, because a call costs more than the rest of the column.
 pub(super) const GROUP: &str =
     "CASE WHEN length(x.requirements) <= 500 THEN x.requirements ELSE @group_key(x.requirements) END";
 

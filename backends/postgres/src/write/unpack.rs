@@ -5,8 +5,9 @@
 //! Unpacking changes the result of no read, so it needs no ownership check, and may run late or twice. It holds the
 //! pack's lock, which a commit also needs to write one of those rows.
 //!
-//! After unpacking, the node forgets the pack and relies on its being empty. So the statement also advances a commit
-//! count in `heads`. If a failover loses the statement, that count is behind, and all of the node's commits fail.
+//! After unpacking, the node forgets the pack and relies on its being empty. A failover that loses the statement would
+//! break that assumption. So the statement also advances a commit count in the table `heads`, which every commit
+//! checks. If the statement is lost, that count is behind, and all of the node's commits fail.
 
 use super::OwnershipCache;
 use super::head::COMMITTERS;
@@ -29,8 +30,8 @@ const AGE_MAX: Duration = Duration::from_secs(1);
 /// The least time between two statements. Each also takes the packs that would become too old before the next.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Writes each member whose row it can lock, and empties each pack whose members were all written. `{lock}` is the
-/// locking clause, and `{rest}` is the statement's final query.
+/// Writes each *member*, an execution that a pack lists, to its row if it can lock that row. It then empties each pack
+/// whose members were all written. `{lock}` is the locking clause, and `{rest}` is the statement's final query.
 const UNPACK: &str = concat!(
     "WITH seen AS MATERIALIZED (SELECT p.partition, n.seq, n.is_filled FROM unnest({partitions}) AS p (partition) \
         LEFT JOIN LATERAL ",
@@ -61,9 +62,10 @@ fn template(partitions: &str, lock: &str, rest: &str) -> String {
     UNPACK.replace("{partitions}", partitions).replace("{lock}", lock).replace("{rest}", rest)
 }
 
-/// Starts the task that unpacks by age. It ends when no member runs, or with the store.
+/// Starts the task that unpacks old claims. It ends when no packed execution is running, or when the store closes.
 pub(super) fn start(store: &PostgresBackend) {
-    // Returns the head's number, the partitions that were passed over, and the count of written rows.
+    // The final query returns the task's new commit count, the partitions whose packs it could not empty, and the
+    // number of written rows.
     let rest = "UPDATE @heads SET seq = seq + 1 WHERE node = ? AND committer = ? AND seq >= ? \
         RETURNING seq, ARRAY(SELECT partition FROM seen WHERE is_filled EXCEPT SELECT partition FROM emptied), \
             (SELECT count(*) FROM moved) + (SELECT count(*) FROM emptied)";
@@ -72,7 +74,7 @@ pub(super) fn start(store: &PostgresBackend) {
         ownership_cache: Arc::clone(&store.ownership_cache),
         counters: Arc::clone(&store.counters),
         upkeep: Arc::clone(&store.upkeep),
-        // It waits for no row of a commit, so the two cannot deadlock.
+        // With `SKIP LOCKED` it never waits for a row that a commit has locked, so the two cannot deadlock.
         text: store.texts().get_or_build(rest, 0, || template("?::int4[]", "FOR UPDATE SKIP LOCKED", rest)),
     };
     tokio::spawn(task.run(Arc::downgrade(&store.pools.readers), Arc::clone(&store.pools.dialer.clock)));
@@ -91,14 +93,14 @@ struct ByAge {
 impl ByAge {
     /// Sleeps until the oldest claim is due, unpacks, and repeats. It holds the pool weakly, so it ends with the store.
     async fn run(self, pool: Weak<Pool>, clock: Arc<dyn Clock>) {
-        let mut next = Duration::ZERO;
+        let mut next_round_at = Duration::ZERO;
         while let Some(since) = self.oldest() {
-            clock.sleep_until(next.max(since + AGE_MAX)).await;
+            clock.sleep_until(next_round_at.max(since + AGE_MAX)).await;
             let Some(pool) = pool.upgrade().filter(|pool| !pool.is_closed()) else { return };
-            next = clock.monotonic() + PAUSE;
+            next_round_at = clock.monotonic() + PAUSE;
 
             let mut due = BTreeMap::<_, Vec<_>>::new();
-            let is_due = |pack: &Pack| pack.since().is_some_and(|since| since + AGE_MAX < next);
+            let is_due = |pack: &Pack| pack.since().is_some_and(|since| since + AGE_MAX < next_round_at);
             for (term, pack) in self.packs.known().packs.iter().filter(|(_, pack)| is_due(pack)) {
                 due.entry(term.node).or_default().push((*term, Arc::clone(pack)));
             }
@@ -111,7 +113,8 @@ impl ByAge {
         }
     }
 
-    /// Returns the time of the oldest running member. Without one, the next pack starts another task.
+    /// Returns the time of the oldest packed claim that is still running. If there is none, this task ends, and the
+    /// next pack starts another.
     fn oldest(&self) -> Option<Duration> {
         let mut known = self.packs.known();
         let oldest = known.packs.values().filter_map(|pack| pack.since()).min();
@@ -127,7 +130,7 @@ impl ByAge {
             let mut binds = Binds::default();
             binds.partitions(partitions.iter().copied());
             binds.uuid(node.as_uuid());
-            // The head after those of the committers belongs to this task.
+            // In `heads`, the row after those of the committers belongs to this task.
             binds.small_int(COMMITTERS as i32);
             binds.int(self.ownership_cache.reached(node)[COMMITTERS]);
             binds
@@ -135,8 +138,8 @@ impl ByAge {
 
         let mut passed_over = BTreeSet::new();
         let _upkeep = self.upkeep.read().await;
-        // If no row comes back, the head is behind what this node has written. The node can then commit no more, so its
-        // packs are forgotten too.
+        // If no row comes back, the stored count is behind what this node has written. The node can then commit no
+        // more, so its packs are forgotten too.
         if let Some(row) = pool.repeatable(&self.text, binds).await?.first() {
             let column = Column::of(row, "heads", &node);
             self.ownership_cache.note_reached(node, COMMITTERS, column.int(0, "seq")?);

@@ -8,7 +8,8 @@ use leasehold_backend::StoreResult;
 use redis::Cmd;
 use std::collections::BTreeMap;
 
-/// A sorted set that gains this many members in one call is converted to a skip list.
+/// A sorted set that gains this many members in one call is converted to a skip list (see
+/// [`Groups::unpack_busy_sets`]).
 const BUSY_MEMBERS: usize = 8;
 
 /// Exceeds the default of `zset-max-listpack-value`. No member of the store consists of these bytes.
@@ -23,7 +24,8 @@ pub(crate) enum Verb {
     ZRem,
     XAdd,
     XTrim,
-    /// Removes the members between two bounds. The function does so with commands that every store needs anyway.
+    /// Removes the members between two bounds. It is not a Redis command: the Lua function implements it with commands
+    /// that the store needs anyway.
     ZTrim,
 }
 
@@ -94,8 +96,8 @@ impl Arguments {
     }
 }
 
-/// All writes of one part, by key, command and *turn*. The turn numbers the repetitions of a command that cannot take
-/// all arguments at once, such as `XADD`.
+/// All writes to one partition, by key, command and *turn*. The turn numbers the repetitions of a command that cannot
+/// take all arguments at once, such as `XADD`.
 #[derive(Debug, Default)]
 pub(crate) struct Groups(BTreeMap<(Kind, Verb, usize), Arguments>);
 

@@ -17,15 +17,16 @@
 //!
 //! # Authority
 //!
-//! Each partition has a head with its epoch, nonce and sequence number. The function refuses a part that does
-//! not match the head.
+//! Each partition has a *head*, a hash with its epoch, its owner's random number (*nonce*) and its commit count. The
+//! function refuses a part that expects other values, so a former owner cannot write.
 //!
 //! # Failures
 //!
 //! Parts succeed or fail independently. Full memory, damaged keys or an unresponsive primary fail only the
 //! affected parts. The batch returns one error only if all parts failed with the same kind of error.
 //!
-//! An unanswered pipeline is not sent again. Its outcome is unknown, and the committer resolves it through `landed`.
+//! An unanswered pipeline is not sent again, because it may have been applied. The committer finds that out through
+//! `landed`.
 
 pub(crate) mod groups;
 mod landed;
@@ -105,6 +106,7 @@ impl Commits for RedisBackend {
         for part in &batch.parts {
             groups.clear();
             let one = Operations::of(part, &mut groups)?;
+            // These are the earlier commits that have caused this part. The function checks that none of them was lost.
             let own = prerequisites.iter().filter(|needed| needed.of == part.expected.partition);
             let needed: Vec<_> = own.map(|needed| needed.commit.expected).collect();
             let call = one.call(part, &self.keys, &groups, &needed);
@@ -152,6 +154,7 @@ impl Commits for RedisBackend {
 fn outcome(answer: Answer, part: &Part, operations: &Operations) -> StoreResult<PartOutcome> {
     let error = match answer {
         Answer::Values(values) => match values.first() {
+            // The function returns 1 if it has applied the part, and 0 if the head did not match.
             Some(Value::Int(1)) => return Ok(PartOutcome::Applied),
             Some(Value::Int(0)) => return Ok(PartOutcome::Refused),
             Some(Value::ServerError(error)) => error.clone(),

@@ -4,7 +4,8 @@
 //! [`Operations::call`] then adds the checks that the function makes before it writes.
 //!
 //! Redis knows no rules and cannot roll back, so this module derives every write in advance, including those to the
-//! indexes. Each write names one of the partition's keys by its [`Kind`].
+//! indexes. Each write names one of the partition's keys by its [`Kind`]. The function writes only if the partition's
+//! *head*, a hash with its epoch and commit count, is as the [`Part`] [expects](Expected).
 
 use super::groups::{Groups, Verb};
 use crate::keys::{self, Keys, Kind};
@@ -24,7 +25,7 @@ const ENTRY_EVENTS_MAX: usize = 64;
 pub(crate) struct Operations {
     /// Executions that must not exist, in the order of the change set.
     pub(crate) created: Vec<Uuid>,
-    /// Executions that must exist.
+    /// Executions that must exist, because the part updates or deletes them.
     pub(crate) known: Vec<Uuid>,
     /// True if the part adds work, which is refused when memory is full.
     pub(crate) grows: bool,
@@ -287,12 +288,12 @@ impl Writer<'_> {
     /// Appends the events to the stream, several per entry. An entry's id is that of its last event, so the first entry
     /// after a cursor always holds the next event.
     fn events(&mut self, part: &Part) -> StoreResult<()> {
-        let mut last = part.first_event.saturating_sub(1);
+        let mut last_event = part.first_event.saturating_sub(1);
         for (turn, events) in part.changes.events.chunks(ENTRY_EVENTS_MAX).enumerate() {
-            last = last.saturating_add(events.len() as u64);
+            last_event = last_event.saturating_add(events.len() as u64);
             self.operations.rows += 1;
             let group = self.groups.turn(Kind::Event, Verb::XAdd, turn);
-            group.push_entry_id(part.expected.epoch, last);
+            group.push_entry_id(part.expected.epoch, last_event);
             for event in events {
                 // A stream entry consists of fields and values. Every event has the same field name, which readers
                 // skip.

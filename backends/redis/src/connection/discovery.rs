@@ -30,8 +30,8 @@ impl Connections {
                 Ok(values) => {
                     let clustered =
                         values.first().and_then(values::text).is_some_and(|text| text.contains("cluster_enabled:1"));
-                    let alone = single(seed);
-                    self.put(if clustered { self.slots(&alone).await? } else { alone });
+                    let seed_only = single(seed);
+                    self.put(if clustered { self.slots(&seed_only).await? } else { seed_only });
                     return Ok(());
                 }
                 Err(error) => failure = failure.or(error),
@@ -69,7 +69,7 @@ impl Connections {
         }
     }
 
-    /// Returns true if a primary can be replaced without a failure of the heartbeat.
+    /// Returns true if a primary can be replaced while heartbeats still succeed, as with Sentinels or in a Cluster.
     pub(crate) fn changes_silently(&self) -> bool {
         self.sentinels.is_some() || self.topology().clustered
     }
@@ -80,15 +80,17 @@ impl Connections {
         if topology.clustered {
             // A ping reopens a connection that has closed, and a new connection notices that its server has restarted.
             let ping = redis::cmd("PING");
-            let met =
+            let pings =
                 join_all(topology.primaries.iter().map(|primary| primary.send(Channel::Ownership, [&ping]))).await;
-            if met.iter().any(Result::is_err) {
+            if pings.iter().any(Result::is_err) {
                 self.rediscover().await;
             }
         } else if self.sentinels.is_some() {
-            // A replaced primary takes writes until a Sentinel demotes it.
-            let followed = tokio::time::timeout(self.topology_builder.timeouts.reads.connect, self.rediscover()).await;
-            if followed.is_err() && !self.survey_fails.swap(true, Relaxed) {
+            // A replaced primary still accepts writes until a Sentinel demotes it, so only the Sentinels reveal the
+            // change.
+            let survey_in_time =
+                tokio::time::timeout(self.topology_builder.timeouts.reads.connect, self.rediscover()).await;
+            if survey_in_time.is_err() && !self.survey_fails.swap(true, Relaxed) {
                 tracing::warn!("no Sentinel responded in time; the node uses the last known primary and keeps trying");
             }
         }

@@ -40,8 +40,8 @@ pub(super) struct Again {
     pub(super) reconnect: bool,
 }
 
-/// Moves the commands of the calls listed in `open` into pipelines of limited length. A call whose slot has no primary
-/// is answered at once.
+/// Moves the commands of the calls that must still be sent, whose indexes are in `open`, into pipelines of limited
+/// length. A call whose slot has no primary is answered at once.
 pub(super) fn group(
     topology: &Topology,
     how: &SendOptions,
@@ -117,6 +117,7 @@ impl Group {
     ) -> Again {
         let mut again = Again::default();
         match result {
+            // The read gate has rejected the pipeline, so nothing was sent.
             Err(error) => {
                 for &(at, _) in &self.members {
                     answers[at] = Some(Answer::Unreached(match &error {
@@ -126,6 +127,7 @@ impl Group {
                 }
             }
 
+            // The connection has failed. Only with `Lost` may the pipeline have run.
             Ok(Err(error)) => {
                 again.refresh = true;
                 let lost = matches!(error, PipelineError::Lost(_));
@@ -140,6 +142,7 @@ impl Group {
                 }
             }
 
+            // The server has replied, possibly with errors.
             Ok(Ok(sent)) => {
                 for (&(at, _), values) in self.members.iter().zip(sent.values) {
                     // An error has a remedy if the server did not start the command, so the call is safe to send again.

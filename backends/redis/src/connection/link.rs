@@ -1,4 +1,4 @@
-//! A *link* is one connection that is opened on demand, and reopened after it was lost.
+//! Provides the *link*, one connection to a server that is opened on demand, and reopened after it was lost.
 //!
 //! Each new connection checks that it leads to the right kind of server. It also reports that server's identity to
 //! [`Runs`], which detects restarts and failovers. After one of those, every link replaces its connection.
@@ -58,7 +58,7 @@ struct State {
     /// Counts connections, so that a late failure of an old one does not
     /// close the one that replaced it.
     made: u64,
-    /// The generation of [`Runs`] in which the connection was made.
+    /// The generation of [`Runs`] in which the connection was made. A new one begins when a server may have changed.
     generation: u64,
     /// The time of the last call, which is compared with [`IDLE_MAX`].
     used_at: Option<Instant>,
@@ -135,11 +135,14 @@ impl Link {
         let has_ended_while_idle = state.connection.take().is_some() && state.generation == self.runs.generation();
         // Unboxed, the state of a handshake would be part of every call's future, which is copied.
         let connected = Box::pin(self.connect()).await;
+
+        // A Sentinel may refuse the first of the two logins that are tried, so its refusals are not logged.
         if self.role != Role::Sentinel {
             self.note_login(connected.as_ref().err());
         }
         let connection = connected.map_err(|error| match error {
-            // The server has died since the last call. As on a broken connection, a read is repeated on its successor.
+            // The link had a connection, so the server has died since the last call. Report that like a broken
+            // connection, so that a read is repeated on the new primary.
             PipelineError::Unreached(text) if has_ended_while_idle => PipelineError::Lost(text),
             other => other,
         })?;

@@ -65,6 +65,7 @@ impl Call {
 /// Options for sending calls.
 #[derive(Clone, Debug)]
 pub(crate) struct SendOptions {
+    /// Selects which of the primary's connections is used.
     pub(crate) channel: Channel,
     /// True if an unanswered pipeline may be sent again.
     pub(crate) repeatable: bool,
@@ -88,9 +89,10 @@ pub(crate) struct Wait {
 impl Wait {
     /// Returns the reason why the wait's reply does not confirm durability, or `None` if it does.
     fn shortfall(&self, answer: &Value) -> Option<String> {
+        // `WAIT` returns the number of replicas that have the writes.
         let got = match answer {
             Value::Int(replicas) => Some(*replicas),
-            // WAITAOF: this server's disk, replicas' disks.
+            // `WAITAOF` returns two counts: for this server's disk, and for the disks of replicas.
             Value::Array(counts) => match counts.first() {
                 Some(Value::Int(local)) => Some(*local),
                 _ => None,

@@ -94,7 +94,8 @@ impl Replica {
 
         let (lag, progress) = match self.lag {
             _ if has_reached(wanted.offset) => (Lag::None, Progress::CaughtUp),
-            // It keeps up with the polls, so it is waited for again, with a new `LAG_MAX`.
+            // It has reached what the previous poll wanted, so it is making progress. Wait for it again, with a new
+            // `LAG_MAX`.
             Lag::Overdue { missed } if has_reached(missed) => (Lag::None, Progress::Behind),
             Lag::Overdue { .. } => (Lag::Overdue { missed: wanted.offset }, Progress::Overdue),
             behind => (behind, Progress::Behind),

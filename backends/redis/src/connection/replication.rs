@@ -65,14 +65,16 @@ impl Connections {
         let mut first_offset = None;
         let mut backoff = POLL_PAUSES;
         loop {
-            // Each poll reads the shard again, because the Cluster may have marked a replica as failed.
+            // Each poll reads the primary's replicas and slots (its *shard*) again, because the Cluster may have marked
+            // a replica as failed.
             let (current, shard) = match self.read_shard(primary).await? {
                 Ok(found) => found,
                 // The server does not reveal its slots either, so this result holds for all of them.
                 Err(reason) => return Ok((Replication::Unconfirmed(reason), vec![0..=u16::MAX])),
             };
-            // The target is the first offset that was read, but in the current stream. The stream gets a new id when
-            // the first replica attaches, but the offsets continue.
+            // The target is the offset of the round's first poll, so that later commits do not prolong the wait. The id
+            // of the replication stream is the current one, because it changes when the first replica attaches, while
+            // the offsets continue.
             let wanted =
                 Position { offset: current.offset.min(*first_offset.get_or_insert(current.offset)), ..current };
             replicas.retain(|address, _| shard.replicas.contains(address));

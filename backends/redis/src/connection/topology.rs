@@ -34,13 +34,14 @@ pub(crate) struct Primary {
     pub(super) endpoint: Endpoint,
     /// Limits the concurrent reads. Each primary has its own gate, so that an unresponsive one holds up no other.
     pub(super) gate: ReadGate,
-    /// The first one carries the urgent reads, which must not stand behind large answers for callers.
+    /// The links for reads. The first carries only the engine's urgent reads, which must not stand behind large answers
+    /// for API callers.
     reads: Vec<Link>,
     /// Counts the reads that are not urgent, which take turns on the other links.
     next_read: AtomicUsize,
     /// Commits have their own link, because a wait for the disk or for replicas blocks the whole connection.
     writes: Link,
-    /// Registrations and burials must not stand behind such a wait.
+    /// Registering a node or marking it as dead must not stand behind such a wait.
     ownership: Link,
     /// Opened by the first heartbeat, so the runtime of heartbeats drives it.
     heartbeats: Link,
@@ -55,7 +56,7 @@ pub(crate) enum Channel {
     Reads,
     /// Commits and takeovers.
     Writes,
-    /// Registrations, burials, node info and settings.
+    /// Registering nodes, marking them as dead, and storing their descriptions and shared settings.
     Ownership,
     /// Heartbeats only.
     Heartbeats,

@@ -1,4 +1,5 @@
-//! Reads a partition's event log, and blanks the reasons in an event when an execution's personal data is erased.
+//! Reads a partition's event log, and removes (*blanks*) the reasons given in an event when an execution's personal
+//! data is erased.
 //!
 //! An entry holds up to 64 events of one commit. A Redis stream's entries cannot be changed, so an erasure moves the
 //! entry from the stream to the sorted set of blanked entries. It never moves back, and every read merges the two.
@@ -93,6 +94,8 @@ pub(super) async fn blank_event(store: &RedisBackend, partition: Partition, id: 
         let Some(entry) = entries(store, partition, Some(before), 1).await?.into_iter().next() else { return Ok(()) };
         let Some(bytes) = log::blanked(entry.events, id)? else { return Ok(()) };
 
+        // The arguments are the entry's id in the stream, its old member of the sorted set if it has one, and its new
+        // member.
         let names = [Kind::Event, Kind::Blanked].map(|kind| store.keys.of(partition, kind));
         let mut command = Function::Blank.call(&[&names[0], &names[1]]);
         command.arg(format!("{}-{}", entry.last.epoch, entry.last.number)).arg(entry.member);

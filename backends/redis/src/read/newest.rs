@@ -1,11 +1,12 @@
-//! Lists the newest finished or open executions of all partitions.
+//! Lists the newest finished or open executions of all partitions, for searches.
 //!
 //! The list is ordered by *place*: the time of completion or creation, and then the id. [`merge`] finds the highest
-//! places from the sorted sets, and [`list`] then reads only the records of those. A ready execution's place is derived
-//! from its rank, which may not reflect its creation time. The record reveals such a false place, which is skipped.
+//! places in the sorted sets, and [`list`] then reads only the records of those.
 //!
-//! The rank orders a queue. It normally follows from the priority and the creation time, so most ready executions need
-//! no separate index entry by creation time. A lane with fair scheduling ranks by another time.
+//! Most ready executions have no index entry by creation time. Their *rank*, which orders their queue, normally follows
+//! from their priority and creation time, so their place is derived from it. But a lane with fair scheduling ranks by
+//! another time, which gives a *false* place. Such an execution has a second entry with its true place. [`list`]
+//! compares each place with the record, and skips the false ones.
 
 use super::ended::entry;
 use super::{guarded_answer, guarded_call};
@@ -41,12 +42,12 @@ pub(super) async fn list(
 ) -> StoreResult<Vec<Arc<Execution>>> {
     let mut before = before.unwrap_or((TimestampMs(i64::MAX), ExecutionId::from_parts(u16::MAX, Uuid::max())));
     let mut found = Vec::new();
-    let mut read = 0_usize;
+    let mut places_read = 0_usize;
     while found.len() < limit {
         // Read as many extra places as were false so far, because a fair lane has many in a row.
-        let wanted = limit - found.len() + (read - found.len()).min(FURTHER_MAX);
+        let wanted = limit - found.len() + (places_read - found.len()).min(FURTHER_MAX);
         let places = merge(store, ended, before, wanted).await?;
-        read += places.len();
+        places_read += places.len();
 
         let calls = places.iter().map(|(_, id)| {
             let mut get = redis::cmd("HGET");
@@ -102,7 +103,8 @@ async fn merge(store: &RedisBackend, ended: bool, before: At, limit: usize) -> S
 /// Builds the call that reads a partition's highest `share` places below the given one.
 fn call(store: &RedisBackend, ended: bool, partition: Partition, (time, id): At, share: usize) -> Call {
     let key = |kind| store.keys.of(partition, kind);
-    // Equal times are ordered by partition and UUID. The bounds for other partitions lie above or below every UUID.
+    // Equal times are ordered by partition and UUID. So at the cursor's own time, a lower partition contributes all its
+    // executions, and a higher one none. Their bounds lie above and below every 16-byte UUID.
     let below = match partition.cmp(&id.home()) {
         Ordering::Less => vec![u8::MAX; 17],
         Ordering::Equal => id.uuid().as_bytes().to_vec(),
@@ -131,6 +133,7 @@ fn places(ended: bool, partition: Partition, mut answer: Value) -> StoreResult<B
         }
         answer = lists.pop().unwrap_or(Value::Nil);
     }
+    // Both kinds of place are encoded alike. For an open execution, `completed_at` holds the creation time.
     for member in origin.bytes_list(answer)? {
         let entry = entry(partition, &member).ok_or_else(|| origin.corrupt("entry", "expected a time and an id"))?;
         found.insert((entry.completed_at, entry.execution_id));

@@ -142,6 +142,7 @@ impl Queues for RedisBackend {
         limit: usize,
     ) -> StoreResult<Vec<ReadyGroup>> {
         let origin = Origin::new("index", &partition);
+        // With 0 members, this returns only the names of the groups.
         groups(self, partition, &Window::groups(after), page(limit), 0)
             .await?
             .iter()

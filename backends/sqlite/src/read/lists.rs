@@ -52,8 +52,10 @@ pub(super) const ATTEMPTS: &str = "SELECT idx, record FROM attempts \
 /// Lanes of all partitions by name.
 pub(super) const LANES: &str = "SELECT DISTINCT lane FROM lanes WHERE lane > ? ORDER BY lane LIMIT ?";
 
-/// Events of a partition in commit order. A row holds up to 64 events, so the subquery uses the event numbers to work
-/// out how many rows fill the page.
+/// Events of a partition in commit order, after the epoch `?2` and the number `?3`.
+///
+/// A row holds up to 64 events, so a page of `?4` events may need fewer than `?4` rows. The subquery uses the event
+/// numbers to work out how many rows fill the page.
 pub(super) const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FROM events \
         WHERE partition = ?1 AND (epoch, number) > (?2, ?3) ORDER BY epoch, number LIMIT 1) \
     SELECT epoch, number, record FROM events WHERE partition = ?1 AND (epoch, number) > (?2, ?3) \

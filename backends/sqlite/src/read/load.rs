@@ -30,7 +30,9 @@ pub(super) enum Kind {
     Attempt,
     Idempotency,
     Lane,
+    /// A payload or a result.
     Blob,
+    /// Any other record, which is stored as bytes under a name.
     Kept,
 }
 
@@ -118,11 +120,11 @@ impl Loads for SqliteBackend {
             let kind = column.count(0, "kind")?;
             let at = column.count(1, "position")? as usize;
             if kind == Kind::Blob as u64 {
-                if let Some(place) = loaded.blobs.get_mut(at) {
-                    *place = Some(column.bytes(2, "bytes")?.to_vec().into());
+                if let Some(entry) = loaded.blobs.get_mut(at) {
+                    *entry = Some(column.bytes(2, "bytes")?.to_vec().into());
                 }
-            } else if let (Some(place), Some(key)) = (loaded.records.get_mut(at), keys.get(at)) {
-                *place = Some(parse::record(row, &LAYOUT, partition, key)?);
+            } else if let (Some(entry), Some(key)) = (loaded.records.get_mut(at), keys.get(at)) {
+                *entry = Some(parse::record(row, &LAYOUT, partition, key)?);
             }
         }
         Ok(loaded)
@@ -146,6 +148,7 @@ fn statement(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> Sto
             continue;
         }
 
+        // Write one row of placeholders for each key, including the padding.
         let size = size_beyond(count);
         let (head, tail) = kind.query();
         sql.push_str(if sql.is_empty() { "" } else { " UNION ALL " });
@@ -161,6 +164,7 @@ fn statement(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> Sto
         }
         sql.push_str(tail);
 
+        // Bind the keys, each after its position in the request, and fill the remaining rows with `NULL`.
         match kind {
             Kind::Blob => blobs.iter().enumerate().for_each(|(at, key)| bind_blob(at, key, &mut binds)),
             _ => keys

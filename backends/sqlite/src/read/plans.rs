@@ -1,4 +1,4 @@
-//! Every read of a page finds its rows through an index that has their order.
+//! Tests SQLite's query plans: every read of a page must find its rows through an index that has them in order.
 
 use super::{inbox, lists, ready, scans};
 use crate::plan::{plan, scans_a_table, sorts};

@@ -1,7 +1,9 @@
 //! Writes and deletes payloads and results, which are stored apart from their executions.
 //!
-//! They are written to `blob_rows`. Those from before format 5 are still in `blobs`, so a delete covers both tables. A
-//! statement's unused rows are `NULL`, and are skipped.
+//! They are written to `blob_rows`. Those from before format 5 are still in `blobs`, so a delete covers both tables.
+//!
+//! Each function returns [`Trip`]s: statements with their bound values, for the caller to run. A statement is padded to
+//! a standard size with rows of `NULL`, which it skips.
 
 use crate::binds::Binds;
 use crate::texts::Shape;
@@ -9,7 +11,7 @@ use crate::writer::{RowCount, Trip, Writer};
 use leasehold_backend::sql::rows::InPartition;
 use leasehold_core::record::BlobKey;
 
-/// Writes blobs, over what was there.
+/// Inserts blobs, or replaces the existing ones.
 pub(super) static PUT: Shape = Shape {
     name: "put blobs",
     head: "INSERT OR REPLACE INTO blob_rows (execution, partition, kind, bytes) SELECT * FROM (VALUES ",

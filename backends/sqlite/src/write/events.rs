@@ -1,7 +1,9 @@
 //! Appends to and trims the table `events`, which holds each partition's event log.
 //!
-//! A row holds up to 64 events of one commit, and its columns describe the last of them. A statement's unused rows are
-//! `NULL`, and are skipped.
+//! A row holds up to 64 events of one commit, and its columns describe the last of them.
+//!
+//! Each function returns [`Trip`]s: statements with their bound values, for the caller to run. A statement is padded to
+//! a standard size with rows of `NULL`, which it skips.
 
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};

@@ -1,11 +1,12 @@
 //! Advances the commit count in the node's row, and checks that the node owns a batch's partitions.
 //!
-//! This is the first step of every commit, and keeps a former owner from writing. The rows of partitions are only
-//! compared with the [expected epoch and nonce](leasehold_backend::Expected). The check thus writes one row, however
-//! many partitions the batch covers.
+//! This is the first step of every commit, and keeps a former owner from writing. The node's row is called its *head*.
+//! A batch has one [`Part`] for each partition, and each partition's row is only compared with the [epoch and random
+//! nonce](leasehold_backend::Expected) that its part expects. The check thus writes one row, however many partitions
+//! the batch covers.
 //!
-//! A small commit can run as [one trigger](crate::programs). That cannot leave out a refused partition, so it rolls
-//! back instead.
+//! A small commit can run as one trigger, a [*program*](crate::programs). That cannot leave out a refused partition, so
+//! it rolls back instead.
 
 use super::number;
 use crate::binds::Binds;
@@ -62,7 +63,8 @@ static NONE_ELSEWHERE: Shape =
 /// Lists the refused parts beyond the first [`PARTS_MAX`].
 pub(super) static COMPARE: Shape = Shape { name: "compare", head: refused!(), columns: 3, tail: elsewhere!() };
 
-/// Records which parts the commit leaves out, so that `landed` can resolve an unknown outcome.
+/// Records which parts the commit leaves out. If its outcome is unknown, `landed.rs` reads this to tell which were
+/// applied.
 const NOTE_REFUSED: &str = "UPDATE nodes SET refused = ? WHERE node = ?";
 
 /// The most parts one statement compares.
@@ -71,6 +73,7 @@ const PARTS_MAX: usize = crate::texts::ROWS_MAX;
 /// Begins the transaction and advances the head. Returns the partitions whose parts are refused, or `None` if the node
 /// is dead, unknown or out of sequence.
 pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<Option<BTreeSet<Partition>>> {
+    // The first round trip also compares as many parts as fit into one statement.
     let (first, rest) = batch.parts.split_at(batch.parts.len().min(PARTS_MAX));
     let size = size_for(first.len());
     let mut binds = Binds::with_capacity(3 + 3 * size);
@@ -88,6 +91,7 @@ pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<O
         return Ok(None);
     }
 
+    // Collect the refused parts. Those that did not fit into the first statement need further ones.
     let mut refused = BTreeSet::new();
     collect(answers, &mut refused)?;
     for parts in rest.chunks(PARTS_MAX) {
@@ -108,7 +112,7 @@ fn bind_node(batch: &Batch, binds: &mut Binds) -> StoreResult<()> {
     Ok(())
 }
 
-/// Returns SQL that advances the head, and rolls back if any of the parts would be refused.
+/// Returns the start of a program: SQL that advances the head, and rolls back if any of the parts would be refused.
 pub(super) fn expected_text(parts: usize) -> String {
     let none_elsewhere = NONE_ELSEWHERE.text(size_for(parts), "");
     format!("{}; {} WHERE changes() <> 1; {none_elsewhere}", head!(), unexpected!())

@@ -1,13 +1,15 @@
 //! Writes the table `kept`, which holds all records except executions, attempts, lanes and idempotency keys.
 //!
-//! Each is stored as opaque bytes under a name, so a new kind of record needs no new table. A statement's unused rows
-//! are `NULL`, and are skipped.
+//! Each is stored as opaque bytes under a name, so a new kind of record needs no new table.
+//!
+//! Each function returns [`Trip`]s: statements with their bound values, for the caller to run. A statement is padded to
+//! a standard size with rows of `NULL`, which it skips.
 
 use crate::texts::Shape;
 use crate::writer::{RowCount, Trip, Writer};
 use leasehold_backend::sql::rows::InPartition;
 
-/// Writes kept records, over what was there.
+/// Inserts records, or replaces the existing ones.
 pub(super) static PUT: Shape = Shape {
     name: "put kept",
     head: "INSERT OR ROLLBACK INTO kept (partition, name, record) SELECT * FROM (VALUES ",

@@ -33,6 +33,7 @@ pub(crate) async fn landed(store: &SqliteBackend, batch: &Batch) -> StoreResult<
         return Err(StoreError::permanent(format!("node {} is not known to the store", batch.node)));
     };
     let landed = by_part(row, batch, seq)?;
+    // The batch was committed, but all its parts were refused.
     if landed.steps == 1 && !landed.parts.contains(&true) {
         take_back(store, batch, seq).await?;
     }
@@ -40,7 +41,8 @@ pub(crate) async fn landed(store: &SqliteBackend, batch: &Batch) -> StoreResult<
 }
 
 struct Landed {
-    /// The lead of the node's sequence number over the batch's.
+    /// The node's sequence number minus the batch's. It is 0 if the batch was not committed, and 1 if it was the last
+    /// commit.
     steps: i64,
     /// True for each part that was applied.
     parts: Vec<bool>,

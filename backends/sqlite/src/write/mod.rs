@@ -6,24 +6,25 @@
 //! few round trips to the writer's thread. The node's *head* is its row in `nodes`, which counts its commits.
 //!
 //! ```text
-//!  trip 1   BEGIN IMMEDIATE; advance the node's head; find parts whose head differs
+//!  trip 1   BEGIN IMMEDIATE; advance the node's head; find the parts to refuse
 //!  trip 2…  one statement per table and up to 128 rows
 //!  last     …; COMMIT
 //! ```
 //!
-//! A small batch of a recurring kind takes one trip ([`whole`]). Records are encoded before the writer is
-//! locked, so that encoding can overlap another write.
+//! A small batch takes one trip if batches with the same row counts are common ([`whole`]). Records are encoded before
+//! the writer is locked, so that encoding can overlap another write.
 //!
 //! # Authority
 //!
-//! A node that is dead, unknown or out of sequence has all its parts refused. A part with a stale epoch or
-//! nonce is refused alone, and the others commit.
+//! All parts are refused if the node is dead or unknown, or its head does not have the batch's number. A part is
+//! refused alone if its partition has been taken since, and so has another epoch or *nonce* (the owner's random
+//! number). The others then commit.
 //!
 //! # Failures
 //!
-//! A violated constraint rolls back the whole transaction (`OR ROLLBACK`), which saves SQLite the statement
-//! journal. A missing row that the engine expects also rolls it back, and is reported as corruption. The
-//! committer resolves an unknown outcome through `landed`.
+//! A violated constraint rolls back the whole transaction (`OR ROLLBACK`), which saves SQLite the statement journal. A
+//! missing row that the engine expects also rolls it back, and is reported as corruption. After an unknown outcome, the
+//! committer finds out through `landed` whether the batch was applied.
 
 /// Starts a `SELECT` that rolls the transaction back if it yields a row. It works only inside a *program*, the trigger
 /// that runs all statements of a small commit.
@@ -77,7 +78,8 @@ impl Commits for SqliteBackend {
         let mut writer = self.writer().await?;
         let mut count = rows.counts().sum();
 
-        // Try the single statement first. If it has consumed the rows without success, encode them again.
+        // Try the single statement first. `whole::commit` returns false if the batch needs separate statements. It may
+        // have consumed the rows by then, in which case they are encoded again.
         let mut rows = Some(rows);
         let outcomes = if whole::commit(&mut writer, batch, &mut rows).await? {
             vec![PartOutcome::Applied; batch.parts.len()]

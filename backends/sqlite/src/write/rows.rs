@@ -32,7 +32,7 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    /// Sorts and encodes a batch.
+    /// Encodes a batch, and groups its rows by table.
     ///
     /// # Errors
     ///
@@ -57,6 +57,7 @@ impl Rows {
                 None => self.deleted_blobs.push((partition, write.key)),
             }
         }
+        // The events that share a row of the log have no limit in bytes here.
         self.common.add_inbox_and_log(part, usize::MAX)
     }
 
@@ -96,8 +97,10 @@ impl Rows {
         self.common.drop_partitions(refused);
     }
 
-    /// Turns the rows into trips. Executions are deleted before they are inserted, because a batch can replace one.
-    /// Events come last: their row count is not checked, so the `COMMIT` can share their trip.
+    /// Turns the rows into statements, each of which is one round trip ([`Trip`]).
+    ///
+    /// Executions are deleted before they are inserted, because a batch can replace one. Events come last: their row
+    /// count is not checked, so the `COMMIT` can share their trip.
     pub(super) fn into_trips(self, writer: &mut Writer) -> Vec<Trip> {
         let mut trips = Vec::with_capacity(4);
         trips.extend(executions::update(writer, self.updated));

@@ -33,13 +33,16 @@ impl Access {
 
     /// Signs a login cookie.
     ///
-    /// The signed expiry also identifies the login among those of its key. So it must differ from that of any login
-    /// that has been logged out, and it is not shortened to the key's expiry, which is checked separately.
+    /// A login has no id of its own: a logout records the cookie's signed expiry instead. That has two consequences:
+    ///
+    /// * A new cookie must not have the expiry of a login that was logged out, so it moves on by a millisecond.
+    /// * The signed expiry is not shortened to the key's expiry, which several logins would then share. The key's
+    ///   expiry is checked separately.
     async fn cookie(&self, caller: &Caller) -> EngineResult<Signed> {
         let issuer = caller.credential();
-        let (ended, _) = self.0.logouts.of(issuer.map(|key| key.id)).await?;
+        let (logged_out, _) = self.0.logouts.of(issuer.map(|key| key.id)).await?;
         let mut expires_at = self.now().plus(LOGIN_TTL.as_millis() as u64);
-        while ended.contains(expires_at) {
+        while logged_out.contains(expires_at) {
             expires_at = expires_at.plus(1);
         }
         let signed = Claims { issuer, expires_at, token_target: None }
@@ -63,14 +66,16 @@ impl Access {
     pub async fn read_token(&self, caller: &Caller, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<Signed> {
         let expires_at = self.token_expiry(caller, ttl)?;
         let execution = self.0.engine.read_execution_info(id).await?.filter(|execution| caller.sees(execution));
-        let text = execution.ok_or_else(EngineError::execution_not_found)?.created_at;
-        let created_at = text.parse().map_err(|_| EngineError::corruption("execution", "created_at", &text))?;
+        let created_at_text = execution.ok_or_else(EngineError::execution_not_found)?.created_at;
+        let created_at = created_at_text
+            .parse()
+            .map_err(|_| EngineError::corruption("execution", "created_at", &created_at_text))?;
         self.token(caller, expires_at, TokenTarget::Execution(id, TimestampMs(created_at))).await
     }
 
     /// Returns a token that reads and watches top-level `fields` of one actor's state, or all with `*`.
     ///
-    /// The actor need not have a state yet. The token ends with its key.
+    /// The actor need not have a state yet. The token becomes invalid with the caller's key.
     pub async fn actor_token(
         &self,
         caller: &Caller,

@@ -1,6 +1,8 @@
-//! Checks a caller against the scopes and the subject in an operation's row.
+//! Checks whether a caller may call an operation at all, without reading the store.
 //!
-//! These checks need no read of the store.
+//! Each operation has a *row* in the table of operations. It names the scopes that a caller needs, and the [`Subject`],
+//! which is the kind of thing that the call is about. A *confined* caller is restricted to one namespace, and a *read
+//! token* to reading one execution or actor.
 
 use super::{Caller, CallerKind, TokenTarget};
 use crate::denial::Denial;
@@ -60,7 +62,8 @@ impl Caller {
             return Err(Denial::ReadOnly.error(format!("{} changes data, but this server is read-only", row.name)));
         }
 
-        // A key that was issued without authentication would stay valid once a token is set, and let its creator in.
+        // Without authentication, anybody could issue an API key. That key would stay valid after the operator has set
+        // a token, and would still let its creator in.
         if self.kind() == CallerKind::Anybody && row.issues_key {
             return Err(EngineError::invalid_input(
                 "this server cannot issue API keys while authentication is off; set http.token first",

@@ -1,4 +1,4 @@
-//! Builds the entries of the audit log, and looks up the entry of a cancellation.
+//! Builds the entries of the audit log, and searches that log for the caller who cancelled an execution.
 //!
 //! A command that changes many items gets one entry per request, which may cover 1,000 deleted actors or 100 erased
 //! executions.
@@ -40,6 +40,7 @@ impl Checked {
         operation: &str,
         names: &mut [Name<'_>],
     ) -> EngineResult<Option<OpenAuditEntry>> {
+        // Collect the words of the target. A namespace that the call leaves out is the caller's own.
         let mut target = Vec::new();
         let mut change = None;
         let own = self.caller.namespace();
@@ -104,6 +105,7 @@ impl Guarded {
             return Ok(None);
         }
 
+        // Read the source of the cancel, the execution's times, and the flow or bulk job that may have caused it.
         let names = ["cancelled_by", "created_at", "completed_at", "flow_id", "bulk_id"].map(String::from);
         let mut fields = self.read_exec_core_fields(id.home(), id, &names).await?;
         let [source, created, ended, flow, job] = names.map(|name| fields.remove(&name).flatten());
@@ -121,6 +123,7 @@ impl Guarded {
         let job = job.map(|job| format!("cancel {job}"));
         let is_cause = |entry: &AuditView| {
             let target = match (entry.call.operation.as_str(), &source) {
+                // A direct cancel is the cause only if it did not end well before the execution did.
                 ("cancel_execution", _) if entry.ended_at.is_some_and(|at| ended.since(at.0) <= SKEW_MS) => &own,
                 ("cancel_flow" | "cancel_flow_header", CommandSource::FlowCascade) => &flow,
                 ("start_bulk", CommandSource::OperatorOverride) => &job,

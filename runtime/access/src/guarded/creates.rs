@@ -1,7 +1,9 @@
-//! Confines the calls that create executions, flows, children and undos.
+//! Checks the calls that create executions, flows, children and undos, for a caller that is *confined* to one
+//! namespace.
 //!
-//! A confined caller's new work is [checked and gets the caller's limits](super::work). A caller can also choose ids.
-//! If a foreign execution or flow has the chosen id, the call fails with `id_taken` instead of reporting a duplicate.
+//! That caller's new work is [checked and gets the caller's limits](super::work). A caller can also choose ids. If the
+//! chosen id is *foreign*, which means that an execution or flow in another namespace has it, the call fails with
+//! `id_taken` instead of reporting a duplicate.
 
 use super::Checked;
 use super::work::{NewWork, actor_of};
@@ -102,6 +104,7 @@ impl Checked {
             )));
         }
 
+        // Check each item. Its verdict is its id if it has passed, and otherwise the error.
         let mut verdicts = Vec::with_capacity(all.len());
         let mut passed = Vec::with_capacity(all.len());
         for mut args in all {

@@ -1,6 +1,7 @@
-//! Keeps tenants' reports and reservations in a budget apart, and lists only a confined caller's own limits.
+//! Checks the calls on budgets and quotas for a *confined* caller, or tenant, which may use only one namespace.
 //!
-//! Several tenants may share a budget, and none may learn of the budgets and quotas that are not assigned to it.
+//! Several tenants may share a budget, so the keys of their usage reports and reservations are kept apart. No tenant
+//! may learn of the budgets and quotas that are not assigned to it, so its lists show only its own.
 
 use super::Checked;
 use base64::Engine as _;

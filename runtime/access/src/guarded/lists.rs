@@ -1,7 +1,8 @@
 //! Removes other namespaces' data from lists, statistics and explanations.
 //!
 //! The arguments of these operations cannot restrict the whole response to one namespace. So the response is filtered
-//! afterwards for a confined caller.
+//! afterwards for a *confined* caller, which may use only one namespace. A lane is *private* to that caller if its name
+//! begins with `NAMESPACE:`.
 
 use super::Checked;
 use leasehold_contract::{
@@ -181,11 +182,13 @@ impl Checked {
             None => true,
         };
 
+        // Hide the names of the budgets and quotas that are not the caller's.
         let limits = self.caller.limits();
         for foreign in explanation.limits.iter_mut().filter(|limit| !limits.contains(&limit.id)) {
             foreign.name = None;
         }
 
+        // A blocker keeps its details only if the lane, limit or flow that it concerns is the caller's.
         for blocker in explanation.blockers.iter_mut().chain(&mut explanation.warnings) {
             let is_own = match Cause::parse(&blocker.cause).map(Cause::topic) {
                 Some(Topic::Own) => true,

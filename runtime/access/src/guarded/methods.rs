@@ -1,4 +1,7 @@
 //! Implements the engine's traits for [`Guarded`], with one method for each row of the table of operations.
+//!
+//! That table is in `runtime/operations`. Each generated method collects the call's [`Name`]s, which are the ids, lanes
+//! and limits in its arguments, has them checked, and then makes the call.
 
 use super::subject::Name;
 use super::{Guarded, names, row};
@@ -7,6 +10,7 @@ use serde_json::json;
 
 /// Lists the [`Name`]s of a call, from the attributes of its row and the names of its parameters.
 macro_rules! names {
+    // The first attribute gives the row's *subject*: the kind of thing that the operation acts on.
     ([needs($scope:ident, $subject:ident) $($rest:tt)*] $parameters:tt) => { names!($subject [$($rest)*] $parameters) };
 
     // Look for names among the attributes.
@@ -16,7 +20,7 @@ macro_rules! names {
     ($subject:ident [names_from($list:ident $values:tt) $($rest:tt)*] $parameters:tt) => { names::$list $values };
     ($subject:ident [$other:tt $($rest:tt)*] $parameters:tt) => { names!($subject [$($rest)*] $parameters) };
 
-    // Without them, the subject says what to check.
+    // If no attribute lists the names, the subject says which argument to check.
     (Execution [] ($first:ident $($others:ident)*)) => { vec![Name::Execution(id!(execution_id, $first, $first))] };
     (Flow [] ($first:ident $($others:ident)*)) => { vec![Name::Flow(id!(flow_id, $first, $first))] };
     (Lease [] ($args:ident)) => {
@@ -32,7 +36,9 @@ macro_rules! names {
     };
 }
 
-/// Borrows the field of `args`, or else the parameter itself. The parameter is given twice: to match, and to use.
+/// Borrows an id: the given field if the parameter is called `args`, and otherwise the parameter itself.
+///
+/// The parameter is passed twice: once to match its name against `args`, and once to use the variable.
 macro_rules! id {
     ($field:ident, args, $args:ident) => {
         &mut $args.$field
@@ -42,6 +48,7 @@ macro_rules! id {
     };
 }
 
+/// Generates the trait implementations from the whole table of operations.
 macro_rules! implement {
     ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
         $(#[$doc:meta])+ $kind:ident $name:ident($($parameter:ident: $type:ty),*) -> $outcome:ty:

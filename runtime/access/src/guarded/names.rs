@@ -1,5 +1,8 @@
-//! Lists the [`Name`]s of the calls whose arguments decide what is checked. A row refers to one of these functions
-//! with `names_from`.
+//! Selects what the access check must look at, for the operations where that depends on the arguments.
+//!
+//! Each function returns the [`Name`]s of one call: the ids, lanes and limits to check, and the details for its audit
+//! entry. To "name" a call means to build that list. An operation's row in the table of operations refers to its
+//! function with `names_from`.
 
 use super::subject::Name::{self, Execution, Flow, Label, Lane, Output};
 use leasehold_contract::{
@@ -55,6 +58,7 @@ pub(super) fn voting(args: &mut DeliverApproval) -> Vec<Name<'_>> {
     vec![Execution(&mut args.execution_id), Name::change(change)]
 }
 
+/// Names an execution, and its flow if the call gives one.
 pub(super) fn cascading<'a>(id: &'a mut ExecutionId, flow: Option<&'a mut FlowId>) -> Vec<Name<'a>> {
     [Execution(id)].into_iter().chain(flow.map(Flow)).collect()
 }
@@ -70,12 +74,15 @@ pub(super) fn spending(budget_id: BudgetId, execution_id: Option<ExecutionId>) -
     [Name::Budget(budget_id)].into_iter().chain(execution_id.map(Name::unfenced)).collect()
 }
 
+/// Names a flow, and the time for which the call would keep it.
 pub(super) fn flow_retention(args: &mut SetFlowRetention) -> Vec<Name<'_>> {
-    // Without a maximum age, the flow either inherits the server's rule or is kept for ever.
+    // Without a maximum age, the flow either inherits the server's rule or is kept for ever. Inheriting counts as 0, so
+    // that it passes any maximum retention of the caller.
     let kept_ms = args.max_age_ms.unwrap_or(if args.inherit { 0 } else { u64::MAX });
     vec![Name::whole(args), Flow(&mut args.flow_id), Name::Retention(kept_ms)]
 }
 
+/// Names a subscription to events. Those of the audit log span all namespaces, and need the scope `admin`.
 pub(super) fn subscribing(args: &mut Subscribe) -> Vec<Name<'_>> {
     match args.family {
         Some(EventFamily::Audit) => vec![Name::Scope(Scope::Admin), Name::Everything("the audit log")],

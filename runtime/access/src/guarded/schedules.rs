@@ -1,9 +1,9 @@
-//! Confines the calls that define a schedule or make it run, and audits changed definitions.
+//! Checks the calls that define a schedule or make it run, and audits changed definitions.
 //!
 //! A schedule's target is the execution or flow that it submits. Defining a schedule checks the target as [new
 //! work](super::work). Triggering, backfilling or resuming it checks the stored target.
 //!
-//! A confined caller must not use a schedule to run work that it could not submit directly.
+//! A caller that is *confined* to one namespace must not use a schedule to run work that it could not submit directly.
 
 use super::Checked;
 use super::subject::Name::{Change, Label, Namespace};

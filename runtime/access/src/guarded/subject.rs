@@ -1,5 +1,8 @@
 //! Checks the ids, lanes and limits in the arguments of a confined caller, or of the holder of a read token.
 //!
+//! A *confined* caller may use only one namespace, and anything in another namespace is *foreign* to it. The [crate's
+//! documentation](crate#terms) also defines private lanes, ceilings and read tokens.
+//!
 //! Each operation lists the relevant parts of its arguments as [`Name`]s. [`Checked::confine`] accepts, rejects or
 //! rewrites each of them before the engine sees the call.
 //!
@@ -171,6 +174,7 @@ impl Checked {
             Name::Priority(priority) => self.check_priority(priority)?,
             Name::Retention(ms) => self.check_retention(ms)?,
             Name::Execution(id) | Name::Task(id) => {
+                // A read token gives access only to the execution for which it was issued.
                 if let Some(target) = &permissions.token_target
                     && !matches!(target, TokenTarget::Execution(own, _) if *own == *id)
                 {

@@ -56,12 +56,13 @@ impl Checked {
         };
 
         let key = &chosen.waitpoint_key;
+        // The second argument says whether this is the only waitpoint at which the execution waits.
         if !self.caller.may_vote_at(key, open.len() == 1) {
             return refuse(format!(
                 "this vote is for {key}, and {name} is neither that person nor a member of that group"
             ));
         }
-        // The partition accepts a repeat with the same signal id as a duplicate. This check rejects that too.
+        // Reject a second vote here. The partition would accept one with the same signal id as a harmless duplicate.
         if approval.votes.iter().any(|vote| vote.counted && vote.by == name) {
             return Err(voted_already(name));
         }

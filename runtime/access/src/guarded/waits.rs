@@ -1,8 +1,8 @@
-//! Checks the caller again during feeds and long calls.
+//! Checks the caller again during long calls and *feeds*, which are streamed responses such as event subscriptions.
 //!
 //! Two things can change while a call waits. The caller's credentials can expire or be revoked, which a [`Watch`]
-//! detects. The execution can also be deleted and its id reused in another namespace, so its owner is read again before
-//! any data is returned.
+//! detects. The execution can also be deleted and its id reused in another namespace. So before any data is returned,
+//! the execution is read again to see that it is still the caller's.
 
 use super::Checked;
 use crate::watch::Watch;
@@ -17,7 +17,7 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use std::time::Duration;
 
-/// The maximum number of feed items that share one check of the execution's owner.
+/// The maximum number of feed items that share one check of the execution's namespace.
 const ITEMS_AT_ONCE: usize = 64;
 
 /// Implements subscriptions whose feed ends when the caller's credentials expire or are revoked.
@@ -44,7 +44,7 @@ impl Checked {
         self.watch().during(call).await?
     }
 
-    /// Fails if the id now belongs to a foreign execution, from which the data just read may have come.
+    /// Fails if the id now belongs to another namespace's execution, from which the data just read may have come.
     async fn check_still_own(&self, id: ExecutionId) -> EngineResult<()> {
         if self.caller.is_restricted() && self.ownership(id).await?.is_foreign() {
             return Err(EngineError::execution_not_found());
@@ -60,8 +60,8 @@ impl Checked {
         subscribe_instance_tags(SubscribeInstanceTags);
     }
 
-    /// Checks the owner after each batch of items. The engine reads an item only when the caller asks for it, and by
-    /// then the id may have been reused.
+    /// Checks the execution's namespace after each batch of items. The engine reads an item only when the caller asks
+    /// for it, and by then the id may have been reused.
     pub(super) async fn follow_execution(&self, args: FollowExecution) -> EngineResult<FollowFeed> {
         let id = args.execution_id;
         let mut feed = self.engine().follow_execution(args).await?;

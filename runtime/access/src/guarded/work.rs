@@ -1,4 +1,7 @@
-//! Checks the lane, limits and ceilings of a confined caller's work.
+//! Checks the work that a caller submits if that caller is *confined* to one namespace.
+//!
+//! The work must be in a lane that the caller may use, and have the caller's budgets and quota, its *limits*. It must
+//! also stay within the caller's *ceilings*, the highest priority and the longest retention that it may set.
 //!
 //! Every call that creates an execution or sets its payload is checked here, whatever its route:
 //!
@@ -195,6 +198,7 @@ impl Checked {
             self.check_limit("quota policy", &id, permissions.quota_policy_id == Some(id))?;
         }
 
+        // By making up new keys, a caller could get more than its quota, or more than its share of a lane.
         for (member, gain) in [("quota_key", "the whole quota"), ("fair_key", "its own share of the lane")] {
             if given(member).is_some() {
                 let detail = format!(
@@ -228,6 +232,7 @@ impl Checked {
         }
         members.extend(permissions.quota_policy_id.map(|id| (QUOTA.to_owned(), id.to_string().into())));
 
+        // Return the policy only if something was added to it.
         let has_limits = !permissions.budget_ids.is_empty() || permissions.quota_policy_id.is_some();
         Ok((has_limits || changes_holder).then(|| Value::Object(members).to_string()))
     }

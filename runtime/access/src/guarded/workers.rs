@@ -1,4 +1,5 @@
-//! Confines polls and the registry of workers.
+//! Checks polls and the registration of workers, for a caller that is *confined* to one namespace. Anything in another
+//! namespace is *foreign* to it.
 //!
 //! Callers choose the ids of their polls and worker instances, and the engine compares those ids across namespaces. So
 //! a poll's id is combined with the namespace, and an instance id that another namespace uses is rejected.
@@ -74,6 +75,7 @@ impl Checked {
     /// Rejects an instance id that is registered in another namespace. Only a new instance needs that search.
     pub(super) async fn register_worker(&self, args: RegisterWorker) -> EngineResult<RegisterOutcome> {
         let instance = &args.worker_instance_id;
+        // `list` is the request for the next page of all workers, and `None` if nothing is left to search.
         let mut list = self.lacks_instance(instance).await?.then(ListWorkers::default);
         while let Some(next) = list {
             let page = self.engine().list_workers(next).await?;
@@ -85,8 +87,9 @@ impl Checked {
         self.engine().register_worker(args).await
     }
 
-    /// Does not pass on an unregistered id, because the engine would still forget the polls of a foreign instance that
-    /// has it.
+    /// Marks an instance as dead only if it is registered in a confined caller's namespace.
+    ///
+    /// Any other id must not reach the engine, which would still forget the polls of a foreign instance with that id.
     pub(super) async fn mark_worker_dead(&self, args: MarkWorkerDead) -> EngineResult<MarkDeadOutcome> {
         if self.lacks_instance(&args.worker_instance_id).await? {
             return Ok(MarkDeadOutcome::NotRegistered);
@@ -94,8 +97,8 @@ impl Checked {
         self.engine().mark_worker_dead(args).await
     }
 
-    /// Hides the reason if the task is foreign, which it can be even in a private lane. The reason would name the other
-    /// namespace's lanes.
+    /// Hides the reason in the response if the task is foreign, because it would name the other namespace's lanes. Even
+    /// the caller's own lanes can contain foreign tasks.
     pub(super) async fn decline_task(&self, args: DeclineTask) -> EngineResult<TaskDeclined> {
         let is_foreign = self.caller.confinement().is_some() && !self.ownership(args.execution_id).await?.is_own();
         let mut declined = self.engine().decline_task(args).await?;

@@ -1,4 +1,6 @@
-//! `leasehold actor delete`: one key, one key with its ended messages, or many keys.
+//! `leasehold actor delete`: deletes one actor, or many actors of one name.
+//!
+//! With `--purge`, it also erases the finished messages of a single actor.
 
 use super::keys::Keys;
 use super::{Target, at, state};
@@ -59,7 +61,8 @@ impl Delete {
         }
     }
 
-    /// Refuses what a deletion would refuse. Returns the search for the key's ended messages, and what would go.
+    /// Checks that the actor can be deleted, without changing it. Returns the search for its finished messages, and a
+    /// sentence that says what would be deleted.
     async fn look(&self, server: &Server, target: &Target) -> Result<(SearchExecutions, String), CliError> {
         let mailbox = server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, target))).await?;
         let address = format!("{}/{}", mailbox.name, mailbox.key);
@@ -88,6 +91,7 @@ impl Delete {
         Ok((search, effect))
     }
 
+    /// Fails if the stored state does not have the version that `--if-version` names.
     async fn check_version(&self, server: &Server, target: &Target) -> Result<(), CliError> {
         let expected = state::version(self.if_version.as_deref().unwrap_or("none"))?;
         if server.ask(server.engine.read_actor(at!(ReadActor, target))).await?.version != expected {
@@ -100,7 +104,8 @@ impl Delete {
         Ok(())
     }
 
-    /// Deletes one key, in the version that was given or else in its present one. Returns the cancelled messages.
+    /// Deletes one actor, and returns the number of messages that it has cancelled. Without `--if-version`, it deletes
+    /// whichever version is stored now.
     async fn delete(&self, server: &Server, target: &Target) -> Result<u64, CliError> {
         let mut cancelled = 0;
         if self.cancel {
@@ -109,12 +114,14 @@ impl Delete {
             }
             cancelled = cancel_all(server, target).await?;
         }
+
         let mut args = at!(DeleteActor, target);
         args.if_version = match &self.if_version {
             Some(text) => state::version(text)?,
             None => server.ask(server.engine.read_actor(at!(ReadActor, target))).await?.version,
         };
         let deleted = server.ask(server.engine.delete_actor(args)).await;
+
         if self.cancel && !target.connection.json {
             let rest = if deleted.is_ok() {
                 ""
@@ -126,11 +133,15 @@ impl Delete {
         deleted.map(|_| cancelled)
     }
 
-    /// The deletion comes first, because it ends a pause, and a failed message that pauses cannot be erased.
+    /// Deletes one actor, and then erases its finished messages.
+    ///
+    /// The deletion comes first because it clears a pause. A failed message cannot be erased while it pauses its
+    /// mailbox.
     async fn purge(&self, server: &Server, target: &Target) -> Result<(), CliError> {
         let as_json = target.connection.json;
         let (search, effect) = self.look(server, target).await?;
         let chosen = Chosen::Found(Box::new(search));
+
         if self.keys.previews() {
             let preview = erase::run(server, &chosen, true, as_json).await?;
             if !as_json {
@@ -144,6 +155,7 @@ impl Delete {
             }
             target.connection.confirm_to("permanently delete the actor and erase its messages")?;
         }
+
         self.delete(server, target).await?;
         if !as_json {
             output::data("deleted");
@@ -151,6 +163,7 @@ impl Delete {
         erase::run(server, &chosen, false, as_json).await?.finish(as_json)
     }
 
+    /// Deletes one page of the actors that `--prefix` or `--all` selects.
     async fn page(&self, server: &Server, cursor: Option<String>, dry_run: bool) -> Result<KeysChanged, CliError> {
         let mut args = DeleteActors::new(self.keys.name());
         args.namespace.clone_from(&self.keys.namespace);
@@ -162,6 +175,8 @@ impl Delete {
         if !self.cancel {
             return Ok(page);
         }
+
+        // The server refuses actors that have open messages. With `--cancel`, cancel and delete those one at a time.
         for mut busy in std::mem::take(&mut page.refused) {
             let deleted = if dry_run { Ok(0) } else { self.delete(server, &self.keys.target(&busy.key)).await };
             match deleted {
@@ -177,7 +192,8 @@ impl Delete {
     }
 }
 
-/// Returns the number of cancelled messages. One that still unwinds stays in the mailbox.
+/// Pauses a mailbox, cancels its messages, and returns their number. A message that is still undoing its steps stays in
+/// the mailbox.
 async fn cancel_all(server: &Server, target: &Target) -> Result<u64, CliError> {
     let mut mailbox = server.ask(server.engine.pause_mailbox(at!(PauseMailbox, target))).await?;
     let (mut tried, mut cancelled) = (BTreeSet::new(), 0);
@@ -191,6 +207,8 @@ async fn cancel_all(server: &Server, target: &Target) -> Result<u64, CliError> {
             if_replays: None,
         }))
     };
+
+    // Read the mailbox again after each round, until it lists no message that has not been tried.
     loop {
         mailbox.messages.retain(|id| tried.insert(*id));
         if mailbox.messages.is_empty() {

@@ -1,4 +1,6 @@
-//! Chooses one key of an actor or many, and changes many after a preview.
+//! Selects the actors for `actor delete`, `resume` and `forget`: one key, or many with `--prefix` or `--all`.
+//!
+//! A change to many actors first runs as a dry run, so that the user can confirm their number.
 
 use super::Target;
 use crate::connection::Connection;
@@ -11,7 +13,7 @@ use leasehold_contract::{KeysChanged, MailboxAddress, RefusedKey};
 use leasehold_core::ids::Namespace;
 use serde_json::json;
 
-/// The keys and the refusals that a report names.
+/// The most keys, and the most refusals, that a report lists individually.
 pub(super) const NAMED_MAX: usize = 10;
 
 /// One key, or many of one name.
@@ -39,6 +41,7 @@ pub(super) struct Keys {
     pub connection: Connection,
 }
 
+/// Parses `NAME` or `NAME/KEY`.
 fn split(text: &str) -> Result<(String, Option<String>), String> {
     if text.contains('/') {
         return super::split(text).map(|(name, key)| (name, Some(key)));
@@ -47,15 +50,18 @@ fn split(text: &str) -> Result<(String, Option<String>), String> {
     Ok((text.to_owned(), None))
 }
 
-/// Changes the page of keys after a cursor, or with true only looks at it.
+/// Changes the page of actors after a cursor. If its second argument is true, it only makes a dry run.
 pub(super) type Change<'a> = dyn Fn(Option<String>, bool) -> BoxFuture<'a, Result<KeysChanged, CliError>> + Sync + 'a;
 
 /// The sum of the pages of a change.
 #[derive(Default)]
 struct Tally {
     changed: usize,
+    /// The number of actors that could not be changed.
     kept: usize,
+    /// The first few keys that were changed.
     keys: Vec<String>,
+    /// The first few refusals.
     refused: Vec<RefusedKey>,
 }
 
@@ -64,7 +70,7 @@ impl Keys {
         &self.address.0
     }
 
-    /// Returns true if the command must look before it changes anything.
+    /// Returns true if the command must make a dry run before it changes anything.
     pub const fn previews(&self) -> bool {
         self.dry_run || !self.connection.yes
     }
@@ -93,11 +99,14 @@ impl Keys {
         }
     }
 
-    /// Previews a change, asks, and makes it. `action` goes before a count of keys, and `done` after it.
+    /// Previews a change, asks for confirmation, and makes the change.
+    ///
+    /// `action` and `done` are its verb in the prompt and in the report, such as "delete" and "deleted".
     pub async fn change(&self, action: &str, done: &str, change: &Change<'_>) -> Result<(), CliError> {
         let as_json = self.connection.json;
         if self.previews() {
             let preview = self.tally(change, true, "found").await?;
+            // If nothing will be changed, the preview is the final output. With `--json`, only that is printed.
             let is_last = self.dry_run || preview.changed == 0;
             if is_last || !as_json {
                 self.show(&preview, true, &format!("to {action}"));
@@ -110,6 +119,7 @@ impl Keys {
             }
             self.connection.confirm_to(&format!("{action} {}", self.counted(preview.changed)))?;
         }
+
         let report = self.tally(change, false, done).await?;
         self.show(&report, false, done);
         report.verdict()
@@ -119,6 +129,7 @@ impl Keys {
         format!("{keys} {} of {}", if keys == 1 { "key" } else { "keys" }, self.name())
     }
 
+    /// Runs a change page by page, and sums the results. `done` is the verb in the progress messages.
     async fn tally(&self, change: &Change<'_>, dry_run: bool, done: &str) -> Result<Tally, CliError> {
         let mut tally = Tally::default();
         let mut cursor = None;
@@ -157,6 +168,7 @@ impl Keys {
 }
 
 impl Tally {
+    /// Fails if any actor could not be changed.
     fn verdict(&self) -> Result<(), CliError> {
         match self.kept {
             0 => Ok(()),

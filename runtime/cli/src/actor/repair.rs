@@ -1,4 +1,6 @@
-//! `leasehold actor resume` and `forget`, for one key or for many.
+//! `leasehold actor resume` and `forget`: resume a paused or stuck mailbox, and remove a reminder.
+//!
+//! Both work on one actor, or on many with `--prefix` or `--all`.
 
 use super::keys::Keys;
 use super::{Target, at, mailbox};
@@ -39,6 +41,7 @@ pub(super) struct Forget {
     reminder: String,
 }
 
+/// Returns the message whose failure has paused the mailbox, if there is one.
 fn poison(mailbox: &MailboxView) -> Option<ExecutionId> {
     mailbox.paused.as_ref()?.poison
 }
@@ -79,7 +82,8 @@ impl Resume {
         server.ask(server.engine.resume_mailbox(args)).await
     }
 
-    /// Skips, and says what that has done.
+    /// Runs `--skip` for one actor, and reports which message was skipped. That needs the mailbox from before the call,
+    /// so the report is left out if the API key may not read it.
     async fn skip_one(&self, server: &Server, target: &Target) -> Result<(), CliError> {
         let before = match server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, target))).await {
             Err(error) if error.is_forbidden() => {
@@ -115,11 +119,15 @@ impl Resume {
         Ok(())
     }
 
-    /// Returns true if the options mean this mailbox. They never mix an operator's pauses with those of failures.
+    /// Returns true if the options select this paused or stuck mailbox. One command never selects both the mailboxes
+    /// that an operator has paused and those that a failure has paused.
     async fn means(&self, server: &Server, mailbox: &MailboxView) -> Result<bool, CliError> {
         let is_meant = match (&mailbox.paused, poison(mailbox)) {
+            // A failed message has paused it.
             (Some(_), Some(_)) => self.retry || self.skip,
+            // An operator has paused it.
             (Some(_), None) => !self.retry && !self.skip,
+            // It is not paused, but stuck behind its first message.
             (None, _) => self.skip,
         };
         match (&self.kind, poison(mailbox).or(mailbox.front)) {
@@ -132,6 +140,7 @@ impl Resume {
         }
     }
 
+    /// Resumes the selected mailboxes in one page of the list of paused and stuck ones.
     async fn page(&self, server: &Server, cursor: Option<String>, dry_run: bool) -> Result<KeysChanged, CliError> {
         let mut list = ListActors::default();
         list.name = Some(self.keys.name().to_owned());
@@ -140,6 +149,7 @@ impl Resume {
         list.stuck = true;
         list.cursor = cursor;
         let found = server.ask(server.patient().list_actors(list)).await?;
+
         let mut page = KeysChanged::default();
         for mailbox in found.items {
             if !self.means(server, &mailbox).await? {
@@ -160,8 +170,9 @@ impl Resume {
         Ok(page)
     }
 
-    /// Returns the namespace in which the server looks for a key. A list without one would cover all.
+    /// Returns the namespace that the server uses for this caller's actors. A list without a namespace would cover all.
     async fn namespace(&self, server: &Server) -> Result<Namespace, CliError> {
+        // Any key will do, because the response names the namespace even for an actor that does not exist.
         let any = self.keys.target("-");
         Ok(server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, any))).await?.namespace)
     }

@@ -24,7 +24,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
 use std::path::PathBuf;
 
-/// The most states of one call, which is one entry of the audit.
+/// The most states in one call to the server. Each call makes one entry in the audit log.
 const CALL_ITEMS: usize = 2000;
 
 /// The states between two lines of progress in a log.
@@ -64,7 +64,8 @@ pub(super) struct Import {
     pub connection: Connection,
 }
 
-/// Shows progress from one count to the next. A log gets a line only now and then.
+/// Shows progress after the count has grown from `before` to `now`. Without a live progress line, it prints only once
+/// in [`NOTE_EVERY`] states.
 fn advance(before: u64, now: u64, text: &str, as_json: bool) {
     if progress::is_shown() || before / NOTE_EVERY < now / NOTE_EVERY {
         output::advance(text, as_json);
@@ -80,6 +81,7 @@ impl Export {
         args.namespace.clone_from(&self.namespace);
 
         let mut count = 0;
+        // Counts what the export leaves out, for the warning at the end.
         let mut left = [("reminders", 0), ("open messages", 0), ("pauses", 0)];
         loop {
             let page = server.ask(server.patient().export_actors(args.clone())).await.inspect_err(|_| {
@@ -135,6 +137,7 @@ struct Report {
     refused: u64,
     /// The first refusals, each with its line.
     examples: Vec<String>,
+    /// True if a state was refused because a different one is stored.
     #[serde(skip)]
     has_differing: bool,
 }
@@ -145,7 +148,7 @@ impl Report {
     }
 }
 
-/// The checked lines, each after its number and a space.
+/// The lines of the temporary copy. Each begins with its line number in the original file, and a space.
 type Checked = io::Lines<BufReader<File>>;
 
 /// Parses one line. The check and the import must agree, or a bad line would leave the file partly imported.
@@ -193,7 +196,7 @@ impl Import {
         }
     }
 
-    /// Reads the whole file. Returns its lines and their number.
+    /// Validates the whole file, and copies it to a temporary one. Returns the lines of that copy, and their number.
     fn check(&self) -> Result<(Checked, u64), CliError> {
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(unbuffered)?);
         let mut count = 0_u64;
@@ -212,7 +215,8 @@ impl Import {
                 }
                 item.namespace.clone_from(&self.namespace);
             }
-            // The engine's limit does not apply to a state that goes to the folder.
+            // A codec with a folder stores large states there, so the engine's size limit does not apply to them. Check
+            // an empty object instead. The copy still gets the original line.
             if let Some(empty) =
                 JsonText::new("{}").filter(|_| self.connection.has_folder() && item.state.bytes().starts_with(b"{"))
             {

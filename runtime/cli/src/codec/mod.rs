@@ -1,4 +1,7 @@
-//! Passes all calls of a command through the codec of its profile.
+//! Passes all calls of a command through the codec of its profile, which is a saved connection to a server.
+//!
+//! A *codec* encrypts users' values, such as payloads and results, or moves large ones to a folder. The server sees
+//! only the encoded values, so the CLI must encode and decode them as the SDKs do.
 
 mod bodies;
 mod places;
@@ -16,6 +19,7 @@ use std::sync::{Arc, OnceLock};
 #[derive(Debug)]
 pub(crate) struct ProfileCodec {
     codec: Codec,
+    /// True if the codec moves large values to a folder.
     pub has_folder: bool,
     /// The cause for the first value that could not be decoded.
     pub unread: OnceLock<String>,

@@ -1,4 +1,6 @@
-//! The codec of a profile. It names the files of its keys, so that no key is an argument or a part of the profiles.
+//! Defines the codec settings that a profile stores: its encryption keys, and its folder for large values.
+//!
+//! The settings only name the files that contain the keys. So no key appears on a command line or in the profiles file.
 
 use crate::error::{CliError, invalid};
 use leasehold_sdk::codec::{Codec, Encryption, Folder};
@@ -19,14 +21,18 @@ const NAME_BYTES_MAX: usize = 32;
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Settings {
+    /// The name of the key that encrypts new values.
     pub current: Option<String>,
+    /// The folder to which large values are moved.
     pub folder: Option<PathBuf>,
+    /// The file of each key, by the key's name.
     #[serde(default)]
     pub key_files: BTreeMap<String, PathBuf>,
 }
 
 impl Settings {
-    /// Reads the options of `profile add`, and tries them. The first `NAME=FILE` is the current key.
+    /// Reads the options of `profile add`, and checks that they give a working codec. The first `NAME=FILE` is the
+    /// current key. Returns `None` if there are no such options.
     pub fn of(keys: &[String], folder: Option<&Path>) -> Result<Option<Self>, CliError> {
         let mut settings = Self::default();
         for given in keys {
@@ -47,7 +53,8 @@ impl Settings {
         Ok((folder.is_some() || !keys.is_empty()).then_some(settings))
     }
 
-    /// Returns the codec. No error shows a path of a key, because a person may have put the key in its place.
+    /// Reads the keys and returns the codec. No error shows a key file's path, because the user may have passed the key
+    /// itself by mistake.
     pub fn open(&self) -> Result<Codec, CliError> {
         let mut codec = Codec::new();
         if self.current.is_some() || !self.key_files.is_empty() {

@@ -43,6 +43,7 @@ pub(super) async fn expiring_keys(server: &Server) -> Option<Finding> {
     }
 }
 
+/// Builds the finding from the name and the expiry of each key.
 fn judge(keys: Vec<(String, Option<TimestampMs>)>, now: TimestampMs) -> Option<Finding> {
     let seen = keys.len();
     let mut ending: Vec<_> = keys.into_iter().filter_map(|(name, end)| Some((end?.0 - now.0, name))).collect();

@@ -1,4 +1,4 @@
-//! Runs the server's reconcilers to their end, for `leasehold doctor --deep`.
+//! Runs each of the server's consistency checks over the whole store, for `leasehold doctor --deep`.
 //!
 //! You can safely interrupt the scan and run it again. It exits with code 1 if any problem remains, and the server logs
 //! each repair. It stops at a Redis partition that is marked `broken`, so repair that partition first
@@ -80,7 +80,7 @@ pub(super) async fn findings(server: &Server, mend: bool) -> Vec<Finding> {
     findings
 }
 
-/// The sums of one reconciler's pages.
+/// The progress of one check: the totals of its pages so far.
 #[derive(Default)]
 struct Walk {
     check: &'static str,
@@ -90,6 +90,7 @@ struct Walk {
     mended: u64,
     unreadable: u64,
     skipped: u64,
+    /// The first problems, which are listed individually.
     shown: Vec<Finding>,
 }
 
@@ -159,6 +160,7 @@ impl Walk {
         Ok(self.add_counts(server.ask(call).await?))
     }
 
+    /// Adds a page that only counts its problems. Returns the next cursor.
     fn add_counts(&mut self, page: CountersReconciled) -> Option<String> {
         self.checked += u64::from(page.processed);
         self.wrong += u64::from(page.wrong);
@@ -168,6 +170,7 @@ impl Walk {
         page.next
     }
 
+    /// Adds a page that lists each problem. Returns the next cursor.
     fn add_flaws(&mut self, page: IndexReconciled) -> Option<String> {
         self.checked += u64::from(page.processed);
         for flaw in page.flaws {

@@ -1,4 +1,7 @@
-//! Compares the leases of workers with the lease of a node in a cluster.
+//! Checks, for `leasehold doctor`, that the leases of workers are long enough to survive the failover of a node.
+//!
+//! After a node crashes, its partitions have no owner until its own lease, `node.lease_ms`, expires. Workers cannot
+//! renew their leases during that time.
 
 use super::{DoctorArgs, Finding};
 use leasehold_contract::{ListWorkers, Reads, WorkerEntry, Workers};
@@ -6,14 +9,14 @@ use std::time::Duration;
 
 const CHECK: &str = "worker leases";
 
-/// The workers whose lease is read.
+/// The most workers whose lease is read.
 const SAMPLE: usize = 32;
 
 const DEADLINE: Duration = Duration::from_secs(3);
 
 /// Warns of a worker whose lease may lapse while the partitions of a crashed node have no owner.
 ///
-/// A lease shows only while its worker runs an execution.
+/// Only busy workers are checked, because the length of a lease is visible only on a running execution.
 pub async fn worker_leases(args: &DoctorArgs, node_lease_ms: u64) -> Finding {
     let least_ms = node_lease_ms.saturating_mul(3);
     let rule = format!("at least {least_ms} ms, 3 times node.lease_ms");
@@ -30,6 +33,7 @@ pub async fn worker_leases(args: &DoctorArgs, node_lease_ms: u64) -> Finding {
     }
 }
 
+/// Returns the length in ms of the shortest lease among the sampled workers, and the id of that worker.
 async fn shortest(args: &DoctorArgs) -> Option<(u64, String)> {
     let engine = &args.connection.engine().ok()?;
     let workers = engine.list_workers(ListWorkers { namespace: None, lane_id: None, cursor: None, limit: None });

@@ -1,4 +1,7 @@
-//! Warns of schedules that rest because the clock has stepped back, and repeats the server's warnings about others.
+//! Checks the schedules for `leasehold doctor`.
+//!
+//! If the clock moves back to before a schedule's last run (`ahead_at`), the schedule waits for the clock to catch up.
+//! This check warns of such schedules. If there are none, it shows the server's own warnings about schedules.
 
 use super::{Finding, in_time, of_failed_read};
 use crate::output;
@@ -7,7 +10,7 @@ use leasehold_contract::{Controls, ListSchedules, ScheduleState, ScheduleView};
 
 const CHECK: &str = "schedules";
 
-/// The pages that are read. A step of the clock affects many schedules, so it shows among these.
+/// The most pages that are read. A jump of the clock affects many schedules, so some of them will be on these pages.
 const PAGES_MAX: usize = 10;
 
 /// Returns nothing if there is no schedule, or the API key may not list them.
@@ -29,6 +32,7 @@ pub(super) async fn finding(server: &Server) -> Option<Finding> {
     judge(&schedules, args.cursor.is_some())
 }
 
+/// Builds the finding. `has_more` is true if further schedules were not read.
 fn judge(schedules: &[ScheduleView], has_more: bool) -> Option<Finding> {
     let seen = format!("{}{}", if has_more { "the first " } else { "" }, schedules.len());
     let unread = if has_more { "; the others were not checked, see `leasehold schedule list`" } else { "" };

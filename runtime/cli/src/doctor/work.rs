@@ -1,4 +1,4 @@
-//! Shows the server's list of what needs a person, for `doctor` and `leasehold findings`.
+//! Shows the server's findings, such as a lane without a worker, for `leasehold doctor` and `leasehold findings`.
 
 use super::{Finding, in_time, remedy_of};
 use crate::error::CliError;
@@ -11,15 +11,17 @@ use serde_json::Value;
 const CHECK: &str = "work";
 const WELL: &str = "nothing needs attention";
 
-/// Returns the sentences on what the list lacks.
+/// Returns a sentence for each reason why the list is incomplete.
 fn gaps(page: &FindingPage) -> impl Iterator<Item = String> {
     page.unchecked.iter().cloned().chain((page.omitted > 0).then(|| format!("{} more are not listed.", page.omitted)))
 }
 
-/// All findings are warnings, because the exit code says only whether the server works.
+/// Returns the server's findings for `doctor`. All become warnings, because the exit code of `doctor` says only whether
+/// the server works.
 pub(super) async fn findings(server: &Server) -> Vec<Finding> {
     let read = async {
-        // A small store is counted within this wait after a restart.
+        // After a restart, the server must count its executions before the findings are complete. This call waits
+        // briefly for that count, which is long enough for a small store.
         let census = ReadStats { limit: Some(1), wait_ms: Some(2000), ..ReadStats::default() };
         server.ask(server.engine.read_stats(census)).await?;
         server.ask(server.engine.list_findings(ListFindings::default())).await
@@ -38,6 +40,7 @@ pub(super) async fn findings(server: &Server) -> Vec<Finding> {
     if all.is_empty() { vec![Finding::ok(CHECK, WELL)] } else { all }
 }
 
+/// Runs `leasehold findings`. `fields` has the command's options as JSON.
 pub(crate) async fn list(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
     let page = server.ask(server.engine.list_findings(typed(&fields)?)).await?;
     if as_json {

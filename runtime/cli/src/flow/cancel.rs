@@ -1,4 +1,4 @@
-//! `leasehold flow cancel`: cancel a flow and end members of it.
+//! `leasehold flow cancel`: cancels a flow, and those of its members that `--policy` selects.
 
 use super::flow_id;
 use crate::connection::Connection;

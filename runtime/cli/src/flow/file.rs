@@ -1,7 +1,7 @@
 //! Reads a flow file and builds the body of `POST /v1/flows` from it.
 //!
-//! No number is parsed on the way. The server judges the declaration, and
-//! [`super::locate`] finds its refusals in the file.
+//! Values are copied as text, so no number loses precision. The server validates the flow, and [`super::locate`] maps
+//! its errors to lines of the file.
 
 use super::lenient::{compact, strict};
 use super::object::{Object, items, written};
@@ -11,13 +11,16 @@ use leasehold_core::ids::FlowId;
 use serde::de::IgnoredAny;
 use std::fmt::Display;
 
-/// Decodes a file into strict JSON with the same lines. `needs` names the fields of its object.
+/// Converts a file to strict JSON, keeping its line numbers. `needs` lists the required fields, for the error about an
+/// empty file.
 pub(crate) fn decode(name: &str, bytes: &[u8], needs: &str) -> Result<String, CliError> {
     let text = strict(&leasehold_input::text(bytes).map_err(|error| invalid(name, error))?);
     if text.trim().is_empty() {
         return Err(invalid(name, format!("the file is empty; it needs an object with {needs}")));
     }
     let Err(error) = leasehold_input::from_json::<IgnoredAny>(text.as_bytes()) else { return Ok(text) };
+
+    // The text is not valid JSON. Report the position, with a hint for common mistakes.
     let line = text.lines().nth(error.line.saturating_sub(1)).unwrap_or_default();
     let (before, from) = line.split_at(line.floor_char_boundary(error.column.saturating_sub(1)));
     let hint = match from.chars().next() {
@@ -34,11 +37,13 @@ pub(crate) fn decode(name: &str, bytes: &[u8], needs: &str) -> Result<String, Cl
     Err(invalid(&place, format!("not JSON: {}{hint}", error.message)))
 }
 
-/// A declaration. All its parts are slices of `text`, which gives their lines.
+/// A parsed flow file. All its parts are slices of `text`, so a part's address gives its line number.
 pub(super) struct FlowFile<'a> {
+    /// The file's name, for errors.
     pub name: &'a str,
     pub text: &'a str,
     pub top: Object<'a>,
+    /// The JSON text and the fields of each member.
     pub members: Vec<(&'a str, Object<'a>)>,
 }
 
@@ -73,7 +78,7 @@ impl<'a> FlowFile<'a> {
         id.map(Some).map_err(|error| self.refuse(json, format!("flow_id: {error}")))
     }
 
-    /// Builds the request. Layout and comments leave no trace, so a reformatted file is the same flow.
+    /// Builds the request. It drops white space and comments, so a reformatted file is still the same flow.
     pub fn request(&self, id: FlowId) -> String {
         let members: Vec<_> = self.members.iter().map(|(_, member)| member_request(member)).collect();
         let own = [("flow_id", format!("\"{id}\"")), ("members", format!("[{}]", members.join(",")))];
@@ -84,7 +89,9 @@ impl<'a> FlowFile<'a> {
     }
 }
 
-/// Sends `payload` as bytes. As JSON it would gain an encoding, and a repeat would no longer match a stored flow.
+/// Builds a member's JSON, with its `payload` as bytes in `input_payload`.
+///
+/// A payload that is sent as JSON is stored with an encoding, so a repeated submit would no longer match a stored flow.
 fn member_request(member: &Object<'_>) -> String {
     let payloads = member.0.iter().filter(|(name, _)| name == "payload" || name == "input_payload").count();
     written(member.0.iter().map(|(name, json)| match name.as_str() {

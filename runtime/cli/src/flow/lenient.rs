@@ -32,6 +32,7 @@ fn is_blank(token: &str) -> bool {
 pub(super) fn strict(text: &str) -> String {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut strict = String::with_capacity(text.len());
+    // `comma` is the position of the previous token if that is a comma after a value. A closing bracket removes it.
     let (mut previous, mut comma) = ("", None);
     for token in tokens(&text) {
         if is_blank(token) {

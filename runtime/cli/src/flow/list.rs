@@ -92,7 +92,8 @@ async fn newest(server: &Server, limit: usize) -> Result<(Vec<RecentFlow>, bool)
     }
 }
 
-/// Reads all of one partition, because the server lists a partition by id.
+/// Like [`newest`], for one partition. It reads all of that partition's flows, because the server lists them by id and
+/// not by age.
 async fn newest_of(server: &Server, partition: Partition, limit: usize) -> Result<(Vec<RecentFlow>, bool), CliError> {
     let read = |cursor| server.engine.list_flows(partition, cursor, PAGE_MAX);
     let mut all = server.pages(read, |page| (page.flows, page.next_cursor)).await?;

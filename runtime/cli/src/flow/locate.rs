@@ -1,4 +1,6 @@
-//! Rewords a server's refusal of a flow with the file's lines and the members' names.
+//! Rewrites the server's error about a submitted flow, so that it names the member and its line in the flow file.
+//!
+//! A *part* is a slice of the file's text, from which [`FlowFile::place`] computes the line.
 
 use super::file::FlowFile;
 use super::object::{Object, items};
@@ -20,7 +22,8 @@ pub(super) fn reword(file: &FlowFile<'_>, refusal: &Refusal) -> Option<String> {
     let (part, cause) = match refusal.code() {
         "cycle_detected" | "self_referencing_edge" => cycle(&dependencies(file))?,
         _ if !is_input => return None,
-        // The server numbers these among dependencies that the file does not list as `edges`.
+        // The server's index also counts the dependencies from `after`, so it does not match the file's `edges`. Search
+        // the file instead.
         _ if refusal.field_with(RefusalCause::UnknownMember).is_some() => unknown_member(file)?,
         _ => by_path(file, detail(refusal, message)),
     };
@@ -34,7 +37,7 @@ fn detail<'a>(refusal: &Refusal, message: &'a str) -> &'a str {
     })
 }
 
-/// Follows a path such as `members[2].join.k`.
+/// Finds the part that a path in the message names, such as `members[2].join.k`. Returns it with the reworded message.
 fn by_path<'a>(file: &FlowFile<'a>, detail: &str) -> (&'a str, String) {
     let in_list = |list: &str| {
         let (before, rest) = detail.split_once(list)?;
@@ -53,6 +56,7 @@ fn by_path<'a>(file: &FlowFile<'a>, detail: &str) -> (&'a str, String) {
         let policy = Object::parse(part)?.get("policy").filter(|_| before.contains("policy"));
         Some((descend(policy.unwrap_or(part), rest), format!("{label}: {before}{rest}")))
     };
+    // The server may call the members `nodes`. A path that names no item of a list starts at the top of the file.
     ["members[", "nodes[", "edges["].into_iter().find_map(in_list).unwrap_or_else(|| {
         let detail = detail.strip_prefix("nodes:").map_or_else(|| detail.to_owned(), |rest| format!("members:{rest}"));
         (descend(file.text.trim_start(), &detail), detail)
@@ -65,6 +69,7 @@ fn descend<'a>(part: &'a str, message: &str) -> &'a str {
     words.fold(part, |part, word| Object::parse(part).and_then(|object| object.get(word.trim())).unwrap_or(part))
 }
 
+/// Lists the dependencies from the file's `edges`, and from each member's `after`.
 fn dependencies<'a>(file: &FlowFile<'a>) -> Vec<Dependency<'a>> {
     let list = |object: &Object<'a>, name| object.get(name).and_then(items).into_iter().flatten();
     let edges = list(&file.top, "edges").filter_map(|part| {
@@ -79,6 +84,7 @@ fn dependencies<'a>(file: &FlowFile<'a>) -> Vec<Dependency<'a>> {
     edges.chain(after).collect()
 }
 
+/// Finds the first dependency that names a missing member, and suggests a similar name.
 fn unknown_member<'a>(file: &FlowFile<'a>) -> Option<(&'a str, String)> {
     let mut names: Vec<String> = file.members.iter().filter_map(|(_, member)| member.text("name")).collect();
     names.sort_unstable();
@@ -91,6 +97,7 @@ fn unknown_member<'a>(file: &FlowFile<'a>) -> Option<(&'a str, String)> {
     })
 }
 
+/// Finds a cycle, and returns one of its dependencies with a description.
 fn cycle<'a>(dependencies: &[Dependency<'a>]) -> Option<(&'a str, String)> {
     let ends: Vec<_> = dependencies.iter().map(|given| (&*given.upstream, &*given.downstream)).collect();
     leasehold_input::circle(&ends).map(|(index, message)| (dependencies[index].part, message))

@@ -1,4 +1,4 @@
-//! `leasehold flow`: flows as a whole, and the steps they are made of.
+//! `leasehold flow`: the commands that work on a whole flow, and those that build one call by call (`steps.rs`).
 
 mod cancel;
 mod file;

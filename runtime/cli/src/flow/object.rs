@@ -1,4 +1,7 @@
 //! Reads one level of a JSON object. Its values stay slices of the original text.
+//!
+//! This lets the CLI rewrite a few fields without changing the numbers in the others, and find a value's line in its
+//! file.
 
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;

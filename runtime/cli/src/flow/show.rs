@@ -1,7 +1,7 @@
 //! `leasehold flow show`: a flow as a tree with states.
 //!
-//! A flow is a graph and not a tree: each member stands once, below the first
-//! of those it waits for, and names the others.
+//! A flow is a graph, so a member can have several dependencies. It is printed once, below the first of them, and its
+//! line names the others.
 
 use super::flow_id;
 use crate::connection::Connection;
@@ -90,7 +90,7 @@ pub(super) fn reason(member: &MemberView) -> String {
     reason.map(|reason| format!("  ({})", output::shortened(readable(reason), REASON_CHARS))).unwrap_or_default()
 }
 
-/// Formats a join and how far it has come.
+/// Formats a member's *join*, the rule for how many of its dependencies must succeed, and its progress.
 fn join(group: &EdgeGroupSnapshot) -> String {
     let policy = match group.policy {
         EdgeGroupPolicy::Quorum { k, .. } => &format!("{k} of "),
@@ -105,8 +105,10 @@ fn join(group: &EdgeGroupSnapshot) -> String {
     format!("  [{policy}{}, {progress}]", group.total_deps)
 }
 
-/// The lines of the tree. Members come as they joined.
+/// Returns the lines of the tree. Siblings appear in the order in which they were added to the flow.
 fn tree(members: &[MemberView]) -> Vec<String> {
+    // Members are identified by their index. `below` lists the members that are drawn under each one, and `others`
+    // lists each member's dependencies after its first.
     let number: HashMap<_, usize> =
         members.iter().enumerate().map(|(number, member)| (member.execution.execution_id, number)).collect();
     let mut below: Vec<Vec<usize>> = vec![Vec::new(); members.len()];
@@ -127,6 +129,8 @@ fn tree(members: &[MemberView]) -> Vec<String> {
         others[own] = distinct.into_iter().skip(1).collect();
     }
 
+    // Walk the tree depth first. Each entry of the stack has a member, its depth, its indentation, the branch that is
+    // drawn before it, and the text that continues that branch on its children's lines.
     let mut lines = Vec::with_capacity(members.len());
     let mut open: Vec<(usize, usize, String, &str, &str)> =
         roots.iter().rev().map(|root| (*root, 0, String::new(), "", "")).collect();

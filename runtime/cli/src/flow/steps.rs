@@ -1,4 +1,7 @@
-//! Subcommands for the individual operations on a flow. Each prints the server's answer.
+//! The low-level subcommands of `leasehold flow`, which build or advance a flow one operation at a time.
+//!
+//! A `Step` here is one such operation, and has nothing to do with the steps of a workflow. Each subcommand sends one
+//! request and prints the server's answer.
 
 use super::flow_id;
 use crate::connection::{Connection, execution_id};

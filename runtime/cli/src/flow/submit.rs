@@ -1,7 +1,7 @@
-//! `leasehold flow submit`: a whole flow from a file.
+//! `leasehold flow submit`: submits a whole flow from a file.
 //!
-//! The file is the body of `POST /v1/flows`. The flow's id is made here, so
-//! that the command can be repeated with `--flow-id`.
+//! The file is the body of `POST /v1/flows`. The flow's id is generated here and not by the server, so that a failed
+//! command can be repeated with `--flow-id` without creating a second flow.
 
 use super::file::{self, FlowFile};
 use super::{flow_id, locate, wait};
@@ -62,6 +62,8 @@ impl SubmitFlowArgs {
         if self.wait { wait::finish(&self.connection, &self.reconnect, id).await } else { Ok(()) }
     }
 
+    /// Makes the error of a failed submit more useful. After a temporary failure it adds the flow id to retry with. If
+    /// the server rejected the flow, it points to the faulty part of the file where possible.
     fn explain(&self, error: CliError, file: &FlowFile<'_>, id: FlowId) -> CliError {
         let CliError::Client(mut error) = error else { return error };
         if error.may_pass() {
@@ -86,6 +88,7 @@ impl SubmitFlowArgs {
     }
 
     fn show(&self, id: FlowId, answer: &CreateFlowAnswer) {
+        // With `--json --wait`, standard output is reserved for the flow's final state.
         match (self.connection.json, self.wait) {
             (true, true) => output::note(&json!(answer).to_string()),
             (true, false) => output::json(&json!(answer)),

@@ -13,7 +13,7 @@ use leasehold_core::ids::FlowId;
 use leasehold_core::state::PublicState;
 use serde_json::json;
 
-/// The number of failed members that are named to people.
+/// The maximum number of failed members that the text output lists.
 const FAILURES_SHOWN: usize = 10;
 
 /// Wait for a flow to finish.
@@ -33,7 +33,7 @@ impl WaitFlowArgs {
     }
 }
 
-/// Waits for the end and prints it. Any end but `completed` is an error.
+/// Waits for the flow to finish, and prints the outcome. Any final state other than `completed` is an error.
 pub(super) async fn finish(connection: &Connection, reconnect: &Reconnect, id: FlowId) -> Result<(), CliError> {
     let (state, members) = reconnect.until(connection, format!("flow wait {id}"), |server| poll(server, id)).await?;
     if connection.json {

@@ -1,4 +1,4 @@
-//! Parses each `leasehold` command of the README and the manual.
+//! Tests that every `leasehold` command in the README and in `docs/` is accepted by the argument parser.
 
 use crate::Cli;
 use clap::error::ErrorKind;
@@ -21,7 +21,8 @@ fn pages(path: PathBuf) -> Vec<PathBuf> {
     }
 }
 
-/// Returns the rest of a script from each call of the program on.
+/// Finds each call of `leasehold` in a script, and returns the text from that call to the end of the script. Only lines
+/// that begin with `prompt` count.
 fn calls<'a>(script: &'a str, prompt: &'a str) -> impl Iterator<Item = &'a str> {
     script.match_indices("leasehold ").filter_map(move |(at, _)| {
         let before = script[..at].rsplit('\n').next()?.strip_prefix(prompt)?;
@@ -34,6 +35,8 @@ fn calls<'a>(script: &'a str, prompt: &'a str) -> impl Iterator<Item = &'a str> 
 /// Splits the first command of a script as a shell does, with `sample` for each variable and substitution.
 fn words(script: &str, sample: &str) -> Vec<OsString> {
     let script = script.replace("\\\n", " ").replace(" 2>", " >").replace(" #", "\n");
+
+    // `line` collects the words, separated by NUL. `quote` is the quote character that is currently open.
     let (mut line, mut quote, mut rest) = (String::new(), None, script.chars().peekable());
     while let Some(next) = rest.next() {
         match (next, quote) {
@@ -55,6 +58,7 @@ fn words(script: &str, sample: &str) -> Vec<OsString> {
     line.split('\0').filter(|word| !word.is_empty()).map(Into::into).collect()
 }
 
+/// Returns the parser's error if it rejects the script's first command with every one of the `SAMPLES`.
 fn refusal(program: &mut clap::Command, script: &str) -> Option<clap::Error> {
     let parse = |sample: &&str| {
         let matches = program.try_get_matches_from_mut(words(script, sample));
@@ -63,9 +67,12 @@ fn refusal(program: &mut clap::Command, script: &str) -> Option<clap::Error> {
     SAMPLES.iter().map(parse).collect::<Option<Vec<_>>>()?.into_iter().next()
 }
 
+/// Returns a message for each invalid command on a Markdown page.
 fn faults(program: &mut clap::Command, page: &str) -> Vec<String> {
     let mut faults = Vec::new();
     let mut note = |call: &str, error| faults.push(format!("{}\n{error}", call.lines().next().unwrap()));
+
+    // Splitting at the code fences gives prose at the even positions, and code blocks at the odd ones.
     for (place, part) in page.split("\n```").enumerate() {
         if place % 2 == 0 {
             // A sentence may leave arguments out, but its commands and options must exist.

@@ -1,9 +1,11 @@
-//! Arranges the help pages: commands in groups, the daily ones first and with examples.
+//! Arranges the help pages: lists the commands in groups, with the most used ones first, and adds examples.
 //!
-//! The tier and the concern of a command's row choose its group. Clap knows one list only, so the lists are made here.
+//! Clap supports only one list of subcommands, so the lists are built here. A command's group mostly follows from its
+//! row in the table of operations (`leasehold_operations`): the row's `tier` says how often people need it, and its
+//! `concern` is its topic. In this file, `words` is a command's full name, such as `flow submit`.
 //!
-//! The lists leave out the manual operations and the commands in [`UNLISTED`]. Those commands still work, and keep
-//! their own help, their man pages and their completions.
+//! The lists leave out the operations that the engine normally does itself (`Tier::Manual`) and the commands in
+//! [`UNLISTED`]. Those commands still work, and keep their own help, their man pages and their completions.
 
 mod examples;
 #[cfg(test)]
@@ -28,7 +30,7 @@ enum Group {
     Everyday,
     /// The other commands of the first page that have examples.
     Frequent,
-    /// The rest of a page below the first.
+    /// The other commands on a subcommand's page, such as that of `leasehold flow`.
     Further,
     Executions,
     Waits,
@@ -43,8 +45,11 @@ enum Group {
 impl Group {
     /// Returns the group of the command with these words.
     fn of(words: &str) -> Self {
+        // Find the rows of this command and of its subcommands. The most frequently needed one decides.
         let is_under = |cli: &str| cli.strip_prefix(words).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '));
         let rows = leasehold_operations::all().filter(|row| row.cli.is_some_and(is_under));
+
+        // A name with a space is a nested command, which is listed on its parent's page.
         match rows.min_by_key(|row| row.tier).map(|row| (row.tier, row.concern)) {
             _ if EVERYDAY.contains(&words) => Self::Everyday,
             Some((Tier::Everyday, _)) if words.contains(' ') => Self::Everyday,
@@ -79,7 +84,7 @@ impl Group {
     }
 }
 
-/// Returns the place of a command among those with examples.
+/// Returns the command's position in `EXAMPLES`, or `None` if it has no examples.
 fn rank(words: &str) -> Option<usize> {
     EXAMPLES.iter().position(|(own, _)| *own == words)
 }
@@ -100,7 +105,8 @@ pub(crate) enum Listed {
 }
 
 impl Listed {
-    /// Reads `--help --all` in any order, which clap would answer at `--help`. It leaves only that word.
+    /// Detects `--help --all`, in either order, and replaces it with `--help`. This runs before clap, which would print
+    /// the help as soon as it reads `--help`.
     pub fn take(arguments: &mut Vec<OsString>) -> Self {
         let is_help = |word: &OsString| word == "--help" || word == "-h" || word == "help";
         match arguments.get(1..) {
@@ -123,6 +129,7 @@ pub(crate) fn with_examples(program: Command) -> Command {
     page(program, "", Listed::None)
 }
 
+/// Adds the lists and examples to the help of a command and of all its subcommands.
 fn page(command: Command, words: &str, listed: Listed) -> Command {
     let below = |name: &str| format!("{words} {name}").trim_start().to_owned();
     let command = command.mut_subcommands(|inner| {
@@ -141,11 +148,14 @@ fn page(command: Command, words: &str, listed: Listed) -> Command {
     if !is_grouped {
         return command;
     }
+
+    // The lists are in `after_help`. This template shows them in place of clap's own list, before the options.
     let options = format!("{header}Options:{header:#}\n{{options}}");
     command.help_template(format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}{{after-help}}\n\n{options}"))
 }
 
-/// Returns the lists of a command's subcommands. Returns none if there is nothing to leave out, so clap's list will do.
+/// Returns a command's subcommands as one formatted list per group. If no subcommand has to be left out, it returns no
+/// lists, and clap's own list is used.
 fn lists(command: &Command, words: &str, listed: Listed) -> Vec<String> {
     let below = |inner: &Command| format!("{words} {}", inner.get_name()).trim_start().to_owned();
     let shown = command.get_subcommands().filter(|inner| !inner.is_hide_set());
@@ -156,6 +166,8 @@ fn lists(command: &Command, words: &str, listed: Listed) -> Vec<String> {
 
     shown.retain(|(_, inner)| is_listed(&below(inner)));
     let all = shown.len();
+
+    // Without `--all`, the top-level page, whose `words` is empty, shows only the everyday commands.
     shown.retain(|(group, _)| *group == Group::Everyday || listed == Listed::All || !words.is_empty());
     shown.sort_by_key(|(group, inner)| (*group, rank(&below(inner))));
 

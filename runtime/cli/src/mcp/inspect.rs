@@ -11,7 +11,7 @@ pub(super) async fn show(server: &Server, id: &str) -> Result<(), CliError> {
     let id = execution_id(id)?;
     let execution = server.ask(server.routes().read_execution_status(&id)).await?;
     let tags = server.ask(server.routes().describe_execution(&id)).await?.snapshot.tags;
-    // A long list loses its end, so the newest attempt comes first.
+    // A response that is too large is truncated at the end of its lists, so put the newest attempt first.
     let mut attempts = inspect::attempts(server, id).await?;
     attempts.reverse();
     let mut shown = json!({"execution": execution, "tags": tags, "attempts": attempts});

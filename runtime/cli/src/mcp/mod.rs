@@ -1,7 +1,7 @@
 //! `leasehold mcp`: serves the Model Context Protocol on the standard input and output.
 //!
 //! A tool is a subcommand with some of its options. It runs in this process with `--json`, and its output is collected.
-//! Only the server checks rights, so a tool can do what the key can.
+//! Only the server checks permissions, so a tool can do whatever the API key allows.
 
 mod answer;
 mod inspect;
@@ -41,7 +41,7 @@ impl McpArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let mut connection = self.connection.clone();
         connection.json = true;
-        // The copies for the tools then share one server.
+        // Create the client now, so that the tools' copies of `connection` all share it.
         connection.server()?;
 
         let handler = Handler { connection, tools: Tool::all(), allows_changes: self.allow_changes };

@@ -1,4 +1,5 @@
-//! The tools: their subcommands, their schemas, and the reading of their arguments.
+//! Defines the MCP tools. Each tool is a `leasehold` subcommand: its JSON schema comes from clap's definition of that
+//! subcommand, and a call is converted into a command line for clap to parse.
 
 use crate::error::{CliError, invalid};
 use crate::profile::choice::is_read;
@@ -28,13 +29,14 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("cancel", "cancel", "id reason if_replays"),
 ];
 
-/// The length of a list without `limit`. Those of the commands would overflow an answer.
+/// The default `limit` of a tool. The commands' own defaults would make a response too large.
 const LIMIT: u32 = 20;
 
 pub(super) struct Tool {
     pub name: &'static str,
     /// True if it changes nothing.
     pub reads: bool,
+    /// The subcommand's full name, such as `actor list`.
     words: &'static str,
     about: String,
     arguments: Vec<(&'static str, Arg)>,
@@ -60,7 +62,7 @@ impl Tool {
             reads: is_read(words),
             words,
             about: match name {
-                // The tool has an answer of its own.
+                // This tool's output differs from the command's; see `inspect.rs`.
                 "inspect" => "Show an execution, its attempts and its result".to_owned(),
                 _ => leaf.get_about().map(ToString::to_string).unwrap_or_default(),
             },
@@ -85,7 +87,7 @@ impl Tool {
     /// Returns the subcommand of a call.
     pub fn command(&self, given: JsonObject) -> Result<ClientCommand, CliError> {
         let refuse = |error: clap::Error| {
-            // The usage follows the first paragraph.
+            // Keep only the first paragraph of clap's message, and drop the usage text after it.
             invalid(
                 "arguments",
                 error.to_string().trim_start_matches("error: ").split("\n\n").next().unwrap_or_default(),
@@ -130,7 +132,7 @@ impl Tool {
     }
 }
 
-/// Names an argument as its option does, and alike in all tools.
+/// Returns an argument's name in a tool. It drops `execution_`, so that all tools use `id` and `kind`.
 fn name_of(arg: &Arg) -> String {
     arg.get_long().unwrap_or(arg.get_id().as_str()).replace('-', "_").replace("execution_", "")
 }

@@ -21,10 +21,10 @@ pub(crate) const HELP: &str =
 /// The most ids of one run.
 const IDS_MAX: usize = 100_000;
 
-/// Holds that many ids also in UTF-16.
+/// The maximum size of the input. It has room for `IDS_MAX` ids, even in UTF-16.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// The number of commands under way.
+/// The number of ids that are processed concurrently.
 const AT_ONCE: usize = 16;
 
 /// The kind of thing that the ids name.
@@ -124,7 +124,7 @@ fn is_general(error: &CliError) -> bool {
     }
 }
 
-/// Goes on after the refusal of one id. The output has the order of the input.
+/// Runs `work` for each id on stdin, and continues if the server rejects one. The output is in the order of the input.
 pub(crate) async fn run(kind: Kind, connection: &Connection, work: &Work<'_>) -> Result<(), CliError> {
     let unusable = |cause| CliError::Failed(format!("nothing was done, because stdin could not be used: {cause}"));
     let ids = read(kind).map_err(unusable)?;

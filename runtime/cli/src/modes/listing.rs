@@ -33,19 +33,19 @@ enum Format {
     Ids,
 }
 
-/// The place of the list in a command's JSON.
+/// Describes where a command's JSON output has its list, and how to get the next page.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct List {
     /// The field that holds the items.
     pub items: &'static str,
-    /// The field of an item that other commands take.
+    /// The field of an item that `-o ids` prints.
     pub id: &'static str,
     /// The option that continues the list.
     pub option: &'static str,
 }
 
 impl List {
-    /// Returns the usual list, whose items have this id.
+    /// Describes the usual layout, `items` with `--cursor`, for items that have their id in the field `id`.
     pub const fn by(id: &'static str) -> Self {
         Self { items: "items", id, option: "cursor" }
     }
@@ -74,7 +74,7 @@ pub(super) async fn run(command: &mut ClientCommand, listing: Option<Listing>) -
 }
 
 impl Listing {
-    /// Returns true if a program reads the output, and so the errors.
+    /// Returns true if the output is JSON, in which case errors are printed as JSON too.
     pub const fn is_json(self) -> bool {
         matches!(self.format, Format::Json | Format::Jsonl)
     }
@@ -93,7 +93,8 @@ impl Listing {
         Ok(shaped)
     }
 
-    /// Keeps the text of each item, because users' numbers may have more digits than a `Value`.
+    /// Adds a line for each item of `answer`, and a note if the list is incomplete. Items are copied as text, because
+    /// parsing them into a `Value` could round users' numbers.
     fn split(&self, answer: &str, lines: &mut Vec<Line>) -> serde_json::Result<()> {
         let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(answer)?;
         let field = |name| fields.get(name).map_or("null", |raw| raw.get());

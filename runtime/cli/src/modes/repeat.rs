@@ -11,10 +11,10 @@ use tokio::time::Instant;
 
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
-/// A pause is at least this many times as long as the round before it.
+/// The pause after a refresh is at least this many times as long as the refresh took, which limits the server's load.
 const REST: u32 = 4;
 
-/// The seconds between two rounds.
+/// The number of seconds between two refreshes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pace {
     Fast = 2,
@@ -37,7 +37,8 @@ impl Repeat {
     }
 }
 
-/// Outlasts an outage once the server has answered. The last output then stays.
+/// Repeats the command. Once the server has answered, a later outage does not end the loop: the last output stays on
+/// the screen until the server is back.
 pub(super) async fn run(command: &mut ClientCommand, listing: Option<Listing>, pace: Pace) -> Result<(), CliError> {
     let pace = Duration::from_secs(pace as u64);
     let as_json = command.connection().json;

@@ -1,6 +1,8 @@
-//! Chooses the profile of a command, and asks before a change on a protected one.
+//! Chooses the profile (a saved server URL and token) that a command uses, and asks for confirmation before a change on
+//! a protected profile.
 //!
-//! A profile's token goes only to its address, and the token of another address never goes to a profile's.
+//! A profile's token is sent only to that profile's URL. A token that belongs to `LEASEHOLD_URL` is never sent to a
+//! profile's URL.
 
 use super::file::{Profile, Profiles};
 use crate::codec;
@@ -21,7 +23,7 @@ pub(crate) fn is_read(words: &str) -> bool {
     OTHER_READS.contains(&words) || (rows.peek().is_some() && rows.all(|row| row.reads))
 }
 
-/// A command line's request, as far as a protected profile needs to know.
+/// The command that was typed, and whether it changes anything. A protected profile asks only before a change.
 pub(crate) struct Intent {
     /// The words of the command, such as `flow cancel`.
     pub words: String,
@@ -67,20 +69,21 @@ pub(crate) fn apply(connection: &mut Connection, intent: &Intent) -> Result<Opti
         }
     }
 
-    // Beside `LEASEHOLD_URL`, the other variables belong to that address.
+    // If `LEASEHOLD_URL` is set, the token and CA file in the environment are meant for that URL, so ignore them.
     let (token, ca_file) = if variables.url.is_some() { (None, None) } else { (variables.token, variables.ca_file) };
     connection.url = profile.url;
     connection.token = connection.token.take().filter(|token| !token.is_empty()).or(profile.token).or(token);
     connection.ca_file = connection.ca_file.take().or(profile.ca_file).or(ca_file);
-    // An empty token keeps `doctor` from sending that of the configuration.
+    // Without a token, `doctor` would send the one from the configuration file. An empty token prevents that.
     connection.token.get_or_insert_default();
     Ok(profile.codec)
 }
 
-/// Returns the profile of a command with its name, unless an address or a configuration ranks above it.
+/// Returns the command's profile and its name. Returns `None` if no profile is selected, or if a URL or a configuration
+/// file takes precedence.
 fn choose(typed: &Connection, variables: &Variables) -> Result<Option<(String, Profile)>, CliError> {
     let name = match &typed.profile {
-        // Even an empty name, as from an unset variable of a script, must not select another server.
+        // Look up even an empty name, as from a script's unset variable. It must fail, not select another server.
         Some(name) => Some(name),
         None if !typed.url.is_empty() || variables.url.is_some() || typed.config.is_some() => return Ok(None),
         None if variables.profile.is_none() && variables.config.is_some() => return Ok(None),
@@ -96,12 +99,14 @@ fn choose(typed: &Connection, variables: &Variables) -> Result<Option<(String, P
     Ok(Some((name.clone(), profile.clone())))
 }
 
-/// Returns the codec of a profile that an address overrides, so that the command's values are still encrypted.
+/// Returns the codec of the profile that `url` has overridden, so that the command's values are still encrypted.
+///
+/// That is the profile `named` by `LEASEHOLD_PROFILE`, or else the default profile if it has the same URL.
 fn overridden_codec(url: &str, named: Option<&str>) -> Option<codec::Settings> {
     if url.is_empty() {
         return None;
     }
-    // An address must work without the file, since it is the remedy for a damaged one.
+    // Ignore errors, because `--url` is the way to work around a damaged profiles file.
     let profiles = Profiles::load().ok()?;
     let profile = profiles.get(named.or(profiles.current.as_deref())?).ok()?;
     let is_same = profile.url.trim_end_matches('/') == url.trim_end_matches('/');

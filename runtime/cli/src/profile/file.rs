@@ -9,7 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// A server with the means to reach it.
+/// A saved server: its URL, and the credentials and settings to use with it.
 #[derive(Clone, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Profile {
@@ -30,12 +30,12 @@ pub(super) struct Profiles {
     pub profiles: BTreeMap<String, Profile>,
 }
 
-/// Returns the place of the file. An account may have no home.
+/// Returns the path of `profiles.toml`, or `None` if the account has no home directory and no `XDG_CONFIG_HOME`.
 pub(super) fn path() -> Option<PathBuf> {
     Some(folder("XDG_CONFIG_HOME", ".config")?.join("profiles.toml"))
 }
 
-/// Returns our folder below the one that a variable names, or else below its default in the home.
+/// Returns the `leasehold` folder inside the folder that `variable` names, or else inside `~/{default}`.
 pub(crate) fn folder(variable: &str, default: &str) -> Option<PathBuf> {
     let given = std::env::var_os(variable).map(PathBuf::from).filter(|folder| folder.is_absolute());
     Some(given.or_else(|| Some(std::env::home_dir()?.join(default)))?.join("leasehold"))
@@ -44,7 +44,7 @@ pub(crate) fn folder(variable: &str, default: &str) -> Option<PathBuf> {
 impl Profiles {
     /// Reads the file. A missing one is empty.
     pub fn load() -> Result<Self, CliError> {
-        // A service often runs with the home of another account, which it may not enter.
+        // A path that is not accessible counts as missing too. A service often runs with another account's home.
         let Some(path) = path().filter(|path| path.exists()) else { return Ok(Self::default()) };
         let unreadable = |source| CliError::Unreadable { path: path.display().to_string(), source };
         let profiles = Self::parse(&fs::read(&path).map_err(unreadable)?).map_err(|cause| {
@@ -90,9 +90,9 @@ impl Profiles {
         profiles.save(&path).map_err(unwritable)
     }
 
-    /// Only its owner can read a temporary file.
+    /// Replaces the file atomically with a temporary file, which is created readable only by its owner.
     fn save(&self, path: &Path) -> io::Result<()> {
-        // The file may be a link into a repository of settings.
+        // Follow a symbolic link, such as one into a dotfiles repository, instead of replacing it.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let mut file = tempfile::NamedTempFile::new_in(path.parent().ok_or(ErrorKind::NotFound)?)?;
         file.write_all(toml::to_string(self).map_err(io::Error::other)?.as_bytes())?;

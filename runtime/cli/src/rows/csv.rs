@@ -1,4 +1,8 @@
-//! Turns the rows of a table into JSON objects, with the names of its header.
+//! Turns each row of a CSV file into a JSON object, with the column names as its field names.
+//!
+//! Spreadsheet exports often contain a title, a row of units or a row of totals, which must not be submitted as tasks.
+//! So a suspicious row is an error, and its message names the option that settles the doubt. `header.rs` has the
+//! heuristics for the first rows.
 
 use super::lines::Lines;
 use super::records::{DELIMITERS, Record, Records};
@@ -17,16 +21,16 @@ const TITLE: &str = "use --skip-lines N to skip a title above the header";
 pub(super) struct Csv<'a> {
     layout: &'a Layout,
     records: Records<'a>,
-    /// Empty until the first rows are judged.
+    /// The column names. Empty until `head` has examined the first rows.
     names: Vec<String>,
-    /// The cells that no row of data may repeat.
+    /// The cells of the header. A data row that equals them is rejected as a repeated header.
     header: Vec<String>,
 }
 
 impl<'a> Csv<'a> {
     /// `first_line` is the line that `lines` has read last.
     pub fn new(layout: &'a Layout, first_line: String, lines: Lines<'a>) -> Result<Self, String> {
-        // Excel's way to name the delimiter.
+        // Excel can name the delimiter in a first line such as `sep=;`. That line is not a row.
         let named = first_line.trim_end_matches(['\r', '\n']).trim_matches('"').strip_prefix("sep=");
         let named = named.and_then(|name| super::delimiter(name).ok());
         let delimiter = match layout.delimiter.or(named) {
@@ -43,7 +47,9 @@ impl<'a> Csv<'a> {
         let mut head = self.head()?.into_iter();
         let columns: Vec<_> = self.names.iter().filter(|name| !name.is_empty()).cloned().collect();
 
-        // Lines of a title pass for a single column until the real header comes.
+        // An error in the first `near_title` rows may be caused by a title, so it gets a hint about `--skip-lines`. A
+        // title looks like a table with one column, which fails only at the real header, so more rows get the hint
+        // then.
         let mut near_title = if columns.len() == 1 { header::SAMPLE_ROWS } else { 1 };
         let mut ends_with_totals = false;
         while let Some(row) = head.next().map_or_else(|| self.records.read(), |row| Ok(Some(row)))? {
@@ -75,12 +81,14 @@ impl<'a> Csv<'a> {
         }
         let Some(first) = rows.first() else { return Ok(rows) };
 
+        // Reject a likely title, unless the user has said where the table begins.
         let Layout { columns, skip_lines, header: given, .. } = self.layout;
         if skip_lines.is_none() && given.is_none() && columns.is_empty() && header::may_have_title(&rows) {
             let remedy = format!("pass --header if it is the header, or {TITLE}");
             return Err(at(first.line, &format!("this row may be a title; {remedy}")));
         }
 
+        // Take the column names from `--columns`, or else from the first row.
         let has_header = self.has_header(first, &rows[1..]).map_err(|fault| at(first.line, &fault))?;
         self.name(if columns.is_empty() { &first.cells } else { columns }).map_err(|fault| at(first.line, &fault))?;
         if has_header {
@@ -89,6 +97,7 @@ impl<'a> Csv<'a> {
             self.header.clone_from(&self.names);
         }
 
+        // Reject a first data row that looks like a second header, unless `--format` was given.
         if header::begins_with_words(&rows) && self.layout.format.is_none() {
             let remedy = format!("remove it, pass --format csv to submit it too, or {TITLE}");
             return Err(at(rows[0].line, &format!("this row looks like units or column names; {remedy}")));
@@ -96,7 +105,8 @@ impl<'a> Csv<'a> {
         Ok(rows)
     }
 
-    /// Returns true if the first row is the header. Refuses one that contradicts the default.
+    /// Returns true if the first row is the header. Without `--header`, it is the header unless `--columns` is given,
+    /// and a row that looks like the opposite is an error.
     fn has_header(&self, first: &Record, others: &[Record]) -> Result<bool, String> {
         let columns = &self.layout.columns;
         match self.layout.header {
@@ -127,11 +137,13 @@ impl<'a> Csv<'a> {
         if let Some(absent) = self.layout.json_columns.iter().find(|name| !names.contains(&name.trim())) {
             return Err(format!("--json-columns: {}", unknown("column", absent, &names)));
         }
-        // A handler looks a name up, so that must not depend on the file's line ends.
+        // A name may contain a line break. Use LF, so that the handler sees the same name whatever the file's line
+        // ends.
         self.names = names.into_iter().map(with_lf).collect();
         Ok(())
     }
 
+    /// Converts a row to JSON and passes it to `take`, together with a version in which all line ends are LF.
     fn pass(&self, row: &Record, take: &mut Take<'_>) -> Result<(), String> {
         let payload = self.object(&row.cells)?;
         let has_cr = row.cells.iter().any(|cell| cell.contains('\r'));
@@ -175,7 +187,7 @@ impl<'a> Csv<'a> {
             return Ok(json!(cell).to_string());
         }
 
-        // Spreadsheets write semicolons where the comma is the decimal mark.
+        // A semicolon suggests a locale with a decimal comma, in which 1.250 means 1250.
         if self.records.delimiter == Some(';') && !self.layout.decimal_point && may_be_thousands(cell) {
             let remedy = "remove the thousands separators, or pass --decimal-point if the dot is a decimal point";
             return Err(format!(

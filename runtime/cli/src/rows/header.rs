@@ -1,24 +1,27 @@
-//! Notices a table whose first row is no header, or whose second row is no data.
+//! Heuristics for `csv.rs` that detect a title above the header, a missing header, or a row of units below the header.
 //!
-//! These tests only lead to refusals. They never change which rows are read.
+//! A match only makes the command fail with a hint. It never changes which rows are read. Here a *value* is a cell that
+//! looks like data, such as a number, a date, a URL or an email address. `place` is a row or column index.
 
 use super::records::Record;
 
-/// The rows that are read before the first is judged.
+/// The number of rows at the start of a file that these heuristics examine.
 pub(super) const SAMPLE_ROWS: usize = 10;
 
-/// Returns true if an empty row follows the first row, or a few rows with one phrase each.
+/// Returns true if the file seems to start with a title: an empty row comes after the first row, or after several rows
+/// that each have just one cell of several words.
 pub(super) fn may_have_title(rows: &[Record]) -> bool {
     let Some(gap) = (1..rows.len()).find(|place| rows[*place].follows_gap) else { return false };
-    // Some programs write an empty row after each row.
+    // Some programs write an empty row after every row, and then the gap does not indicate a title.
     let is_repeated = rows.get(gap + 1).is_some_and(|row| row.follows_gap);
     let is_phrase = |row: &Record| row.filled().count() == 1 && row.filled().all(|cell| cell.contains(' '));
     !is_repeated && (gap == 1 || rows[..gap].iter().all(is_phrase))
 }
 
-/// Returns a cell that makes the first row look like the others.
+/// Returns a cell which suggests that the first row is data: a value, or a cell that resembles those below it.
 pub(super) fn value_in<'a>(first: &'a Record, others: &[Record]) -> Option<&'a str> {
     first.filled().find(|cell| is_value(cell)).or_else(|| {
+        // A plain word above a column of values shows that the row is a header after all.
         if names_values(first, others, &|cell| !has_digit(cell) && !is_path(cell)) {
             return None;
         }
@@ -85,8 +88,10 @@ fn is_alike(one: &str, other: &str) -> bool {
         || same(&form)
 }
 
-/// Returns the form of an id. Names such as `line1` have fewer digits.
-/// A long id, such as a UUID, has its letters and digits at random places.
+/// Returns the pattern of an id, such as `aa-000` for `AB-123`. An id needs three digits, which excludes column names
+/// such as `line1`.
+///
+/// In a long id, such as a UUID, letters and digits are mixed at random, so both become `a`.
 fn form(cell: &str) -> Option<String> {
     let is_id = cell.bytes().filter(u8::is_ascii_digit).count() >= 3 && !cell.contains(' ') && !is_number(cell);
     let class = |c: char| match c {

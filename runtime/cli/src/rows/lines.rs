@@ -40,7 +40,7 @@ impl<'a> Lines<'a> {
             }
         }
 
-        // Files that were joined keep their marks, and `copy` on Windows appends Ctrl-Z.
+        // Concatenated files have byte-order marks in the middle, and `copy` on Windows appends Ctrl-Z. Remove both.
         Ok((!line.is_empty()).then(|| line.trim_start_matches('\u{feff}').trim_end_matches('\x1a').to_owned()))
     }
 

@@ -1,4 +1,6 @@
-//! Reads the payloads in a file of JSON Lines or CSV, as people save them.
+//! Reads one payload from each row of a JSON Lines or CSV file, as `leasehold submit --file` does.
+//!
+//! It accepts the encodings, delimiters and line ends that editors and spreadsheets produce.
 
 mod csv;
 mod header;
@@ -62,7 +64,8 @@ pub(crate) struct Row<'a> {
     pub line: u64,
     /// JSON without line breaks.
     pub payload: &'a str,
-    /// The payload with LF for each line end within a cell. Keys rest on this, so they outlast a change of line ends.
+    /// The payload with every line end inside a cell converted to LF. Idempotency keys are computed from this, so they
+    /// stay the same if the file is saved with other line ends.
     pub identity: &'a str,
 }
 
@@ -82,7 +85,7 @@ fn delimiter(text: &str) -> Result<char, &'static str> {
     }
 }
 
-/// Words the failure of the temporary file that holds checked rows.
+/// Returns the error for a failure of the temporary file that holds the checked rows.
 pub(crate) fn unbuffered(error: std::io::Error) -> CliError {
     CliError::Failed(format!(
         "could not buffer the rows in a temporary file: {error}; set TMPDIR to a writable folder with free space"
@@ -109,6 +112,8 @@ impl Layout {
             |row: &Row<'_>| if row.payload.len() > bytes_max { Err(lines::too_long(bytes_max)) } else { take(row) };
         let mut lines = Lines::new(source, self.encoding, bytes_max);
         let mut format = self.format;
+
+        // `Some(true)` while the only row so far is a JSON array, which was probably meant as a list of payloads.
         let mut is_one_array = None;
         while let Some(text) = lines.read_filled()? {
             let line = lines.number;

@@ -61,6 +61,8 @@ impl<'a> Records<'a> {
         self.reader.read_record(&mut fields).map_err(|error| error.to_string())?;
         let text = std::mem::take(&mut self.reader.get_mut().text);
 
+        // Walk through the raw text alongside the parsed fields, to check the quotes of each. The `+ 1` skips a
+        // delimiter.
         let mut rest = text.as_str();
         let mut cells = Vec::new();
         for (number, field) in (1..).zip(&fields) {
@@ -80,7 +82,7 @@ impl<'a> Records<'a> {
         if cell.starts_with('"') {
             return Err(format!("a space stands before the opening quote of cell {number}; {REMEDY}"));
         }
-        // A title would otherwise pass for the header of a single column.
+        // If the first line had no delimiter but this row has one, that line was probably a title and not the header.
         if self.delimiter.is_none()
             && let Some(found) = cell.chars().find(|c| DELIMITERS.contains(c))
         {
@@ -108,7 +110,7 @@ fn quoted_length(number: usize, cell: &str, text: &str) -> Result<usize, String>
 struct Source<'a> {
     lines: Lines<'a>,
     text: String,
-    /// The bytes of `text` that the parser has.
+    /// The number of bytes of `text` that the parser has already read.
     served: usize,
 }
 

@@ -6,10 +6,12 @@ use crate::payload;
 use serde::de::DeserializeOwned;
 use std::path::Path;
 
-/// The most bytes of a file. It leaves room for the layout of the largest set.
+/// The maximum size of a file. It has room for the largest set of schedules, including whitespace.
 const BYTES_MAX: usize = 8 << 20;
 
-/// Reads an object that `needs` these fields. Layout and comments leave no trace, so a reformatted file changes nothing.
+/// Reads a JSON object. `needs` names its required fields, for error messages.
+///
+/// Whitespace and comments are removed, so reformatting the file does not change the schedule.
 pub(super) fn read<T: DeserializeOwned>(path: &Path, needs: &str) -> Result<T, CliError> {
     let name = if path == Path::new("-") { "stdin".into() } else { path.to_string_lossy() };
     let bytes = payload::file_bytes(path, BYTES_MAX)?;
@@ -26,7 +28,7 @@ pub(super) fn read<T: DeserializeOwned>(path: &Path, needs: &str) -> Result<T, C
             line => invalid(&format!("{name}:{line}"), error),
         })
     };
-    // Only the text with its layout gives an error the right line.
+    // Parse the original text first, so that an error has the right line number.
     parse(&text)?;
     parse(&compact(&text))
 }

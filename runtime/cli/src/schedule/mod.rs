@@ -1,4 +1,4 @@
-//! `leasehold schedule`: work at set times.
+//! `leasehold schedule`: creates, shows, pauses, triggers, backfills and deletes schedules.
 
 mod file;
 mod set;
@@ -179,6 +179,8 @@ impl ScheduleArgs {
 
         let answer = server.ask(call).await?;
         named.require(answer.outcome)?;
+
+        // Only `schedule show` gets `Found`, and it also prints the recent runs.
         if answer.outcome == ScheduleOutcome::Found {
             return show::whole(&server, &answer, as_json).await;
         }

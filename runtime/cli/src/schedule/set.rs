@@ -113,7 +113,7 @@ impl Definition {
     fn execution(&self, kind: &str, connection: &Connection) -> Result<ScheduledExecution, CliError> {
         let mut execution = ScheduledExecution::new(kind);
         let bytes = payload::read(self.payload.as_deref(), self.payload_file.as_deref(), connection)?;
-        // As JSON, `show` can print it.
+        // Send a payload that is valid JSON as JSON, so that `schedule show` can print it. Send any other as base64.
         execution.payload = leasehold_input::text(&bytes).ok().and_then(|text| serde_json::from_str(&text).ok());
         if execution.payload.is_none() && !bytes.is_empty() {
             if !connection.json {

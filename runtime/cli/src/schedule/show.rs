@@ -1,4 +1,5 @@
-//! Shows schedules to people.
+//! Prints the answers of the `leasehold schedule` commands. A *run* here is an execution or a flow that a schedule has
+//! created.
 
 use crate::error::CliError;
 use crate::output;
@@ -20,7 +21,7 @@ fn utc(at: Option<Rfc3339>) -> String {
     crate::time::utc(at.map(|at| at.0)).replace(".000Z", "Z")
 }
 
-/// Adds the time of the schedule's zone.
+/// Formats a time in UTC, followed by the local time in the schedule's time zone.
 fn zoned(at: Rfc3339, schedule: &ScheduleView) -> String {
     let zone = schedule.time_zone.as_deref().filter(|zone| *zone != "UTC");
     let local = zone.and_then(|zone| crate::time::in_zone(at.0, zone));
@@ -73,7 +74,8 @@ pub(super) fn warnings(texts: &[String]) {
     }
 }
 
-/// Warns of a schedule that rests, is held up or whose runs are refused.
+/// Prints the server's warnings about a schedule. Also warns if the clock has moved backwards, or if the schedule could
+/// not create its last run.
 fn warn(schedule: &ScheduleView) {
     warnings(&schedule.warnings);
     let name = quoted(&schedule.name);
@@ -90,7 +92,7 @@ fn warn(schedule: &ScheduleView) {
     }
 }
 
-/// Shows the answer about one schedule. Only that of `show` has the definition.
+/// Prints the answer about one schedule. The definition is included only for `schedule show`.
 pub(super) fn answer(answer: &ScheduleAnswer, as_json: bool) {
     if as_json {
         return render::show(answer, true);

@@ -1,6 +1,7 @@
-//! Notices that a file has changed since this account submitted it, so that its old rows would run again.
+//! Detects that a file has changed since this user last submitted it, in a way that would run its old rows again.
 //!
-//! The server knows only the keys of rows. So a small local file remembers how the rows of each name were keyed.
+//! The server knows only the idempotency keys of single rows. So for each file name, a small local file records how the
+//! keys were computed (see `Checked::keying`).
 
 use super::SubmitArgs;
 use super::file::{Checked, digest};
@@ -19,8 +20,10 @@ pub(super) struct Earlier {
 }
 
 impl Earlier {
-    /// Returns the record of a file for one server, namespace and kind. A pipe has no name, and so none.
-    /// A submit under `--idempotency-key` needs none, because a new name is the way to submit rows once more.
+    /// Returns the record for this file name, server, namespace and kind.
+    ///
+    /// Returns `None` for a pipe, which has no name. Also returns `None` with `--idempotency-key`, because choosing a
+    /// new key is the intended way to submit rows again.
     pub fn of(args: &SubmitArgs, url: &str) -> Option<Self> {
         let file = args.rows.file.as_deref().filter(|_| args.idempotency_key.is_none())?;
         let name = file.file_name().filter(|_| file != Path::new("-") && file.is_file())?.to_string_lossy();
@@ -30,7 +33,7 @@ impl Earlier {
     }
 
     /// Fails if the rows have other keys than last time, unless `--yes` or a person confirms the submit.
-    /// Returns a warning that is not shown yet.
+    /// If the record cannot be read, returns a warning for the caller to print.
     pub fn compare(&self, args: &SubmitArgs, file: &Checked) -> Result<Option<String>, CliError> {
         match fs::read_to_string(&self.record) {
             Ok(keying) if keying != file.keying() => {}

@@ -112,6 +112,8 @@ impl Seen {
             RowKey::Number => Ok(self.count.to_string()),
             RowKey::Content => {
                 let content = digest(row.identity);
+
+                // Number identical rows, so that each gets its own key.
                 let equal = self.contents.entry(content).or_default();
                 *equal += 1;
                 Ok(format!("{content:032x}.{equal}"))
@@ -136,6 +138,7 @@ pub(super) fn digest(text: &str) -> u128 {
     shortened(&Sha256::digest(text))
 }
 
+/// Keeps the last 128 bits of a digest.
 fn shortened(digest: &[u8]) -> u128 {
     digest.iter().fold(0, |all, byte| (all << 8) | u128::from(*byte))
 }
@@ -164,9 +167,13 @@ impl FileArgs {
             return Err(invalid("--idempotency-key", "the key must not be empty"));
         }
 
-        // The keys of singletons, replacements and debounces begin with the bare kind.
+        // `file:` keeps these keys apart from those of `--singleton`, `--replacing` and `--debounce`, which begin with
+        // the kind.
         let prefix = format!("file:{}", name.unwrap_or(kind));
         let by = self.key();
+
+        // By default the prefix also gets a digest of all payloads. `room` is the length left for the row's own part of
+        // the key, after a colon.
         let has_digest = name.is_none() && by == RowKey::Number;
         let room = KIND_BYTES_MAX.saturating_sub(prefix.len() + usize::from(has_digest) * DIGEST_BYTES + 1);
 
@@ -206,7 +213,7 @@ impl FileArgs {
 }
 
 impl Checked {
-    /// Returns a text that two files share if their equal rows have equal keys.
+    /// Describes how the keys are computed. If two files have the same description, their equal rows have equal keys.
     pub fn keying(&self) -> String {
         match &self.key {
             RowKey::Number => self.prefix.clone(),

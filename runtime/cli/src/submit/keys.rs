@@ -52,7 +52,8 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Adds the keys to a policy. Returns the idempotency key that they need.
+    /// Writes these options into `policy`. Returns the idempotency key for `--singleton`, `--replacing` or
+    /// `--debounce`, if one of them is given.
     pub fn attach(&self, policy: &mut Value, kind: &str) -> Result<Option<String>, CliError> {
         if let Some(key) = &self.quota_key {
             if policy["quota_policy_id"].is_null() {

@@ -1,4 +1,5 @@
-//! The calls about the caller and the server, which are no operations of an engine.
+//! The calls that exist only over HTTP, and so are not in the engine's traits: the caller's identity, the number of
+//! partitions, and read tokens.
 
 use super::HttpEngine;
 use crate::call::Call;
@@ -16,7 +17,7 @@ impl HttpEngine {
         self.call(Call::route("whoami", Method::GET, WHOAMI_PATH, &[]).reading()).await
     }
 
-    /// Returns the store's number of flow partitions.
+    /// Returns the number of partitions that hold the store's executions and flows.
     pub async fn partition_count(&self) -> EngineResult<u16> {
         #[derive(Deserialize)]
         struct Placement {

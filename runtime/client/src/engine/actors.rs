@@ -48,6 +48,7 @@ impl HttpEngine {
         let limit = self.times.overload_limit();
         resend_refused(&TokioTimer::default(), limit, &args.items, &mut sent.items, is_busy, resend).await;
 
+        // If an earlier try may have stored a message, report an unknown outcome instead of a retryable error.
         for item in &mut sent.items {
             failures.correct(item);
         }

@@ -55,7 +55,7 @@ impl Item {
     }
 }
 
-/// Returns true if the server looks the poll up, so that it claims only once when it is sent twice.
+/// Returns true if the poll is safe to send again: the server looks its request id up, and so claims only once.
 pub(super) fn is_repeatable(poll: &PollTasksRequest) -> bool {
     poll.request_id.as_deref().and_then(|id| RequestId::parse(id).ok()).is_some_and(RequestId::may_be_repeat)
 }
@@ -137,7 +137,8 @@ impl Batcher {
 
         let answers = match engine.exchange("batch", &items).await {
             Ok(answers) => answers.into_iter().map(Ok).collect(),
-            // Each call then learns its own cause, which may be a proxy's refusal. A fence makes the repeat safe.
+            // The whole batch was rejected, perhaps by a proxy. Send each call alone, so that it gets its own result.
+            // The calls' fences make it safe to send them again.
             Err(error) if !error.is_retryable() => {
                 tracing::debug!(%error, "the server rejected a batch; sending its calls individually");
                 for reply in replies {

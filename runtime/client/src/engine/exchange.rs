@@ -1,4 +1,7 @@
-//! Sends a batch to `/v1/exchange`, which has a [compact form](leasehold_wire::exchange) for completions and tasks.
+//! Sends a [batch](super::batch) of a worker's calls to `/v1/exchange`, and parses the responses.
+//!
+//! That route has a [compact form](leasehold_wire::exchange) for completions and tasks: a body is JSON, followed by the
+//! results or payloads as raw bytes.
 
 use super::HttpEngine;
 use super::batch::{Answered, Item, Outcome};
@@ -32,8 +35,8 @@ fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> EngineResult<T> {
 impl HttpEngine {
     /// Sends calls in one request, and returns a response for each.
     pub(super) async fn exchange(&self, op: &'static str, items: &[Item]) -> EngineResult<Vec<Answered>> {
-        // A compact completion needs a handle, which names the store. Until that is known, completions stay ordinary
-        // items.
+        // A compact completion identifies its lease by a handle, which includes the type of the server's store (`tag`).
+        // Until the client has learned that type, it sends completions as ordinary items.
         let tag = BackendTag::parse(self.known.lock().identity.family);
         let mut head = Head::default();
         let mut results = Vec::new();

@@ -1,4 +1,4 @@
-//! Sends the operations of `Executions` that the table marks `by_hand` or `like`.
+//! Sends the operations of `Executions` whose requests need hand-written code. `table.rs` generates the others.
 
 use super::{HttpEngine, handle_fields};
 use leasehold_contract::{
@@ -54,7 +54,8 @@ pub(super) async fn progress(
 ) -> EngineResult<ProgressUpdated> {
     let (id, handle) = handle_fields(handle)?;
 
-    // The prefix marks a worker's report that its codec is failing, which HTTP carries as a `cause`.
+    // A message that begins with `WAITS` is not progress: the worker reports that its payload codec is failing. Over
+    // HTTP, that prefix is replaced by the field `cause`.
     let report = message.as_deref().and_then(|message| message.strip_prefix(WAITS)).map(str::to_owned);
     let request = ProgressRequest {
         handle,
@@ -82,7 +83,7 @@ pub(super) async fn get_execution_tag(
     Ok(engine.call::<Option<TagAnswer>>(call).await?.map(|tag| tag.value))
 }
 
-/// Only the server can tell that an id is new, so this is an ordinary create.
+/// Sends an ordinary create, because a server does not rely on a client's promise that an id is new.
 pub(super) async fn create_under_new_id(engine: &HttpEngine, args: CreateExecution) -> EngineResult<CreateOutcome> {
     create_execution(engine, args).await
 }

@@ -1,4 +1,7 @@
-//! Records the failed tries of a call, which its final result does not show.
+//! Records the failures of a call's individual HTTP requests.
+//!
+//! A call may be retried, and returns only one error. Code that resends items needs to know more, such as whether an
+//! earlier request may have taken effect.
 
 use super::HttpEngine;
 use crate::Cause;
@@ -12,7 +15,7 @@ pub(super) struct Failures {
     pub unknown: OnceLock<EngineError>,
     /// The first refusal of a whole request for overload.
     pub overload: OnceLock<EngineError>,
-    /// Set if the server or a proxy has refused a whole request for a reason other than time or load.
+    /// Set if the server or a proxy has rejected a whole request with a 4xx status that is not retryable.
     pub refused: OnceLock<()>,
 }
 

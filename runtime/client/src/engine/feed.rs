@@ -1,4 +1,4 @@
-//! Reads a feed from server-sent events, and reconnects if the connection breaks.
+//! Reads a feed (a stream of items, such as events) from server-sent events, and reconnects if the connection breaks.
 //!
 //! Each item advances the cursor in the feed's arguments, so a new request continues after the last item.
 
@@ -46,6 +46,8 @@ impl HttpEngine {
         Ok(Feed::new(stream::try_unfold((reader, args), move |(mut reader, mut args)| async move {
             let Some(data) = reader.next(&|| Call::with_arguments(row, &args)).await? else { return Ok(None) };
             let item: T = parse(row, &reader.engine.filter_response(row.name, data.into()).await?)?;
+
+            // Advance the cursor past this item.
             args.pass(&item)?;
             Ok(Some((item, (reader, args))))
         })))

@@ -9,8 +9,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// The longest wait for a permit. The calls then go without one, so that hanging requests cannot block them.
 const GATHER_MAX: Duration = Duration::from_millis(20);
 
-/// The request is sent after this many yields without a new call. A fleet's next poll arrives two yields after its
-/// reports.
+/// The request is sent after this many yields without a new call. A worker's next poll arrives two yields after it
+/// reports its results, so three yields let the poll join the same request.
 const QUIET_ROUNDS: usize = 3;
 
 /// Waits for a permit to send a request, and then until the `count` of queued calls stops rising or reaches `most`.

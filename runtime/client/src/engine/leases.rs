@@ -1,4 +1,7 @@
-//! Sends the operations of `Leases` that the table marks `by_hand` or `like`.
+//! Sends the operations of `Leases` whose requests need hand-written code. `table.rs` generates the others.
+//!
+//! A call identifies its lease either by an opaque `Handle`, as `renew` does, or by a fence, as `renew_lease` does.
+//! Only calls with a fence can join a [batch](super::batch).
 
 use super::batch::{Answered, Item};
 use super::{HttpEngine, handle_fields, text};
@@ -72,6 +75,7 @@ pub(super) async fn renew(engine: &HttpEngine, handle: &Handle) -> EngineResult<
 }
 
 pub(super) async fn renew_lease(engine: &HttpEngine, args: RenewLease) -> EngineResult<Renewed> {
+    // `None` keeps the call out of a batch. A renewal has no payload, so its size counts as 0.
     let bytes = is_fenced(&args.fence).then_some(0);
     let request = || RenewRequest { execution_id: Some(args.execution_id.to_string()), ..args.clone().into() };
     let alone = async {

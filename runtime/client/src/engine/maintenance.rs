@@ -1,4 +1,4 @@
-//! Sends the operations of `Maintenance` that the table marks `by_hand` or `like`.
+//! Sends the operations of `Maintenance` whose requests need hand-written code. `table.rs` generates the others.
 
 use super::HttpEngine;
 use leasehold_contract::{Capabilities, EngineResult};
@@ -17,7 +17,7 @@ pub(super) async fn shutdown_prepare(engine: &HttpEngine, grace: Duration) -> En
 }
 
 pub(super) async fn store_id(engine: &HttpEngine) -> EngineResult<Option<String>> {
-    // Another store may come to stand behind the same address, so the answer is not kept.
+    // Do not cache the id, because the same address may later serve another store.
     Ok(engine.whoami().await?.store_id)
 }
 

@@ -1,4 +1,4 @@
-//! Sends the operations of `Operator` that the table marks `by_hand` or `like`.
+//! Sends the operations of `Operator` whose requests need hand-written code. `table.rs` generates the others.
 
 use super::{HttpEngine, text};
 use leasehold_contract::{

@@ -1,4 +1,4 @@
-//! Sends the operations of `Reads` that the table marks `by_hand` or `like`.
+//! Sends the operations of `Reads` whose requests need hand-written code. `table.rs` generates the others.
 
 use super::{HttpEngine, text};
 use bytes::Bytes;
@@ -32,7 +32,8 @@ pub(super) async fn read_exec_core_fields(
     execution_id: ExecutionId,
     names: &[String],
 ) -> EngineResult<BTreeMap<String, Option<String>>> {
-    // Commas separate the names of the query. No field has one in its name.
+    // The query separates names with commas, so a name that contains one would be split. No field has a comma in its
+    // name, so replacing it leaves the name unknown, and its value is `None`.
     let sent: Vec<_> = names.iter().map(|name| name.replace(',', ";")).collect();
     let query = ReadExecCoreFieldsQuery { names: sent.join(","), partition: Some(partition_number(partition)?) };
     let call = call!(read_exec_core_fields, execution_id).query(&query);

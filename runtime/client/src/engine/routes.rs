@@ -1,7 +1,8 @@
-//! Calls routes with their wire types, for what the traits of the contract cannot express.
+//! Calls HTTP routes directly, with their request and response types, for the SDK and the command line.
 //!
-//! A request may leave ids to the server, an answer keeps all its fields, and "not found" stays a refusal.
-//! No method is generic, so each encoder and decoder is compiled once, in this crate.
+//! Unlike the engine's traits, these methods let the server choose ids, return every field of a response, and report
+//! "not found" as an error instead of `None`. No method is generic, so each encoder and decoder is compiled once, in
+//! this crate.
 
 use super::HttpEngine;
 use crate::call::Call;
@@ -32,7 +33,7 @@ impl HttpEngine {
     }
 }
 
-/// A line is `row(parameters of the path) query(Type) json(Type) -> Answer;`.
+/// Generates a method for each line of the form `operation(path parameters) query(Type) json(Type) -> Answer;`.
 macro_rules! routes {
     ($($name:ident($($parameter:ident),*) $($place:ident($request:ident))* -> $answer:ty;)*) => {
         impl<'a> Routes<'a> {$(
@@ -136,6 +137,8 @@ pub(super) fn is_safe_to_resend(request: &wire::CreateExecutionRequest) -> bool 
     // The SDKs express a singleton as a window of 1 ms. It frees its key when it finishes, which may be before the
     // retry.
     let is_singleton = || serde_json::from_str::<Value>(policy).is_ok_and(|policy| policy["dedup_window_ms"] == 1);
+
+    // Replace and debounce are the modes that change the execution which holds the key.
     let is_safe = |mode: Duplicates| mode.has_token() || !(mode.changes_holder() || is_singleton());
     let keeps = || Duplicates::from_policy(policy.as_bytes()).is_ok_and(is_safe);
     request.execution_id.is_some() || (super::is_key(request.idempotency_key.as_deref()) && keeps())

@@ -1,4 +1,4 @@
-//! Sends the operations of `Suspension` that the table marks `by_hand` or `like`.
+//! Sends the operations of `Suspension` whose requests need hand-written code. `table.rs` generates the others.
 
 use super::{HttpEngine, handle_fields, is_key};
 use leasehold_contract::{
@@ -70,7 +70,8 @@ pub(super) async fn deliver_signal(engine: &HttpEngine, args: DeliverSignal) -> 
 }
 
 pub(super) async fn deliver_approval_signal(engine: &HttpEngine, args: DeliverApproval) -> EngineResult<SignalOutcome> {
-    // By the time of a repeat, a key may name the waitpoint of the next suspension.
+    // A retry is safe only if the waitpoint is named by its id. By then, a key could name the waitpoint of the next
+    // suspension.
     let is_repeatable = args.signal_dedup_ttl_ms > 0 && args.waitpoint.id().is_some();
     let call = call!(deliver_approval_signal, args.execution_id).repeatable(is_repeatable);
     engine.call(call.json(&DeliverApprovalSignalRequest::from(args))).await

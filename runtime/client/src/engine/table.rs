@@ -1,4 +1,7 @@
-//! Implements the engine's traits from the table of operations, whose header explains the forms of a row's JSON.
+//! Generates the implementations of the engine's traits for `HttpEngine`, with one method for each operation.
+//!
+//! The operations are the rows of `runtime/operations/src/table.rs`. That file's header explains a row's syntax and its
+//! *form*, which says how the arguments and the outcome map to JSON.
 
 use super::HttpEngine;
 use crate::call::Call;
@@ -9,9 +12,9 @@ use leasehold_wire::*;
 use serde::Serialize;
 use std::convert::Infallible;
 
-/// Sends one operation. Each rule is for one form.
+/// Expands to the body of one method. Each rule of this macro handles one form.
 macro_rules! send {
-    // The types of the row are the JSON.
+    // No form: the arguments and the outcome are serialised as they are.
     ($engine:ident, ; feed $concern:ident::$name:ident($args:ident)) => {
         $engine.feed(const { named(stringify!($name)) }, $args).await
     };
@@ -19,7 +22,7 @@ macro_rules! send {
         $engine.call(Call::with_arguments(const { named(stringify!($name)) }, &$args)).await
     };
 
-    // The types of `leasehold-wire` are the JSON.
+    // `json` and `lookup`: they are converted to and from the types of `leasehold-wire`.
     ($engine:ident, json($request:ty, $answer:ty); $kind:ident $concern:ident::$name:ident($($parameter:ident),*)) => {{
         #[allow(unused_parens, reason = "one parameter is no tuple")]
         let call = converted::<$request, _>(const { named(stringify!($name)) }, ($($parameter),*))?;
@@ -34,12 +37,13 @@ macro_rules! send {
         $engine.call::<Option<$answer>>(call!($name $(, $parameter)*).optional()).await?.map(outcome).transpose()
     };
 
-    // `by_hand`, `sent_by_hand` and `like`.
+    // `by_hand`, `sent_by_hand` and `like`: a hand-written function sends the call, such as `leases::claim`.
     ($engine:ident, $form:ident $(($other:ident))?; $kind:ident $concern:ident::$name:ident($($parameter:ident),*)) => {
         super::$concern::$name($engine $(, $parameter)*).await
     };
 }
 
+/// Receives the whole table, and implements one trait for each group of rows.
 macro_rules! implement {
     ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
         $(#[$doc:meta])+ $kind:ident $name:ident($($parameter:ident: $type:ty),*) -> $outcome:ty:
@@ -75,6 +79,7 @@ fn outcome<A, O: TryFrom<A, Error: ConversionError>>(answer: A) -> EngineResult<
     O::try_from(answer).map_err(ConversionError::into_engine_error)
 }
 
+/// Lets `outcome` accept both conversions that can fail and those that cannot.
 trait ConversionError {
     fn into_engine_error(self) -> EngineError;
 }

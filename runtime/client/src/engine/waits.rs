@@ -11,7 +11,7 @@ use tokio::time::Instant;
 /// The longest wait of one request. nginx allows 60 s of silence, and Debian's HAProxy 50 s.
 const REQUEST_WAIT_MS: u64 = 25_000;
 
-/// The length of one request's wait, and the clock of whole waits.
+/// The longest wait of one request, and the clock that measures the total wait.
 #[derive(Clone)]
 pub(super) struct Waits {
     request_ms: u64,

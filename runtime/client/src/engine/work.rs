@@ -1,8 +1,9 @@
-//! Polls for tasks, and waits for an execution to finish.
+//! Polls for tasks, and waits for an execution to finish. A long wait is split into [shorter requests](super::waits).
 //!
-//! A long wait is split into [shorter requests](super::waits). A batching engine sends its polls to the
-//! [exchange](super::exchange), where one that does not wait can share a request with other calls. Only such a poll can
-//! carry credits for prefetching. Any other is sent without those credits.
+//! A poll's `credits` is the number of tasks that it asks for. Of those, `prefetch` are beyond the worker's free slots.
+//!
+//! A batching engine sends its polls to the [exchange](super::exchange), where a poll that does not wait can share a
+//! request with other calls. Only such a poll supports prefetching. Any other poll asks only for the free slots.
 
 use super::HttpEngine;
 use super::batch::{Answered, Item, is_repeatable};

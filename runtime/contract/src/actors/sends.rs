@@ -1,4 +1,6 @@
-//! The messages of `send_to_actor`, and their outcomes.
+//! The messages that `send_to_actor` puts into a durable actor's mailbox, and their outcomes.
+//!
+//! The sender of an *ask* wants the method's result, and the sender of a *tell* does not.
 
 use crate::{Binary, EngineResult, JsonText};
 use leasehold_core::ids::{ExecutionId, LaneId};
@@ -14,7 +16,7 @@ pub const SEND_ITEMS_MAX: usize = 128;
 /// The longest that a send waits for results. Proxies give up on a longer silence.
 pub const SEND_WAIT_MS_MAX: u64 = 25_000;
 
-/// Reads a field for which `null` is a value.
+/// Deserialises a JSON `null` as `Some`, so that it differs from an absent field.
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<JsonText>, D::Error> {
     JsonText::deserialize(deserializer).map(Some)
 }

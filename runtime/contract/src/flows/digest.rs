@@ -1,8 +1,12 @@
 //! Computes the digest by which a repeated submit of a flow is recognised.
 //!
-//! The same flow can have several digests. An encrypted payload has one digest for each of the codec's keys, and format
-//! 6 changed from hashing a payload's bytes to hashing its value. A submit stores the first, and is a repeat if any of
-//! them matches.
+//! The same flow can have several digests, for two reasons:
+//!
+//! * An SDK's *codec* can encrypt a payload, or offload it to an object store. The engine then gets an *envelope*
+//!   instead of the value, with one digest of the value for each of the codec's encryption keys.
+//! * Format 6 of the store changed from hashing a payload's bytes to hashing its JSON value.
+//!
+//! A submit stores the first digest, and is a repeat if any of its digests matches the stored one.
 
 use super::spec::FlowSpec;
 use leasehold_core::command::CreateExecution;
@@ -17,6 +21,8 @@ type Summary<'a> = (Cow<'a, [u8]>, Vec<String>);
 
 /// Summarises a payload by its value, so that its JSON formatting and its offloading do not matter.
 fn by_value(create: &CreateExecution) -> Summary<'_> {
+    // If a member takes its upstreams' results, its payload is wrapped as `{"payload": …, "results": …}`. `own_payload`
+    // removes only the start of that wrapper, so the member's value ends with the first JSON value.
     let own = own_payload(create);
     let mut values = serde_json::Deserializer::from_slice(own).into_iter::<IgnoredAny>();
     let takes_results = own.len() < create.input_payload.len();
@@ -28,11 +34,14 @@ fn by_value(create: &CreateExecution) -> Summary<'_> {
 fn by_bytes(create: &CreateExecution) -> Summary<'_> {
     let digests = envelope::digests(own_payload(create));
     match digests.first() {
+        // A payload without digests is hashed whole.
         None => (create.input_payload[..].into(), digests),
+        // An offloaded payload has a digest that needs no key. Hash the envelope without that field.
         Some(digest) if digest.starts_with(UNKEYED) => {
             let member = format!(r#","digests":["{digest}"]"#);
             (String::from_utf8_lossy(&create.input_payload).replace(&member, "").into_bytes().into(), Vec::new())
         }
+        // An encrypted payload counts only through its digests. `MARK` is the fixed start of every envelope.
         Some(_) => (envelope::MARK.into(), digests),
     }
 }
@@ -44,7 +53,7 @@ fn hides_value(create: &CreateExecution) -> bool {
 }
 
 impl FlowSpec {
-    /// Tells this declaration from others under the same id.
+    /// Returns a hash of the declaration, which tells it from other declarations under the same flow id.
     pub fn digest(&self) -> u64 {
         self.digests_with(by_bytes)[0]
     }
@@ -53,6 +62,7 @@ impl FlowSpec {
     #[doc(hidden)]
     pub fn digests(&self) -> Vec<u64> {
         let mut both = [self.digests_with(by_value), self.digests_with(by_bytes)];
+        // If a payload's value is unknown, the digest of the bytes comes first and is the one that is stored.
         if self.nodes.iter().any(|node| hides_value(&node.execution)) {
             both.reverse();
         }
@@ -64,6 +74,7 @@ impl FlowSpec {
     fn digests_with(&self, summary: fn(&CreateExecution) -> Summary<'_>) -> Vec<u64> {
         let mut text = Vec::new();
         let mut lists = Vec::new();
+        // Each field is preceded by its length, so that adjacent fields cannot run together.
         let mut word = |bytes: &[u8]| {
             text.extend_from_slice(&(bytes.len() as u64).to_be_bytes());
             text.extend_from_slice(bytes);
@@ -106,6 +117,7 @@ impl FlowSpec {
         }
         let rest = fnv1a64(&text);
 
+        // Then mix in the payloads' digests: the first of each payload for the first result, and so on.
         let mix = |sum: u64, digest: &String| fnv1a64(&(sum ^ fnv1a64(digest.as_bytes())).to_be_bytes());
         // Some payloads list each key twice, for two spellings of their value. Shorter lists wrap around to match.
         let places = lists.iter().map(Vec::len).fold(1, usize::max);

@@ -1,4 +1,8 @@
-//! Read models of flows.
+//! The responses of the operations that describe and list flows, their members and their dependencies.
+//!
+//! A dependency, or *edge*, makes a *downstream* member wait for an *upstream* one. A member's *join*, or *edge group*,
+//! tracks all its dependencies and says how many must succeed. A member is *wanted* unless it was needed only for
+//! quorums that were reached without it.
 
 use crate::word::{Word, word};
 use leasehold_core::flow::{EdgeGroupPolicy, GroupState, PublicFlowState, SlotState, StateCounts};

@@ -1,4 +1,4 @@
-//! The arguments of `deliver_approval_signal`.
+//! The arguments of `deliver_approval_signal`, which sends one person's vote to an execution that waits for approval.
 
 use leasehold_core::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS, DeliverApprovalSignal};
 use leasehold_core::ids::{ExecutionId, LaneId, SignalId, WaitpointId};

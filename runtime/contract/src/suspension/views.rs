@@ -1,4 +1,4 @@
-//! Results of the operations on suspensions, signals and keys.
+//! The outcomes of the operations on suspensions, on their signals, and on the keys that sign waitpoint tokens.
 
 use crate::{EngineResult, Reads};
 use bytes::Bytes;
@@ -34,7 +34,7 @@ pub enum SuspendOutcome {
 }
 
 impl SuspendOutcome {
-    /// The waitpoints, however it went.
+    /// Returns the waitpoints with their tokens, for either outcome.
     pub const fn details(&self) -> &SuspendDetails {
         match self {
             Self::Suspended { details, .. } | Self::AlreadySatisfied { details } => details,
@@ -89,7 +89,8 @@ pub struct SuspensionView {
 }
 
 impl SuspensionView {
-    /// Returns true unless a retry or a replay has begun since, and waits again.
+    /// Returns true if this suspension still applies to the latest attempt. Returns false if a retry or a replay has
+    /// begun since, which must wait again.
     ///
     /// Every retry keeps a wait that is a valid step of a workflow. It keeps any other wait only if the payload could
     /// not be decoded.

@@ -6,6 +6,8 @@
 //! Each command then needs only its rule and one row, and the dispatch cannot get out of step with the list. A command
 //! is routed by its subject: the execution, flow or partition that it names.
 
+/// In the first group of rows, `$name` is the argument type, `$outcome` the outcome type and `$wire` the operation's
+/// name. `$other`, `$result` and `$row` are the same for the second group.
 macro_rules! commands {
     (
         executions { $($name:ident => $outcome:ty, $wire:literal;)+ }
@@ -94,6 +96,7 @@ macro_rules! commands {
             }
         }
 
+        // `Storable` lets a command be stored in a timer or an intent, and run later.
         $(impl Storable for $name {
             const VARIANT: &'static str = stringify!($name);
 
@@ -112,6 +115,7 @@ macro_rules! commands {
 
         commands!(@typed $($name => $outcome, $wire;)+ $($other => $result, $row;)*);
     };
+    // Ties each argument type to its outcome type, for the rows of both groups.
     (@typed $($name:ident => $outcome:ty, $wire:literal;)+) => {
         $(impl HasOutcome for $name {
             type Outcome = $outcome;

@@ -21,7 +21,7 @@ pub(crate) enum InFlow<C: HasOutcome + ?Sized> {
     AwaitDependencies(fn(&mut C::Outcome) -> &mut PublicState),
     /// Evaluates the member's dependencies again. The function returns the outcome's state field to update.
     Replay(fn(&mut C::Outcome) -> &mut PublicState),
-    /// Changes the hold or delay that applies once the member's dependencies are met.
+    /// Changes the member's saved hold or delay (its `Beneath`), which applies once its dependencies are met.
     Beneath(fn(&C, &mut Option<Beneath>) -> C::Outcome),
 }
 

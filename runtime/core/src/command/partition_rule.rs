@@ -13,7 +13,7 @@ pub(crate) trait PartitionRule: HasOutcome {
     /// Returns the subject, which determines the partition.
     fn subject(&self) -> Subject;
 
-    /// Returns records to load before the first try.
+    /// Returns the records to load before `decide` is first called.
     fn keys(&self) -> Vec<RecordKey> {
         Vec::new()
     }

@@ -11,10 +11,11 @@ use std::collections::BTreeMap;
 /// The bytes with which every envelope starts.
 pub const MARK: &[u8] = br#"{"$leasehold":{"#;
 
-/// The most digests of one payload that count, since each may cost a comparison.
+/// The maximum number of a payload's digests that are read, because each may cost a comparison.
 const DIGESTS_MAX: usize = 256;
 
-/// Returns the codec and the other members of a well-formed envelope. Anything else is a user's value.
+/// Returns the codec and the other fields inside `$leasehold`. Returns `None` unless the data is a well-formed
+/// envelope, because anything else is a user's value.
 pub fn parse(data: &[u8]) -> Option<(String, BTreeMap<String, String>)> {
     data.strip_prefix(MARK)?;
     let content = serde_json::from_slice::<Map<String, Value>>(data).ok()?.remove("$leasehold")?;
@@ -41,11 +42,14 @@ pub fn digests(payload: &[u8]) -> Vec<String> {
 
 /// Returns true if an actor's new state has the same envelope as the old one, and differs only in the public fields
 /// beside it or in their order.
+///
+/// Those fields are only readable copies, so such an edit would have no effect, and is refused.
 pub(crate) fn differs_only_beside(old: &[u8], new: &[u8]) -> bool {
     let content = |state| serde_json::from_slice::<Map<String, Value>>(state).ok()?.remove("$leasehold");
     let Some(kept) = content(old) else { return false };
     let is_envelope = parse(format!(r#"{{"$leasehold":{kept}}}"#).as_bytes()).is_some();
-    // Readers find an envelope only in the first member.
+    // SDKs recognise an envelope only if `$leasehold` is the object's first field.
     let is_first = |state: &[u8]| state.iter().filter(|byte| !byte.is_ascii_whitespace()).take(MARK.len()).eq(MARK);
+    // The last condition accepts an unchanged state, which is not an edit.
     is_envelope && is_first(old) && content(new) == Some(kept) && !(is_first(new) && canonical(old) == canonical(new))
 }

@@ -1,8 +1,10 @@
-//! Derives the id under which an engine owns objects in a codec's object storage.
+//! Derives the id with which a store marks the objects that it uses in object storage, such as S3. An SDK's codec
+//! offloads large values there.
 //!
-//! A copy of a store has the original's identity, but must not delete the objects that the original still needs. So the
-//! id also depends on where the store is. Its first half comes from the identity alone, which lets a store that has
-//! been restored or moved recognise the objects that it may adopt.
+//! Each store has an *identity*, a UUID that is part of its data. A copy of a store therefore has the same identity,
+//! but must not delete the objects that the original still needs. So the second half of the id also depends on the
+//! store's location. The first half comes from the identity alone, which lets a store that has been restored or moved
+//! recognise the objects that it may take over.
 
 use sha2::{Digest, Sha256};
 use uuid::Uuid;

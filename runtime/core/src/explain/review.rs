@@ -57,7 +57,7 @@ struct Step {
     has_acted: bool,
     /// True once its undo has started, unless that undo failed.
     is_undone: bool,
-    /// The result whose idempotency key is part of this step's name.
+    /// The result entry of an earlier step, if this step's name contains that step's idempotency key.
     named_after: Option<u64>,
     /// The steps that its result has reversed, with `undoes`.
     reverses: Vec<String>,
@@ -110,11 +110,12 @@ pub struct Review {
     failure_reason: Option<String>,
     /// True if the execution has completed.
     is_completed: bool,
-    /// The `failures` that were forgotten before the handler did anything about them.
+    /// The names in `failures` that were forgotten before the handler ran another step, so nothing has reacted to them.
     unfollowed: BTreeSet<String>,
-    /// The marker and name of a step that started after a failure, if no step has succeeded since. The step may have
-    /// taken effect even if it failed.
+    /// A step that started after a failure, if no step has succeeded since: the `seq` of its `FALLBACK_MARKER` entry,
+    /// and its name. The step may have taken effect even if it failed.
     attempted: Option<(u64, String)>,
+    /// Finds the idempotency keys of earlier steps in a step's name, for `Step::named_after`.
     references: References,
     /// The nearest ancestor that may have reversed work on which this execution depends, with a clause that says how.
     ancestor: Option<(ExecutionId, String)>,
@@ -202,6 +203,7 @@ impl Review {
 
     /// Records a result, error, sleep or child as the latest state of the step `name`.
     fn store(&mut self, name: &str, entry: &StepEntry) {
+        // The entry replaces whatever was known about this step.
         let before = self.names.get(name).copied().and_then(|seq| self.forget(seq));
         self.resumed.remove(name);
         self.refused.remove(name);
@@ -370,6 +372,7 @@ impl Review {
 
     /// Finds the undone steps that a replay repeats while it skips a later step with side effects.
     fn undone_before_kept(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
+        // Find the last step that the replay skips. Steps that the handler gave up are ignored.
         let end = from.unwrap_or(u64::MAX);
         let given_up: BTreeSet<_> = self.given_up.range(..end).map(|(_, name)| name.as_str()).collect();
         let steps = || self.steps.iter().filter(|(_, step)| !given_up.contains(&*step.name));
@@ -377,6 +380,7 @@ impl Review {
         kept.retain(|seq, name| *seq < end && !given_up.contains(name));
         let last_kept = *kept.last_key_value()?.0;
 
+        // That step may depend on any undone step that took effect before it.
         let is_undone_earlier = |step: &&Step| step.is_undone && step.reversible_at.is_some_and(|seq| seq < last_kept);
         let undone: Vec<_> = steps().map(|(_, step)| step).filter(is_undone_earlier).collect();
         let first = undone.iter().min_by_key(|step| step.first_seq)?;

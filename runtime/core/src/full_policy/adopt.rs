@@ -3,12 +3,14 @@
 //! The parent normally *adopts* its earlier child: it runs that execution again, so that the child's finished steps are
 //! not repeated. But the parent's code may have changed, and now ask for other options.
 //!
-//! Some options are fixed in a record, so if one changes, a child without stored steps is replaced by a new one. Any
-//! other option is updated in place, and the child keeps its step keys.
+//! The effect of a change depends on the option:
 //!
-//! The lane, retry policy, timeout, budgets and quota are fixed. Adoption updates the deadlines, `group`, `fair_key`,
-//! retention, `after_failure` and the mailbox's `on_failure`. A changed `after_failure` also replaces a child without
-//! stored steps, unless the child is an actor message or has `ordered_by` or `spread`.
+//! - The lane, retry policy, timeout, budgets and quota are *fixed*: an existing execution cannot change them. If one
+//!   differs, a child without stored steps is replaced by a new one.
+//! - The deadlines, `group`, `fair_key`, retention, `after_failure` and the mailbox's `on_failure` are updated in
+//!   place, and the child keeps the idempotency keys of its steps.
+//! - A changed `after_failure` also replaces a child without stored steps, unless the child is an actor message or has
+//!   `ordered_by` or `spread`.
 
 use super::options::Policy;
 use crate::error::EngineError;
@@ -21,7 +23,8 @@ use crate::tail::Tail;
 use serde_json::json;
 
 impl Policy {
-    /// Returns a digest of the lane and the fixed options. Spawns store it, so its input must never change.
+    /// Returns a digest of the lane and the fixed options. It is stored with each spawn and compared later, so its
+    /// input must never change.
     pub(crate) fn fixed_digest(&self, lane_id: &LaneId) -> u128 {
         let Self { base, quota_policy_id, quota_key, .. } = self;
         let key = quota_policy_id.zip(quota_key.clone()).map(|(policy_id, name)| QuotaKey { policy_id, name });
@@ -29,10 +32,11 @@ impl Policy {
         digest(&[json!([lane_id, base, quota_id]).to_string().as_bytes()]).as_u128()
     }
 
-    /// Returns true if `wanted` replaces a child in its parent's partition that has stored no step.
+    /// Returns true if `child`, which has stored no step, must be replaced by `wanted`, the execution that the new
+    /// spawn would create.
     ///
-    /// A child with the option `spread` can be in another partition, and is not replaced if only its failure hook
-    /// differs. A child in its parent's partition is.
+    /// This is for a child in its parent's partition, which is replaced even if only its failure hook differs. A child
+    /// with the option `spread` can be in another partition, and is not replaced for that.
     pub(crate) fn replaces_local(child: &Execution, wanted: &Execution) -> Result<bool, EngineError> {
         let compared = |execution: &Execution| {
             let mut policy = Self::of(execution)?;
@@ -47,6 +51,7 @@ impl Policy {
     /// Gives an adopted child the options of `wanted`, the execution that its new spawn would have created. The
     /// caller sets the group, because it must read the group's last cancel.
     pub(crate) fn update_adopted(child: &mut Execution, wanted: &Execution) -> Result<(), EngineError> {
+        // Copy the options that are stored as optional fields of the record.
         let policy = Self::of(wanted)?;
         let mut extras = child.extras.get().cloned().unwrap_or_default();
         policy.store_tagged(&mut extras.extensions)?;

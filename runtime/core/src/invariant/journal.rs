@@ -8,7 +8,10 @@ use super::{Violation, ensure, readable};
 use crate::record::Execution;
 use crate::steps::ChildRole;
 
-/// Checks an execution against the numbers of all its stored entries, in order, and the presence of its timer.
+/// Checks that no journal entry is missing, and that the journal's timer exists exactly if the execution says so.
+///
+/// `seqs` has the numbers of all stored entries, in order. `has_timer` is true if the store has the timer that
+/// continues the journal's background work.
 ///
 /// # Errors
 ///
@@ -33,6 +36,7 @@ pub fn check_child(child: &Execution, parent: Option<&Execution>) -> Result<(), 
     let Some(parent) = parent.filter(|parent| parent.spec.created_at == link.created_at) else { return Ok(()) };
     let journal = readable(parent, parent.journal())?.unwrap_or_default();
     ensure(child, link.seq <= journal.length, "a child's spawn is in its parent's journal")?;
+    // The parent awaits a child that has not reported its outcome, is not detached, and whose outcome it still accepts.
     let is_awaited = !link.is_reported && link.role != ChildRole::Detached && link.is_heard_by(parent, &journal);
     // A posted child may not have heard yet that its parent has stopped waiting.
     ensure(child, !is_awaited || child.is_posted() || journal.open_children > 0, "a parent counts its open children")

@@ -12,13 +12,14 @@ use crate::state::AttemptState;
 use crate::state::EligibilityState;
 use crate::steps::{Awaiting, Journal, Linger, NEVER, Predecessor, STEPS_2_CAPABILITY, STEPS_CAPABILITY};
 
-/// Checks the head of a journal and the link to a parent against the execution that holds them.
+/// Checks the journal's summary (its *head*) and the link to a parent against the execution that holds them.
 pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
     let vector = execution.vector();
     let journal = readable(execution, execution.journal())?;
     let rule = |holds, rule| ensure(execution, holds, rule);
 
     let is_settled = readable(execution, execution.is_settled())?;
+    // A lease *lingers* if it is kept after its attempt has ended, because the handler may still be running.
     let is_cut_off = execution.is_lost() || vector.attempt_state() == AttemptState::PendingRetryAttempt;
     rule(is_cut_off || !execution.has_extension::<Linger>(), "a lease lingers only after a lost end or a timeout")?;
     rule(!is_settled || !execution.has_extension::<Awaiting>(), "nothing waits for a settled execution")?;

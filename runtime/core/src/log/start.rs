@@ -5,10 +5,10 @@ use crate::event::EventId;
 use crate::record::{Named, RecordKey, RecordKind};
 use crate::time::TimestampMs;
 
-/// The newest entry that was removed. A store may still hold some entries up to it; readers skip those.
+/// The point up to which the log has been deleted. A store may still hold some older entries, which readers skip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct LogStart {
-    /// The id of that entry.
+    /// The id of the newest entry that was removed.
     pub removed_through: EventId,
     /// The latest time of any removed entry.
     pub removed_until: TimestampMs,

@@ -10,6 +10,7 @@ use crate::state::PublicState;
 /// completion.
 pub fn thin_events(set: &mut ChangeSet) {
     let staged = set.changes.iter().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
+    // `is_brief` is true for an actor's message without a journal.
     for (old, new) in staged.filter(|(_, new)| new.is_brief() && new.total_attempt_count <= 1) {
         let Some(at) = set.events.iter().position(|entry| entry.execution_id == new.id) else { continue };
         let entry = &mut set.events[at];

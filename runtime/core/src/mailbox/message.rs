@@ -5,8 +5,11 @@
 //! message can then yield: it runs its undos, lets the blocked asks go first, and runs again.
 //!
 //! A message is *brief* if it calls an actor and has no journal. Such messages can be very numerous, so they log fewer
-//! events and are deleted sooner. An ask with the long retry policy `patient_retries` gets a few retries at the front
-//! of the mailbox, and then leaves the mailbox between retries, so that it does not block the actor.
+//! events and are deleted sooner.
+//!
+//! An *ask* is a message whose sender waits for the result. It is *patient* if it has the long retry policy
+//! `patient_retries`. It then gets a few retries as the first message of the mailbox, and afterwards leaves the mailbox
+//! between retries, so that it does not block the actor.
 
 use super::{DEADLOCK, FRONT_RETRIES, MailboxAddress, OnFailure, REJECTED, STATE_CHANGED};
 use crate::error::EngineError;
@@ -180,7 +183,9 @@ impl Execution {
         self.retry_count > FRONT_RETRIES && self.is_patient_ask()
     }
 
-    /// Returns true if its next retry would be outside the mailbox, which is not allowed because it has stored steps.
+    /// Returns true for a patient ask that would have to leave the mailbox before its next retry, but has stored steps.
+    ///
+    /// Those steps saw a state that other messages could change meanwhile, so the ask is not retried.
     pub(crate) fn has_no_retry_left(&self) -> bool {
         let has_steps = || matches!(self.journal(), Ok(Some(journal)) if journal.has_steps);
         self.retry_count >= FRONT_RETRIES && self.is_patient_ask() && has_steps()

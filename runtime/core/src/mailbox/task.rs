@@ -121,6 +121,7 @@ pub(crate) fn may_follow(mailbox: &Mailbox, front: &Execution, next: &Execution,
         && next.is_behind_in_mailbox()
         && next.is_brief()
         && (&next.lane_id, &next.spec.requirements) == (&front.lane_id, &front.spec.requirements)
+        // `Beneath` is a saved hold or delay, and `RepeatOf` marks a duplicate that must not run.
         && !next.has_extension::<Beneath>()
         && !next.has_extension::<RepeatOf>()
         && next.budget_ids().is_empty()
@@ -155,6 +156,7 @@ fn followers(view: &mut View<'_>, mailbox: &Mailbox, front: &Execution) -> Vec<F
     // Request all of them now, so that one load fetches whatever is not in memory.
     view.expect(ids.clone().flat_map(|id| [Need::execution(id), Need::Blob(payload_of(id))]));
 
+    // `room` is the number of payload bytes that still fit. The front's last transition is its claim, so that is "now".
     let mut room = FOLLOWER_BYTES_MAX;
     let follower = |execution_id| {
         let next = view.find_execution(execution_id)?;

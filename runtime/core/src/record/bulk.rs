@@ -85,7 +85,7 @@ pub struct BulkRefusal {
     pub error: String,
 }
 
-/// The flows that have a missing member which a job does not replay.
+/// The flows that stay failed after a bulk replay, because they need an unsuccessful member that the job leaves out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct IncompleteFlows {
     /// Their number.

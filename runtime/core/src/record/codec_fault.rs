@@ -1,6 +1,8 @@
 //! Stores a worker's report that it cannot decrypt, encrypt, fetch or offload a value with its SDK's codec. Operators
-//! can then see why the execution makes no progress. The next claim removes the report. A child without steps that
-//! waits for a fix reports its bug in the same way, after the prefix `BUG_PREFIX`.
+//! can then see why the execution makes no progress. The next claim removes the report.
+//!
+//! The same field has a second use. If a child execution without steps waits for a bug in its code to be fixed, the
+//! report describes that bug, after the prefix `BUG_PREFIX`.
 //!
 //! The report is an extension (optional field) of the execution. A record from before format 6 has it in place of the
 //! progress message, after the prefix `WAITS`.
@@ -18,7 +20,7 @@ impl Extension for CodecFault {
 }
 
 impl Execution {
-    /// Returns the report of the last lease's worker. A damaged one counts as none, since it decides nothing.
+    /// Returns the report of the last lease's worker. An unreadable one counts as none, because it is only displayed.
     pub(crate) fn codec_fault(&self) -> Option<String> {
         let tagged = self.extension().ok().flatten().map(|CodecFault(report)| report);
         tagged.or_else(|| self.progress.message.as_deref()?.strip_prefix(WAITS).map(str::to_owned))
@@ -30,7 +32,7 @@ impl Execution {
         if report.is_empty() { Ok(()) } else { self.set_extension(&CodecFault(report.to_owned())) }
     }
 
-    /// Removes the report from both of its places.
+    /// Removes the report, also from the progress message, where an old record has it.
     pub(crate) fn clear_codec_fault(&mut self) {
         self.remove_extension::<CodecFault>();
         self.progress.message.take_if(|message| message.starts_with(WAITS));

@@ -6,7 +6,7 @@ use crate::ids::LeaseEpoch;
 use crate::state::OwnershipState;
 use crate::time::TimestampMs;
 
-/// The latest grace of a lease.
+/// The latest grace period of a lease.
 #[derive(Clone, Copy, bincode::Encode, bincode::Decode)]
 pub(crate) struct Grace {
     /// The lease that has the grace period.
@@ -15,7 +15,8 @@ pub(crate) struct Grace {
     pub until: TimestampMs,
     /// The total length of the grace periods that the lease has had in a row.
     pub total_ms: u64,
-    /// The end of the outage, if the lease ran out during it and its holder is not to blame.
+    /// The end of the outage, if the outage and not the worker caused the lease to run out. Such an expiry is
+    /// *excused*: it does not count toward `max_reclaim_count`.
     pub excused_until: Option<TimestampMs>,
 }
 

@@ -3,7 +3,8 @@
 //! An intent is committed together with its cause, and delivered at least once, so each `Effect` must be safe to
 //! repeat. Most effects concern budgets and quotas, which are in other partitions than their executions.
 //!
-//! [`crate::record::limits`] explains their waiters, slots, tickets, audits and ledgers.
+//! A *waiter* is an execution that is queued for a limit, and a *ledger* records what one execution has spent of a
+//! budget. [`crate::record::limits`] explains these, and a quota's slots, tickets and audits.
 
 use super::limits::{LimitId, Slot, Stop, Waiter};
 use super::{Named, Post, RecordKey, RecordKind, StoredCommand};
@@ -22,8 +23,8 @@ pub enum Effect {
     Wait(Waiter),
     /// Removes a waiter.
     Leave(Waiter),
-    /// Frees the slot of an execution. The number is the execution's `AdmissionState::turn`. A slot with a higher
-    /// ticket belongs to a later admission, and stays.
+    /// Frees the quota slot of an execution. The number is the execution's `AdmissionState::turn`. If the slot's ticket
+    /// number is higher, the execution has been admitted again since, and the slot stays.
     Release(QuotaPolicyId, ExecutionId, u64),
     /// Frees a slot that the operation `check_admission` took, and no longer counts it toward the rate.
     RollBack(QuotaPolicyId, ExecutionId),

@@ -25,11 +25,11 @@ pub enum LossCause {
 pub struct Lost {
     /// The cause.
     pub cause: LossCause,
-    /// The namespace, unless the work is unreadable.
+    /// The namespace, unless the work could not be decoded.
     pub namespace: Option<Namespace>,
-    /// The kind of the execution, or nothing if the work is unreadable.
+    /// The kind of the execution. It is empty if the work could not be decoded.
     pub kind: String,
-    /// The execution that shows it.
+    /// The id of the affected execution. If its create was refused, that execution may not exist.
     pub execution_id: ExecutionId,
     /// The error.
     pub reason: String,

@@ -15,7 +15,8 @@ pub trait Named: Sized {
         300
     }
 
-    /// Returns a record of the same key without content, for a deletion. A kind that can be large overrides this.
+    /// Returns a record with the same key but no content, which a deletion can carry in place of the whole record. A
+    /// kind that can be large overrides this. `None` means that the record itself is used.
     fn stand_in(&self) -> Option<Self> {
         None
     }
@@ -26,15 +27,15 @@ pub trait Named: Sized {
 pub struct NamedKey {
     /// The kind.
     pub kind: RecordKind,
-    /// The name after the byte of the kind.
+    /// The bytes that the record built from its fields. The stored name is the kind's byte followed by these.
     #[serde(with = "crate::encoding::binary")]
     pub name: Arc<[u8]>,
 }
 
 impl RecordKind {
-    /// Joins parts to the key of a [`Named`] record. Keys sort by these bytes, so numbers are big-endian.
+    /// Concatenates parts into the key of a [`Named`] record. Keys sort by these bytes, so numbers must be big-endian.
     ///
-    /// A name that opens with a uuid is in the range [`under`](Self::under) it.
+    /// If the first part is a uuid, [`under`](Self::under) gives the range of all records that start with it.
     pub fn key(self, parts: &[&[u8]]) -> RecordKey {
         RecordKey::Named(NamedKey { kind: self, name: parts.concat().into() })
     }

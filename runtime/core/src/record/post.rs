@@ -24,14 +24,18 @@ pub struct Post {
     pub(crate) body: PostBody,
 }
 
-/// The content of a post. A `create` is encoded like an entry of the inbox, after its `Seed` if it has one. A *spawn*
-/// is the journal entry that starts a child, and `seq` is that entry's number.
+/// The content of a post.
+///
+/// - A field `create` is an encoded submit, in the same form as an entry of the inbox. If the execution has a `Seed`
+///   for its steps' idempotency keys, that comes first.
+/// - A *spawn* is the entry in a parent's journal that starts a child, and `seq` is that entry's number.
+/// - A *probe* travels from each waiting execution to the one that it waits for, and records each as a *hop*.
 // Stores keep the index of a variant, so a new one goes last.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum PostBody {
     /// Creates an execution without a parent.
     Create(Vec<u8>),
-    /// Creates a child, or resumes it if an earlier spawn has left it.
+    /// Creates a child, or resumes it if it still exists from an earlier spawn.
     Spawn { create: Vec<u8>, tie: Tie, keeps_steps: bool },
     /// Cancels the child of a spawn.
     Cancel { parent: ExecutionId, seq: u64, reason: String },
@@ -47,7 +51,7 @@ pub(crate) enum PostBody {
     Break { front: ExecutionId, cycle: String },
     /// Ends a parent's wait for an undo that is part of a cycle.
     Detach(Parent),
-    /// A probe whose `stakes` has a score for each hop, by which the ask that fails is chosen.
+    /// Like `Probe`, with a score for each hop in `stakes`. In a deadlock, the scores decide which `ask` fails.
     RankedProbe { path: Vec<Hop>, stakes: Vec<i64>, entries: u32 },
     /// Like `Create`, but also names the actor message that sent it.
     Tell { create: Vec<u8>, sender: ExecutionId },
@@ -132,7 +136,7 @@ pub struct PostPosition {
 pub struct PostMark {
     /// The partition that sent the posts.
     pub(crate) sender: Partition,
-    /// The position of the last post received, and the latest time of any.
+    /// The position of the last post received, and the latest `Post::at` of all posts received.
     pub(crate) last: Option<(PostPosition, TimestampMs)>,
     pub(crate) extensions: Extensions,
 }

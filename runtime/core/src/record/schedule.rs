@@ -1,7 +1,11 @@
 //! Defines the records of schedules, and of the sets of schedules that one owner declares in code.
 //!
-//! A [schedule](crate::schedule) creates one run, an execution or a flow, from its target for each scheduled time. The
-//! times here are nominal: they exclude jitter. A schedule still owes runs for the times between its `cursor` and now.
+//! A [schedule](crate::schedule) creates one *run*, an execution or a flow, at each scheduled time. Its *target* is the
+//! template of those runs. In this file, "a time" is one of these scheduled times, such as Monday at 09:00. It is
+//! *nominal*: it excludes jitter. A schedule still *owes* runs for the times between its `cursor` and now.
+//!
+//! An *owner* here is the name under which an application declares a set of schedules, and not the owner of a
+//! partition.
 
 use super::{Extension, Extensions, Named, RecordKey, RecordKind, Tag};
 use crate::error::EngineError;
@@ -39,10 +43,10 @@ wire_enum!(
     #[derive(Default)]
     #[non_exhaustive]
     CatchUp {
-        /// The newest.
+        /// Only the newest due time gets a run.
         #[default]
         Latest = "latest",
-        /// Each, oldest first.
+        /// Each due time gets a run, oldest first.
         All = "all",
     }
 );
@@ -182,7 +186,7 @@ pub struct ScheduleCounts {
 /// A schedule without its target. It has a timer exactly while `timer_at` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Schedule {
-    /// Its name and place.
+    /// Its name and its partition.
     pub address: Address,
     /// The secret from which the ids of its runs derive.
     pub salt: [u8; 16],
@@ -299,7 +303,7 @@ impl Named for Schedule {
 pub struct ScheduleTarget {
     /// The schedule.
     pub address: Address,
-    /// The number of the last set that changed the schedule.
+    /// The version (`ScheduleSet::number`) of the last declared set that changed the schedule.
     pub set_number: Option<u64>,
     /// The execution or the flow, in the JSON of the API.
     pub json: String,
@@ -320,8 +324,8 @@ impl Named for ScheduleTarget {
 pub struct EarlierSet {
     /// The digest of its members.
     pub digest: u64,
-    /// The time at which a worker first declared it again, since the current set was last declared. That may be a
-    /// rollback.
+    /// The first time since the current set was last declared at which a worker declared this older set again. That may
+    /// mean that the application was rolled back.
     pub challenged_at: Option<TimestampMs>,
 }
 

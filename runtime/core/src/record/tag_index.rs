@@ -44,7 +44,8 @@ impl TagList {
             return None;
         }
         let hash = Sha256::new().chain_update(key).chain_update("=").chain_update(value).finalize();
-        // The state comes last, so that an entry mostly stays on one page of the store's index when it moves.
+        // The last byte says whether the executions have finished. The two lists of a tag are thus adjacent, and an
+        // entry mostly stays on one page of the store's index when it moves from one to the other.
         Some(Self(std::array::from_fn(|at| if at < 15 { hash[at] } else { ended.into() })))
     }
 
@@ -100,7 +101,7 @@ impl TagEntry {
         !execution.has_extension::<TagsIndexed>() && !Self::required(execution).is_empty()
     }
 
-    /// Returns an execution as format 6 stored it, without the mark. It serves tests of the build.
+    /// Returns an execution as format 6 stored it, without the mark. Tests use it to simulate an older store.
     pub fn unmarked(execution: &Execution) -> Execution {
         let mut unmarked = execution.clone();
         unmarked.remove_extension::<TagsIndexed>();

@@ -5,9 +5,9 @@
 //! after the time limit proves that the worker is alive and the handler has not finished. A lease that works this way
 //! is marked with the extension `TimeoutOnCall`.
 //!
-//! Each attempt also has an *allowance* of 30 s. When a run ends in a wait or a delay, the time that it took is added
-//! back to the attempt's timeout, until the allowance is used up. The engine cannot tell the handler's own time from
-//! the time for which a proxy held up the call that starts the wait.
+//! A proxy can hold up the call that starts a wait, and the engine cannot tell that delay from the handler's own
+//! running time. So each attempt also has an *allowance* of 30 s. When a run ends in a wait or a delay, the time that
+//! the run took is added back to the attempt's timeout, until the allowance is used up.
 
 use super::{AttemptTimeout, Execution, Extension, Tag};
 use crate::error::EngineError;
@@ -21,8 +21,11 @@ pub(crate) struct TimeoutOnCall {
     lease_epoch: LeaseEpoch,
     /// The time that the attempt had left when the lease was issued.
     pub limit_ms: u64,
-    /// Set while the worker notifies the senders of a wait with several waitpoints: the time that the run had used by
-    /// then. Unlike a date, it needs no correction after a clock jump.
+    /// Set while the timeout is paused: the time that the run had used when the pause began. Unlike a date, it needs no
+    /// correction after a clock jump.
+    ///
+    /// The timeout is paused while the worker announces a wait with several waitpoints, for example by emails to its
+    /// approvers.
     paused_after_ms: Option<u64>,
 }
 
@@ -78,7 +81,7 @@ impl Execution {
         true
     }
 
-    /// Starts or ends a pause during which no call triggers the timeout, while the worker notifies the senders of a
+    /// Starts or ends a pause during which no call triggers the timeout. The pause lasts while the worker announces a
     /// wait.
     ///
     /// If the run continues afterwards, the paused time counts against its limit. If it suspends, `exempt_pause`

@@ -9,13 +9,14 @@ pub const AT_ONCE: TimestampMs = TimestampMs(0);
 
 /// A command for the partition that holds this record. The commit that decides the command deletes the timer.
 ///
-/// Its key is its time and its name, so the list of the kind is the index by time. The record that owns a timer keeps
-/// the time, to cancel or replace it.
+/// A timer's key is its time followed by its name, so a scan of all timers returns them in the order in which they are
+/// due. A record that sets a timer must keep that time, because it needs the key to cancel or replace the timer.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Timer {
     /// The date from which it is due.
     pub at: TimestampMs,
-    /// Its name. It begins with the stored name of its owner, so that owners do not collide.
+    /// The timer's name. It begins with the stored name of the record that set it, so that two records' timers cannot
+    /// collide.
     pub name: Vec<u8>,
     /// The command.
     pub command: StoredCommand,

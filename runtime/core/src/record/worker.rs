@@ -39,7 +39,7 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// Returns the key of an instance. The empty instance sorts before all of its namespace.
+    /// Returns the key of an instance. With an empty `instance`, the key sorts before all others of its namespace.
     pub fn key_of(namespace: &str, instance: &str) -> RecordKey {
         RecordKind::Registration.key(&[namespace.as_bytes(), &[0], instance.as_bytes()])
     }

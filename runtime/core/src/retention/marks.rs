@@ -125,12 +125,15 @@ impl Execution {
         self.vector().is_terminal().then(|| self.completed_at.unwrap_or(self.last_transition_at))
     }
 
-    /// Returns the `retention_ms` of its policy, which replaces the rule of its lane.
+    /// Returns the `retention_ms` of its policy, which replaces the rule of its lane. It is at least one second: a
+    /// submit's 0 is ignored.
     pub fn own_retention_ms(&self) -> Option<u64> {
         self.extras.get()?.retention_ms
     }
 
     /// Returns the time before which its policy forbids the removal, if it has ended.
+    ///
+    /// The option `stream_policy.retention_ttl_ms` can extend an execution's retention, but never shortens it.
     pub fn kept_until(&self) -> Option<TimestampMs> {
         let ended_at = self.ended_at()?;
         let stream_ms = self.spec.policy.as_ref().and_then(|policy| policy.stream_policy.as_ref()?.retention_ttl_ms);

@@ -1,9 +1,12 @@
 //! Decides which finished executions and flows may be deleted. The commands that delete them are in
 //! `command::retention`.
 //!
-//! The *sweep* walks the store's index by completion time. [`RetentionRules`] and the current time give it [`Cutoffs`]:
-//! for each rule, the position up to which executions are due. Work that this index cannot find at the right time, such
-//! as an execution with its own retention period, gets a [`CleanupMarker`].
+//! Retention finds work in two ways:
+//!
+//! - The *sweep* walks the store's index of executions by completion time. From the [`RetentionRules`] and the current
+//!   time it computes [`Cutoffs`]: for each rule, the position in that index up to which executions may be deleted.
+//! - Some work is not due when the sweep passes it, such as an execution with its own retention period. That work gets
+//!   a [`CleanupMarker`], a record that tells retention when to look at it.
 
 mod age;
 mod ended_counts;

@@ -48,7 +48,7 @@ struct Tally {
 /// The positions that the sweep has reached. If the record is lost, the sweep only has to walk the index again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SweepProgress {
-    /// The revision of the rules that the places belong to.
+    /// The revision of the rules that these positions belong to.
     pub revision: u64,
     /// For each class, the position up to which its executions were checked for deletion.
     pub judged: Vec<Option<SearchCursor>>,
@@ -56,7 +56,7 @@ pub struct SweepProgress {
     pub counted: Option<SearchCursor>,
     /// The count of each class.
     tallies: Vec<Tally>,
-    /// The number of partitions whose idempotency keys from before format 3 were walked.
+    /// The number of partitions in which the idempotency keys from before format 3 have all been queued for cleanup.
     pub keys_walked: u16,
 }
 

@@ -1,11 +1,10 @@
 //! Defines the retention rules that an operator sets for a store: for how long, or how many, finished executions and
 //! events are kept. Without them, the store would grow for ever.
 //!
-//! The policy option `stream_policy.retention_ttl_ms` can extend an execution's retention, but never shortens it.
+//! A store has a default rule for executions, and one rule for events. Up to 256 lanes can have their own rule, which
+//! replaces the default rule entirely. A rule for executions can also keep failed ones for longer (`KeptFailures`).
 //!
-//! Up to 256 lanes can have a rule. For events, `max_count` is the total across all nodes.
-//!
-//! The minimum retention is one second, and a `retention_ms` of 0 is ignored.
+//! An execution's policy can set its own retention instead. `marks.rs` handles that.
 
 use super::age::{DAY_MS, check_age};
 use crate::error::EngineError;
@@ -44,7 +43,7 @@ impl Keep {
     /// No limit.
     pub const FOREVER: Self = Self { max_age_ms: None, max_count: None };
 
-    /// Refuses limits that would keep next to nothing.
+    /// Rejects limits that would keep next to nothing: a count of 0, or an age below one second.
     pub fn check(&self) -> Result<(), EngineError> {
         if self.max_count == Some(0) {
             return Err(EngineError::invalid_input("max_count: must be at least 1; leave it out for no limit"));
@@ -52,7 +51,7 @@ impl Keep {
         check_age("max_age_ms", self.max_age_ms)
     }
 
-    /// Returns true if an entry certainly stays for this long. A limit by count can remove it at once.
+    /// Returns true if an entry is certainly kept for this duration. A limit by count could remove it at once.
     #[doc(hidden)]
     pub fn lasts(&self, time_ms: u64) -> bool {
         self.max_count.is_none() && self.max_age_ms.is_none_or(|ms| ms >= time_ms)
@@ -75,7 +74,9 @@ impl fmt::Display for Keep {
     }
 }
 
-/// The least time for which failed and expired executions stay, by rule. `None` names the rule of the store.
+/// For each rule, the minimum duration in milliseconds for which it keeps failed and expired executions.
+///
+/// The map's key is the lane that the rule belongs to, or `None` for the store's default rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct KeptFailures(pub BTreeMap<Option<LaneId>, u64>);
 
@@ -84,12 +85,16 @@ impl Extension for KeptFailures {
 }
 
 impl KeptFailures {
-    /// Returns the time of the rule that applies to a lane, or of the store's rule.
+    /// Returns the minimum duration that applies to a lane, or that of the default rule if `lane` is `None`.
+    ///
+    /// A lane without a rule uses the default rule's minimum. A lane with its own rule does not inherit that minimum,
+    /// even if its rule has none.
     pub fn of(&self, rules: &RetentionRules, lane: Option<&LaneId>) -> Option<u64> {
         self.0.get(&lane.filter(|lane| rules.lanes.contains_key(*lane)).cloned()).copied()
     }
 
-    /// Returns the time before which its rule keeps an execution because it failed.
+    /// Returns the instant until which a failed or expired execution must be kept. Returns `None` for any other
+    /// execution, or if its rule has no minimum.
     pub fn until(&self, rules: &RetentionRules, execution: &Execution) -> Option<TimestampMs> {
         let failed =
             matches!(execution.vector().terminal_outcome(), TerminalOutcome::Failed | TerminalOutcome::Expired);
@@ -106,7 +111,7 @@ pub struct RetentionRules {
     pub executions: Keep,
     /// The rules that replace it for single lanes.
     pub lanes: BTreeMap<LaneId, Keep>,
-    /// The rule of the event log.
+    /// The rule of the event log. Its `max_count` is the total across all nodes.
     pub events: Keep,
     /// Optional fields. The encoding requires this to be the last field.
     pub extensions: Extensions,
@@ -133,12 +138,12 @@ impl RetentionRules {
         std::iter::once(&self.executions).chain(self.lanes.values())
     }
 
-    /// Returns the class of a lane.
+    /// Returns the index in [`Self::classes`] of the rule that applies to a lane. The default rule has index 0.
     pub fn class_of(&self, lane: &LaneId) -> usize {
         self.lanes.keys().position(|own| own == lane).map_or(0, |at| at + 1)
     }
 
-    /// Returns the times for which the rules keep failures.
+    /// Returns the minimum durations for which the rules keep failures.
     pub fn kept_failures(&self) -> Result<KeptFailures, EngineError> {
         Ok(self.extensions.get()?.unwrap_or_default())
     }

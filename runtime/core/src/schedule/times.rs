@@ -35,6 +35,7 @@ impl Times {
         let name = schedule.address.name.clone();
         let calendar =
             Calendar::new(timing.cron.as_deref(), timing.time_zone.as_deref(), timing.every_ms, timing.starts_at);
+        // The timing was validated before it was stored, so any error but `unavailable` means a damaged record.
         let calendar = calendar.map_err(|error| match error.root() {
             EngineError::Unavailable { .. } => error,
             _ => EngineError::corruption("Schedule", "timing", &format!("{name}: {error}")),

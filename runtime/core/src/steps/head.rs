@@ -25,7 +25,8 @@ pub struct Journal {
     pub bytes: u64,
     /// The children and undos that an unwinding waits for.
     pub open_children: u64,
-    /// The park, with its earliest time, until the execution becomes eligible.
+    /// The conditions that resume a parked execution, with the earliest wake time. It is cleared when the execution can
+    /// be claimed again.
     pub park: Option<StepPark>,
     /// The messages from the floor on.
     pub(crate) messages: u64,
@@ -135,12 +136,15 @@ impl Journal {
             return;
         }
 
-        // A `forget` from the first entry leaves no step, unless it is a restart.
+        // Only a `forget` has `from`. If it covers everything from the first entry, no step is left. The exception is a
+        // restart, which is a `forget` with a `floor`.
         self.last_step = entry.seq;
         self.has_steps = entry.from != Some(1) || entry.floor.is_some();
 
-        // A `forget` that covers all undos empties their range. Otherwise the range grows to include each entry that
-        // adds an undo or may cancel one.
+        // Update the range of entries in which an unwinding looks for undos:
+        // - A `forget` that covers the whole range empties it.
+        // - An entry with an undo extends it.
+        // - So does an entry that may cancel an undo in it: a `forget`, or a result that reverses steps (`names`).
         let undos = self.undos.filter(|undos| entry.from.is_none_or(|from| from > undos.first));
         let matters =
             entry.undo.is_some() || (undos.is_some() && (entry.kind == EntryKind::Forget || entry.names.is_some()));
@@ -165,7 +169,7 @@ pub enum ChildRole {
 pub struct Parent {
     /// The parent.
     pub id: ExecutionId,
-    /// The parent's creation time. Its id may return after a removal.
+    /// The parent's creation time, which tells it from a later execution that reuses its id after a deletion.
     pub created_at: TimestampMs,
     /// The `seq` of the spawn.
     pub seq: u64,

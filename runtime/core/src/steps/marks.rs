@@ -62,6 +62,8 @@ impl Marks {
     /// Updates the marks for a newly appended entry.
     pub fn count(&mut self, entry: &StepEntry) {
         match (entry.kind, entry.undoes.zip(entry.child_id), entry.from) {
+            // The second value is the step that the entry's undo reverses, with that undo's id. The third is the `seq`
+            // from which a `forget` covers all steps. A result with `of` has consumed a message.
             (EntryKind::Message, ..) => self.untaken += 1,
             (EntryKind::Result, ..) if entry.of.is_some() => self.untaken = self.untaken.saturating_sub(1),
             (EntryKind::Close, ..) => self.closed.extend(entry.topic.clone().map(|topic| (entry.seq, topic))),

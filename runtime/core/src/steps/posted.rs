@@ -20,8 +20,9 @@ impl Extension for Posted {
     const TAG: u16 = Tag::Posted as u16;
 }
 
-/// Marks a child for which a mailbox's message waits, directly or through other ancestors. Only such a child can be
-/// part of a deadlock.
+/// Marks a child whose parent, or a further ancestor, is a message in a mailbox and waits for it.
+///
+/// The mailbox is blocked meanwhile, so only such a child can be part of a deadlock.
 #[derive(Encode, Decode)]
 pub(crate) struct BlocksMailbox;
 

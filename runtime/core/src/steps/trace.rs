@@ -1,8 +1,16 @@
 //! Decides whether a run's span belongs to the distributed trace of its submit, or starts a new trace. Work that can
 //! run for ever must start new ones, or a single trace would grow without bound.
 //!
-//! A message to an actor whose sender does not wait for the result starts a new trace. It is recognised by its
-//! `on_failure` option. So a client's `ask` also starts a new trace if you set that option to pause the mailbox.
+//! These start a new trace:
+//!
+//! - a workflow that has restarted;
+//! - a detached child, which its parent does not wait for;
+//! - work without a parent that an actor's method has sent;
+//! - a `tell`, a message to an actor whose sender does not wait for the result.
+//!
+//! A `tell` is recognised by its `on_failure` option, which by default pauses the mailbox. So a client's `ask` also
+//! starts a new trace if you set that option to pause the mailbox.
+//!
 //! Messages that an actor handles in one batch share the span of the first message.
 
 use super::head::ChildRole;

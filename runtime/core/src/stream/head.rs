@@ -1,8 +1,11 @@
 //! Counts the frames of an attempt's [output stream](crate::stream), and decides which are kept, so that a stream
 //! cannot grow without bound.
 //!
-//! `StreamHead` is the record with those counters, and lets an append proceed without reading any frame. Each mode of
-//! frames (durable, summary patch or best effort) has its own `Track`, which gives each frame a numbered place.
+//! A *frame* is one piece of a handler's output. Its *mode* says how long it is kept: it is durable, a patch of the
+//! attempt's summary, or best effort. Each mode has its own `Track`, which numbers its frames from 0. That number is a
+//! frame's *place*.
+//!
+//! `StreamHead` is the record with those counters, and lets an append proceed without reading any frame.
 
 use super::cursor::FrameId;
 use super::frame::{Frame, StoredFrame, StreamId, StreamMode};
@@ -32,13 +35,14 @@ impl Extension for DurableBytes {
 /// The frames of one mode, by their places.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Track {
-    /// The first that the store has. Those before `first` wait for their deletion.
+    /// The place of the first frame that the store still has. The frames from here up to `first` wait for their
+    /// deletion.
     pub stored: u64,
-    /// The first that readers see.
+    /// The place of the first frame that readers see.
     pub first: u64,
-    /// The place of the next.
+    /// The place that the next frame gets.
     pub next: u64,
-    /// The id of the newest.
+    /// The id of the newest frame.
     pub last_id: FrameId,
     /// The largest size of a frame so far, from which readers work out how many to load at once.
     pub weight_max: u32,
@@ -86,8 +90,9 @@ impl StreamHead {
         if self.expires_at.is_some_and(|at| at <= now) { track.next..track.next } else { track.first..track.next }
     }
 
-    /// Adds a frame and returns its record. Older frames of its mode are hidden beyond the limit. For durable ones that
-    /// is `maxlen`, or without it their size.
+    /// Adds a frame and returns its record. If its mode then has too many frames, the oldest are hidden.
+    ///
+    /// Durable frames are limited to `maxlen` frames, or by their total size if `maxlen` is `None`.
     pub(crate) fn push(
         &mut self,
         frame: &Frame,
@@ -98,8 +103,8 @@ impl StreamHead {
         let last = self.last_id();
         let id = FrameId { ms: last.ms.max(now.0.max(0) as u64), seq: last.seq + 1 };
 
-        // Best-effort frames that have expired stay hidden. The stream expires again only if all its frames are
-        // best-effort.
+        // Best-effort frames that have expired stay hidden. The stream gets a new expiry time only if all its frames
+        // are best-effort, which is so if their number (`live.end`) equals that of all frames (`last.seq`).
         let ttl_ms = frame.live_ms();
         let live = self.visible(StreamMode::BestEffort, now);
         self.tracks[StreamMode::BestEffort as usize].first = live.start;
@@ -116,6 +121,7 @@ impl StreamHead {
             ..StoredFrame::empty(self.stream, frame.mode, track.next)
         };
 
+        // Work out how many frames of this mode to keep, and hide the older ones.
         let kept = match (ttl_ms, maxlen) {
             (Some(ttl_ms), _) => self.measure(frame, ttl_ms, id.ms),
             _ if frame.mode == StreamMode::Summary => PATCHES_KEPT,

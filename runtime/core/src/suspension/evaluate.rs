@@ -174,6 +174,8 @@ impl Progress {
         let mut count = 0_u32;
         let mut keys = BTreeSet::new();
         for (node, seen) in listening(condition).zip(&self.seen) {
+            // `lacks` is the number of signals that this node still needs. If the node counts distinct waitpoints,
+            // `counted` has those that it has counted already, at which another signal would not help.
             let (lacks, counted) = match (node, seen) {
                 (ResumeCondition::Composite(CompositeBody::Count { n, count_kind, .. }), Seen::Count(ids)) => {
                     (n.saturating_sub(ids.len() as u32), (*count_kind == CountKind::DistinctWaitpoints).then_some(ids))

@@ -1,10 +1,11 @@
 //! The pure rules of suspension: resume conditions, their validation and their evaluation.
 //!
-//! A suspension binds one or more waitpoints, each with a key, and names a
-//! [`ResumeCondition`] over these keys. [`validate()`] refuses what could
-//! never be satisfied, before anything is read. [`satisfied`] says what the
-//! condition means; [`Progress`] is the same answer kept up to date signal by
-//! signal, so that a decision need not read all signals again.
+//! A suspension has one or more waitpoints, each with a key, and a [`ResumeCondition`] that refers to these keys.
+//!
+//! - [`validate()`] refuses a condition that could never be satisfied, before any record is read.
+//! - [`satisfied`] evaluates a condition against all signals, and so defines its meaning.
+//! - [`Progress`] gives the same answer, but is updated with each signal, so that a decision need not read all signals
+//!   again.
 
 mod condition;
 mod evaluate;

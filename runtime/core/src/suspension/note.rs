@@ -1,4 +1,8 @@
-//! Defines what a worker leaves with a suspension, and how that is stored.
+//! Defines the `Note` that a worker attaches to a suspension: its own reference to the wait, a text for the people who
+//! approve it, and some options. The suspension's record stores all that packed into one string.
+//!
+//! A worker can announce a wait before it suspends, for example by an email to an approver. It then calls `suspend`
+//! before and after this *notification*, and the note says which of the two calls it is.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +29,8 @@ pub struct Note {
     pub pointer: Option<String>,
     /// The text that tells people what they are asked to approve.
     pub subject: Option<String>,
-    /// True if a quorum ends once so many have voted `rejected` that it cannot be reached. The suspension then closes
-    /// as resumed, with neither `satisfied_at` nor a trigger.
+    /// True if a wait for a number of approvals ends as soon as so many have voted `rejected` that the number cannot be
+    /// reached. The suspension then closes as resumed, with neither `satisfied_at` nor a `resume_trigger`.
     pub until_rejected: bool,
     /// Set if the worker suspends in two calls, and notifies the senders in between.
     pub notification: Option<Notification>,
@@ -34,8 +38,9 @@ pub struct Note {
     pub is_step: bool,
 }
 
-// A record stores a note as one optional string: these prefixes in this order, the pointer, and then the subject. A
-// pointer never contains a NUL.
+// A record stores a note as one optional string. Each part is left out if it is not set, and their order is: a prefix
+// from `NOTIFICATIONS`, `IS_STEP`, `UNTIL_REJECTED`, the pointer, and `SUBJECT` followed by the subject. These markers
+// start with a NUL, which a pointer never contains.
 const NOTIFICATIONS: [(Notification, &str); 3] = [
     (Notification::Started, "\0notification_started:"),
     (Notification::Sent, "\0notification_sent:"),
@@ -46,7 +51,8 @@ const UNTIL_REJECTED: &str = "\0until_rejected:";
 const SUBJECT: &str = "\0subject:";
 
 impl Note {
-    /// Returns the note as a record reads it back. Beside any other part, an empty pointer is stored as none.
+    /// Returns the note as it is after being stored and read again. The only difference is that an empty pointer
+    /// becomes `None` if any other part is set.
     #[must_use]
     pub fn as_stored(&self) -> Self {
         self.pack().as_deref().map(Self::unpack).unwrap_or_default()

@@ -3,10 +3,11 @@
 
 use crate::backoff::UNDECODABLE_PAYLOAD;
 
-/// Returns true if a wait still applies after a failure of this category. `is_valid_step` is true if the wait is a step
-/// of a workflow that has discarded no step since.
+/// Returns true if the retry after a failure of this category keeps the wait and its signals.
 ///
-/// A workflow's wait is a step, so a retry keeps it. Any other task waits again, unless it could not decode its input.
+/// - In a workflow, the wait is a step, and a retry keeps finished steps. `is_valid_step` is true for such a wait, if
+///   the workflow has discarded no step since.
+/// - Any other task waits again, unless it failed because it could not decode its input.
 pub fn survives_retry(is_valid_step: bool, failure_category: Option<&str>) -> bool {
     is_valid_step || failure_category == Some(UNDECODABLE_PAYLOAD)
 }

@@ -118,6 +118,7 @@ pub fn validate(
 /// Checks that every key in the condition has a waitpoint, and that every waitpoint is in the condition. The key of a
 /// pending waitpoint is not known here, so only a suspension with one waitpoint may use a pending one.
 fn keys(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<(), EngineError> {
+    // The first binding is the primary waitpoint. The further ones, the `extras`, must be fresh and have a key.
     let refuse = |detail: String| Err(EngineError::invalid_input(detail));
     let several = bindings.len() > 1;
     let extras = || bindings.iter().enumerate().skip(1);
@@ -127,6 +128,8 @@ fn keys(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<()
     if let Some((at, _)) = extras().find(|(_, extra)| extra.fresh_key().is_none()) {
         return refuse(format!("additional_waitpoint_binding_must_be_fresh at waitpoints[{at}]"));
     }
+
+    // Every key in the condition must belong to a fresh waitpoint.
     let fresh: BTreeSet<&str> = bindings.iter().filter_map(WaitpointBinding::fresh_key).collect();
     if (several || (condition.is_composite() && !fresh.is_empty()))
         && let Some(key) = condition.keys().find(|key| !fresh.contains(key))
@@ -136,6 +139,8 @@ fn keys(bindings: &[WaitpointBinding], condition: &ResumeCondition) -> Result<()
     if !several {
         return Ok(());
     }
+
+    // With several waitpoints, the condition must also name each of them.
     let named: BTreeSet<&str> = condition.keys().collect();
     if let Some(key) = bindings.iter().filter_map(WaitpointBinding::fresh_key).find(|key| !named.contains(key)) {
         return refuse(format!("extra_binding_not_referenced_by_condition: {key}"));

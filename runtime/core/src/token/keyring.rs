@@ -1,7 +1,7 @@
 //! Defines the key ring, which signs and verifies waitpoint tokens.
 //!
-//! The current key signs new tokens. After a rotation, the previous key still verifies tokens during a grace period.
-//! Each key has an id, `kid`, whose secret never changes.
+//! The current key signs, or *mints*, new tokens. After a rotation, the previous key still verifies tokens during a
+//! grace period. Each key has an id, `kid`, whose secret never changes.
 
 use super::{Bound, Secret, WaitpointToken};
 use crate::error::{ConflictKind, EngineError, ValidationKind};
@@ -27,8 +27,8 @@ const SEED_HEX_CHARS: usize = 64;
 pub struct RingKey {
     /// The signing secret.
     pub secret: Secret,
-    /// The last millisecond it verifies; none for the current key. Another
-    /// key without one verifies nothing.
+    /// The last millisecond at which the key verifies tokens. It is `None` for the current key. Any other key with
+    /// `None` verifies nothing.
     pub expires_at: Option<TimestampMs>,
 }
 
@@ -224,6 +224,7 @@ impl Keyring {
             return Err(conflict());
         }
 
+        // Start the grace period of the key that was current, and install the new one.
         if let Some(old) = &self.current_kid {
             let expires_at = now.plus(grace_ms);
             next.previous_kid = Some(old.clone());

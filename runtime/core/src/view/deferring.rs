@@ -8,10 +8,10 @@ use crate::time::TimestampMs;
 use std::sync::Arc;
 
 impl View<'_> {
-    /// Stages a timer without checking for an existing one. The key may therefore depend on the current time: a read
-    /// would need a load, after which the rule would run again with another time.
+    /// Stages a new timer. No stored timer may have the same time and name, so cancel a timer before replacing it.
     ///
-    /// No stored timer may have its time and name. Cancel the earlier timer first to replace it.
+    /// This does not check for an existing timer, so that the timer's time may depend on the current time. A check
+    /// would need a load, after which the rule would run again with a later time, and so look for yet another key.
     pub fn set_timer(&mut self, timer: Timer) {
         self.put_new(Arc::new(timer).into_record());
     }

@@ -9,7 +9,8 @@ use crate::error::EngineError;
 use crate::record::{Record, RecordKey};
 
 impl View<'_> {
-    /// Blanks the records, the blobs and the events that are staged for erased executions.
+    /// Removes the user's values from the records, events and blobs (payloads and other bytes that are stored beside a
+    /// record) that are staged for erased executions.
     pub(crate) fn keep_erased_blank(&mut self) -> Result<(), EngineError> {
         let staged = self.staged().filter_map(|change| change.new.as_ref()?.as_execution());
         let erased: Vec<_> = staged.filter(|execution| execution.is_erased()).map(|execution| execution.id).collect();
@@ -27,6 +28,7 @@ impl View<'_> {
             }
         }
 
+        // Check the owner of every staged blob, even if this command has not changed that execution.
         for index in 0..self.set.blobs.len() {
             let owner = self.peek(&RecordKey::Execution(self.set.blobs[index].key.execution));
             if owner.as_ref().and_then(Record::as_execution).is_some_and(|owner| owner.is_erased()) {

@@ -1,5 +1,8 @@
 //! Lets a rule stage entries for its partition's event log, which are committed together with the changes that they
-//! report. An event is either a [fact](crate::event) or a [notice](crate::log).
+//! report.
+//!
+//! An event is stored in one of two forms. A [fact](crate::event) is something that happened to an execution, such as
+//! the release of its lease. A [notice](crate::log) is any other event.
 
 use super::View;
 use crate::event::{Event, EventId, Fact};
@@ -56,7 +59,7 @@ impl View<'_> {
         }
     }
 
-    /// Removes the entries up to and including one.
+    /// Stages the removal of all entries up to and including `through`.
     pub(crate) const fn trim_log(&mut self, through: EventId) {
         self.set.trim_log = Some(through);
     }

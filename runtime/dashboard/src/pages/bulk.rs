@@ -15,6 +15,7 @@ pub(super) const ROUTES: &[Route] = &[
 ];
 
 const ROWS: usize = 25;
+/// The columns of the list. `table` explains the prefixes.
 const HEADINGS: [&str; 7] = ["Job", "~Filter", "Progress", "~>Changed", "~>Rejected", "~>Started", "~_Actions"];
 
 /// Returns the verb for a job's action, and its past tense.
@@ -26,6 +27,7 @@ pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
     }
 }
 
+/// Returns the icon, the colour and the text that show a job's state.
 const fn job_look(job: &BulkReport) -> (&'static str, Tone, &'static str) {
     match job.state {
         BulkState::Preview | BulkState::Running => ("active", Tone::Run, "Running"),
@@ -55,6 +57,7 @@ fn progress(job: &BulkReport) -> Markup {
 
 /// Returns the terms of a job's filter, apart from its states and times.
 fn terms(cx: &Cx, job: &BulkReport) -> Vec<String> {
+    // Reuse the query of the link to the matching executions. In it, `in` is the namespace.
     let list = cx.links.within(None).search(&job.filter.clone().into());
     let terms = list.query().iter().filter(|(name, _)| !["state", "since", "until"].contains(&name.as_str()));
     let shown = terms.map(|(name, value)| match name.as_str() {
@@ -131,6 +134,7 @@ async fn read(cx: &Cx) -> EngineResult<BulkReport> {
     job.map_err(|error| if error.root().code() == "invalid_input" { absent("job") } else { error })
 }
 
+/// Shows one job: its counts, the changes that were rejected, and its filter.
 async fn one(cx: &Cx) -> Answer {
     let job = read(cx).await?;
     let (verb, past) = words(job.action);
@@ -201,7 +205,8 @@ async fn one(cx: &Cx) -> Answer {
     if job.state.is_open() { page.every(1000) } else { page }.reply()
 }
 
-/// Returns the parent that the refusal of a child names. A bulk job stores only the message of each refusal.
+/// If a replay was refused because the execution is a child, returns its parent. The id is parsed from the error
+/// message, because a bulk job stores nothing else about a refusal.
 fn parent(refusal: &BulkRefusal) -> Option<ExecutionId> {
     let (_, parent) = refusal.error.split_once(" is a child; replay its parent ")?;
     parent.strip_suffix(" instead")?.parse().ok()
@@ -241,6 +246,7 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
     }
 }
 
+/// Lists the flows that the job has left with failed or skipped members.
 fn incomplete(cx: &Cx, job: &BulkReport) -> Markup {
     card(
         "Incomplete flows",
@@ -256,6 +262,7 @@ fn incomplete(cx: &Cx, job: &BulkReport) -> Markup {
     )
 }
 
+/// Asks for confirmation before a job is stopped.
 async fn question(cx: &Cx) -> Answer {
     let job = read(cx).await?;
     let (verb, past) = words(job.action);

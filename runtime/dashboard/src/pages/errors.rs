@@ -1,4 +1,7 @@
 //! Groups similar failures into one row, with a button to replay them all.
+//!
+//! The nodes count each group's failures in *steps* of five minutes (`ERROR_STEP_MS`), which are unrelated to workflow
+//! steps. A group's *trend* is the list of these counts.
 
 use crate::parts::paging::by_number;
 use crate::prelude::*;
@@ -12,6 +15,7 @@ const ROWS: usize = 25;
 
 /// A time range that the viewer can select.
 pub(super) struct Window {
+    /// The value of the URL's `window` parameter.
     word: &'static str,
     tab: &'static str,
     phrase: &'static str,
@@ -41,6 +45,7 @@ async fn show(cx: &Cx) -> Answer {
     let window = window.ok_or_else(|| leasehold_input::unknown("window", word, &["1h", "6h", "24h"]))?;
 
     let page = read(cx, window.hours, GROUPS_READ).await?;
+    // Count the groups of the whole day, for the link that offers the earlier ones.
     let of_day = if window.hours < 24 { read(cx, 24, 1).await?.total } else { page.total };
 
     let to = |word| cx.here.clone().without("page").with("window", word);
@@ -65,6 +70,7 @@ async fn show(cx: &Cx) -> Answer {
         }
     };
 
+    // The chart and the side panel show the group in the URL, or else the first on this page.
     let wanted = cx.query.get("group");
     let named = page.items.iter().find(|group| Some(group.id.as_str()) == wanted);
     let (shown, foot) = by_number(cx, page.items.len(), ROWS)?;
@@ -136,6 +142,7 @@ fn gaps(cx: &Cx, page: &ErrorPage) -> Markup {
     }
 }
 
+/// Returns the first non-empty line of the group's sample error.
 pub(super) fn headline(group: &ErrorGroup) -> &str {
     group.sample.lines().find(|line| !line.trim().is_empty()).unwrap_or("No reason given")
 }
@@ -144,6 +151,7 @@ const fn tone(group: &ErrorGroup) -> Tone {
     if group.failed > 0 { Tone::Bad } else { Tone::Late }
 }
 
+/// Renders the icon that tells permanent failures from those that were only retried.
 fn sign(group: &ErrorGroup) -> Markup {
     let (name, label) = if group.failed > 0 { ("failed", "Failed") } else { ("warning", "Retried") };
     mark(name, tone(group), label)
@@ -154,10 +162,12 @@ fn summed(trend: &[u64], steps: usize) -> Vec<u64> {
     trend.chunks(steps.max(1)).map(|part| part.iter().sum()).collect()
 }
 
+/// Returns the link to the list of the group's executions.
 fn members(cx: &Cx, group: &ErrorGroup) -> Link {
     cx.links.search(&group.search.clone().into())
 }
 
+/// Renders the button that replays the whole group. Messages that an actor rejected can only be replayed one by one.
 fn replay(cx: &Cx, group: &ErrorGroup) -> Markup {
     html! {
         @if group.failed > 0 && !group.is_rejection() && cx.may(Scope::Operate) {
@@ -179,6 +189,7 @@ fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Markup {
                     span.narrow { " · " (cx.ago(group.last_at.0)) }
                 }
             }
+            // The small chart has at most 13 bars.
             td.extra { (bars(&summed(&group.trend, group.trend.len().div_ceil(13)), tone(group))) }
             td.num {
                 @if group.failed > 0 {
@@ -194,6 +205,7 @@ fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Markup {
     }
 }
 
+/// Renders the side panel with the details of the selected group.
 fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
     html! {
         section #group .card.panel aria-label="The selected group" {
@@ -265,6 +277,7 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
     let columns =
         |group: &ErrorGroup| summed(&[&vec![0; (early_ms / ERROR_STEP_MS) as usize][..], &group.trend].concat(), steps);
 
+    // Count the failures in each bar, for the selected group and for all groups.
     let own = columns(chosen);
     let mut all = vec![0; own.len()];
     for group in &page.items {
@@ -279,7 +292,7 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
     let share = |index: f64| format!("{:.2}%", index * 100.0 / all.len().max(1) as f64);
     // The number of bars before the nodes began to count. They are hatched.
     let unknown = page.known_since_at.0.since(start) / step_ms;
-    // A bar's share of its slot. A few wide slots need narrower bars.
+    // The fraction of its column that a bar fills. If there are few columns, they are wide, so the bars fill less.
     let width = if all.len() < 20 { 0.44 } else { 0.72 };
     let bar = |index: usize, number: u64, class: &str| {
         let height = (number * HEIGHT / top).max(2);
@@ -305,6 +318,7 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
         div.plot {
             svg.minutes.low.(tone(chosen)) role="img"
             aria-label={ "Failures over time: " (grouped(all.iter().sum())) " in total." } {
+                // Grid lines at zero, half and the top, with large numbers in thousands.
                 @for half in 0..=2 {
                     @let y = HEIGHT - half * HEIGHT / 2;
                     line.rule x2="100%" y1={ (y) ".5" } y2={ (y) ".5" } {}

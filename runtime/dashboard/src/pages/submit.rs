@@ -38,7 +38,7 @@ fn editable(payload: &[u8]) -> Option<&str> {
     str::from_utf8(payload).ok().filter(|text| text.len() <= EDITED_MAX && !text.contains('\0'))
 }
 
-/// A browser sends every line end as CRLF.
+/// Converts all line ends to LF, because a browser sends every line end as CRLF.
 fn lines(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
@@ -57,6 +57,7 @@ fn copied_policy(stored: &Value) -> EngineResult<String> {
     Ok(format!("{policy:#}"))
 }
 
+/// Reads the execution that the query parameter `copy` names, if there is one.
 async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
     let Some(id) = cx.query.parse::<ExecutionId>("copy")? else { return Ok(None) };
     let terms = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?;
@@ -97,6 +98,7 @@ async fn form(cx: &Cx) -> Answer {
     page(cx, fields, original.as_ref(), task.as_ref(), &warning).reply()
 }
 
+/// Renders the form with the values in `fields`. `warning` appears above them.
 fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&TaskEntry>, warning: &Markup) -> Page {
     let value = |name| fields.raw(name).unwrap_or_default();
     let namespace = fields.get("in").or(cx.namespace.as_ref().map(Namespace::as_str)).unwrap_or("default");
@@ -119,7 +121,10 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, task: Option<&Tas
         }
     };
 
+    // A copied payload that is binary or too large is not shown, and is submitted unchanged.
     let fixed = original.and_then(|it| it.payload.as_ref()).filter(|payload| editable(payload).is_none());
+
+    // Build the command line that is shown below the form.
     let mut words = vec!["submit", fields.get("kind").unwrap_or("KIND"), "--lane", lane, "--namespace", namespace];
     words.extend(match value("payload") {
         payload if fixed.is_some() || payload.len() > 200 || payload.contains('\n') => ["--payload-file", "FILE"],

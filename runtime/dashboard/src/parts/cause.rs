@@ -3,7 +3,7 @@
 use super::mark::Tone;
 use leasehold_core::explain::Cause;
 
-/// Returns the heading of a cause, or `None` if the execution's state says it better.
+/// Returns the heading of a cause with its colour, or `None` if the execution's state makes a better heading.
 pub(crate) const fn heading(cause: Cause) -> Option<(&'static str, Tone)> {
     Some(match cause {
         Cause::ApprovalMissing => ("Waiting for approval", Tone::Ask),

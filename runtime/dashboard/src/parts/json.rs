@@ -80,7 +80,7 @@ struct Token<'a> {
     is_key: bool,
 }
 
-/// Splits valid JSON.
+/// Splits valid JSON into tokens, each with the white space that precedes it in indented form.
 fn tokens(json: &str) -> impl Iterator<Item = Token<'_>> {
     let mut rest = json.trim();
     let mut depth = 0_usize;
@@ -112,7 +112,8 @@ fn tokens(json: &str) -> impl Iterator<Item = Token<'_>> {
 
 /// Indents valid JSON. The flag is true if the output was truncated.
 fn indented(json: &str) -> (Markup, bool) {
-    // `outer` holds the markup before each open bracket that folds.
+    // A collapsible object or array has its content in a `span`. So its opening bracket moves the markup so far onto
+    // the stack `outer`, and its closing bracket wraps the content and appends it to that markup.
     let mut out = html! {};
     let mut outer = Vec::new();
     let mut room = SHOWN_MAX;
@@ -137,6 +138,7 @@ fn indented(json: &str) -> (Markup, bool) {
             .render_to(&mut out.0),
         }
 
+        // When the size limit is reached, close all the spans that are still open.
         let Some(left) = room.checked_sub(space.len() + text.len()) else {
             return (outer.into_iter().rfold(out, enclosed), true);
         };
@@ -151,7 +153,7 @@ fn enclosed(content: Markup, mut before: Markup) -> Markup {
     before
 }
 
-/// Returns the length of the string that opens a text, with both quotes.
+/// Returns the length of the JSON string at the start of `text`, including both quotes.
 fn string_length(text: &str) -> usize {
     // Starting with `true` skips the opening quote.
     let mut is_escaped = true;

@@ -1,4 +1,4 @@
-//! Renders icons, and the marks of states. A state has a shape, a colour and a word.
+//! Renders icons, *marks* (coloured icons) and *pills* (coloured badges), and assigns each state its icon and colour.
 
 use leasehold_core::state::PublicState;
 use maud::{Markup, Render, html};
@@ -6,11 +6,17 @@ use maud::{Markup, Render, html};
 /// The meaning of a colour. It renders as its class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tone {
+    /// A failure.
     Bad,
+    /// A warning, such as work that is held up.
     Late,
+    /// Something waits for a person or a signal.
     Ask,
+    /// Work in progress.
     Run,
+    /// A success.
     Good,
+    /// Neutral.
     Idle,
 }
 

@@ -1,4 +1,4 @@
-//! The parts that pages share.
+//! The HTML components and text formats that the dashboard's pages share.
 
 pub(crate) mod card;
 pub(crate) mod cause;

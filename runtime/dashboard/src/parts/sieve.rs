@@ -1,4 +1,4 @@
-//! Filters a list by typed words, where the engine has no filter for it.
+//! The search field above a list for which the engine has no filter. The page reads the rows and filters them itself.
 
 use super::card::empty;
 use super::controls::hidden;
@@ -41,7 +41,7 @@ pub(crate) fn field(cx: &Cx, list: &Link, by: &str) -> Markup {
     }
 }
 
-/// Renders the empty state for a filter that matches no row.
+/// Renders the empty state for a filter that matches no row. `has_pages` is true if other pages were not searched.
 pub(crate) fn nothing(list: &Link, has_pages: bool) -> Markup {
     let text = if has_pages { "Nothing matches in the range searched." } else { "Nothing matches." };
     empty(text, html! { a.link href=(list) { "Clear the filter" } })

@@ -1,4 +1,6 @@
-//! Renders times in the viewer's time zone. The tooltip has the full time, in both that zone and the other one.
+//! Renders times in the zone that the viewer has chosen: UTC or the browser's local zone.
+//!
+//! The tooltip has the full date and time, in both zones if they differ.
 
 use super::number::rough;
 use crate::context::Cx;

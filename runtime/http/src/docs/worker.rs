@@ -1,7 +1,7 @@
 //! Runs `worker.py`, which follows the rules of `docs/workers.md`, behind a proxy that breaks connections.
 //!
-//! The engine's clock moves only while every slot is in long work, and only after
-//! each has renewed. So that work outlasts its lease on a machine of any speed.
+//! The test moves the engine's clock only while every slot runs a `long` job, and only after all their leases have been
+//! renewed. So those jobs outlast their first lease without losing it, however fast or slow the machine is.
 
 use crate::testing::{Harness, json, listen};
 use crate::{ConnectionLimits, Secret};
@@ -28,7 +28,7 @@ fn start(server: SocketAddr, token: &str) -> Child {
     command(server, token, include_str!("jobs.py")).spawn().unwrap()
 }
 
-/// Builds the command that runs the worker with another ending.
+/// Builds the command that runs `worker.py` with the Python code `ending` appended, which supplies the handlers.
 fn command(server: SocketAddr, token: &str, ending: &str) -> Command {
     let mut command = Command::new("python3");
     command.envs(Kind::Python.programs().unwrap().variables());
@@ -51,7 +51,8 @@ async fn read_log(log: ChildStderr, stopping: Arc<Notify>) -> Vec<String> {
     all
 }
 
-/// Holds back the answer of one connection. Of 30, one loses the answer and one the answer's end.
+/// Buffers the response of one connection. Of every 30 connections, one loses its response and one its last three
+/// bytes.
 struct Lossy {
     number: usize,
     answer: Mutex<Vec<u8>>,
@@ -75,7 +76,9 @@ impl Tap for Lossy {
     }
 }
 
-/// Serves behind the proxy. The first claims find nothing, which must not end the worker.
+/// Serves the API behind the proxy, which also drops every 30th request. Notifies `answered` after each response.
+///
+/// The first claims get no tasks, which must not make the worker exit.
 async fn serve_unreliably(api: &Harness, answered: Arc<Notify>) -> SocketAddr {
     let requests = Arc::new(AtomicUsize::new(0));
     let router = api.router.clone().layer(middleware::from_fn(move |request: Request, next: Next| {
@@ -96,7 +99,7 @@ async fn serve_unreliably(api: &Harness, answered: Arc<Notify>) -> SocketAddr {
     TcpProxy::tapped(server.port(), taps).unwrap().detach()
 }
 
-/// Moves the clock by two leases, each step after a renewal of all `held`.
+/// Advances the clock by two lease durations in four steps. After each step, waits until all `held` have been renewed.
 async fn outlast_leases(api: &Harness, held: &[String], answered: &Notify) {
     for _ in 0..4 {
         api.advance(LEASE_MS / 2);
@@ -134,25 +137,33 @@ async fn a_thousand_executions_are_done_once_and_reported_rightly_over_broken_co
         for number in first..first + count {
             ids.push(api.create_with("default", json!({"execution_kind": job(number).0, "payload": number})).await);
         }
+        // The worker prints the id of each execution that it runs.
         let mut open: HashSet<_> = ids[first..].iter().collect();
         while !open.is_empty() {
             let Some(id) = runs.next_line().await.unwrap() else { panic!("the worker ended: {:#?}", log.await) };
             assert!(open.remove(&id), "{id} ran twice");
         }
+
+        // Stop the worker during the last long jobs, which it must still finish.
         if ids.len() == 1000 {
             kill_process(Pid::from_raw(worker.id().unwrap() as i32).unwrap(), Signal::TERM).unwrap();
             stopping.notified().await;
         }
+
+        // Each long job returns when it reads a line from standard input.
         if count == SLOTS {
             outlast_leases(&api, &ids[first..], &answered).await;
             worker.stdin.as_mut().unwrap().write_all(&[b'\n'; SLOTS]).await.unwrap();
         }
     }
     assert_eq!(runs.next_line().await.unwrap(), None);
+
     let (repeats, others): (Vec<_>, Vec<_>) =
         log.await.unwrap().into_iter().partition(|line| line.contains("repeating"));
     assert!(worker.wait().await.unwrap().success() && others.len() == 1, "{others:#?}");
     assert!(repeats.len() >= 250, "only {} connections broke", repeats.len());
+
+    // Every execution has ended as expected, in its first attempt.
     for (number, id) in ids.iter().enumerate() {
         let info = api.info(id).await;
         assert_eq!(info["current_attempt_index"], 0, "{info}");

@@ -1,9 +1,9 @@
-//! `POST /v1/executions/{execution_id}/cancel`: end an execution that has not
-//! ended.
+//! `POST /v1/executions/{execution_id}/cancel`: cancels an execution that has not finished.
 //!
-//! With a `handle` the worker that holds the lease cancels. Otherwise `source`
-//! says who asks, by default an operator, and the fence (whole, in `fence` or
-//! beside it) is what a lease holder needs.
+//! A worker can cancel the execution that it is running by sending the `handle` that came with the task.
+//!
+//! Without a handle, `source` says who is cancelling, and the default is an operator. If the source is the lease
+//! holder, the request needs the complete fence: either in the object `fence`, or as three top-level fields.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -18,7 +18,7 @@ use leasehold_wire::{CancelExecutionAnswer, CancelExecutionRequest, Fence};
 
 impl Requested for CancelExecutionRequest {}
 
-/// The fence, where the request has it in either place.
+/// Takes the fence from the object `fence`, or else from the top-level fields.
 fn fence(request: &mut CancelExecutionRequest) -> Option<Fence> {
     let beside = Fence {
         lease_id: request.lease_id.take(),

@@ -6,7 +6,7 @@
 //! key is looked up only in that id's partition.
 //!
 //! A duplicate lists in `differs` how the request differs from the existing execution. With `refuse_different`, such a
-//! request is rejected instead. The engine always rejects one of another kind.
+//! request is rejected instead. The engine always rejects a duplicate that has a different execution kind.
 
 use super::policies::Policies;
 use crate::api::Api;
@@ -32,7 +32,8 @@ impl Requested for CreateExecutionRequest {
 
 /// The part of a request that is needed again if it is a duplicate.
 pub(crate) struct Repeatable {
-    /// Absent without key and id, because such a create is always new.
+    /// The command to compare with the existing execution. `None` if the request has neither an idempotency key nor an
+    /// id, because it then cannot be a duplicate.
     command: Option<CreateExecution>,
     refuse_different: bool,
 }
@@ -46,7 +47,7 @@ impl Repeatable {
         }
         let differs = match &self.command {
             Some(command) => match api.engine.compare_execution(outcome.execution_id(), command).await {
-                // A key may outlive its execution.
+                // The execution may have been removed while its idempotency key is still stored.
                 Err(leasehold_contract::EngineError::NotFound { .. }) => vec![DIFFERS_UNKNOWN.to_owned()],
                 differs => differs?.into_iter().map(str::to_owned).collect(),
             },
@@ -115,6 +116,7 @@ pub(crate) async fn handle(
     let is_new = request.execution_id.is_none();
     let (mut command, repeatable) = command(request, &api, &mut Policies::default()).await?;
     trace.attach(&mut command);
+    // An id that the server has just generated cannot exist yet, which saves the engine a read.
     let outcome =
         if is_new { api.engine.create_under_new_id(command) } else { api.engine.create_execution(command) }.await?;
     let status = match outcome {

@@ -1,4 +1,4 @@
-//! Creating executions and changing them from outside.
+//! The routes that create, cancel and promote executions, read their tags and report their progress.
 
 mod cancel_execution;
 pub(crate) mod create_execution;
@@ -6,7 +6,8 @@ mod create_executions;
 pub(crate) mod policies;
 mod promote_delayed;
 
-// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+// The handlers of the operations that are marked `by_hand` in the table of operations. `table.rs` finds each under
+// its operation's name, so a handler that serves several operations has several names.
 pub(crate) use cancel_execution::{handle as cancel_execution, handle as cancel};
 pub(crate) use create_execution::handle as create_execution;
 pub(crate) use create_executions::handle as create_executions;
@@ -50,7 +51,8 @@ fn percent(given: i64) -> Result<u8, Refusal> {
     u8::try_from(given).map_err(|_| Refusal::invalid_input(format!("percent: must be from 0 to 100, but is {given}")))
 }
 
-/// Puts the cause of a progress into its message, as the engine takes it.
+/// Builds the message of a progress report. The engine's `progress` has no argument for the request's `cause`, so the
+/// only cause, `codec_failing`, is passed as the prefix [`WAITS`].
 fn message(cause: Option<&str>, text: Option<String>) -> Result<Option<String>, Refusal> {
     match cause {
         None => Ok(text),

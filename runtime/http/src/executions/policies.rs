@@ -1,4 +1,6 @@
-//! Checks the policies of one request. Its items mostly share one, which is then checked once.
+//! Validates the execution policies in one request.
+//!
+//! The items of a bulk submit or a flow usually have the same policy, so a repeat of the last one is not checked again.
 
 use crate::error::Refusal;
 use bytes::Bytes;

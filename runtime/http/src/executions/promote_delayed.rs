@@ -1,8 +1,9 @@
-//! `POST /v1/executions/{execution_id}/promote`: make a delayed execution
-//! eligible when its time has come. The body may be empty. What does not
-//! apply is an outcome.
+//! `POST /v1/executions/{execution_id}/promote`: makes a delayed execution ready to run if it is due.
 //!
-//! With `"now": true` it becomes eligible before its time.
+//! With `"now": true` the execution becomes ready even if it is not due yet. The body may be empty.
+//!
+//! If there is nothing to promote, for example because the execution is not delayed or does not exist, that is not an
+//! error: the outcome in the response gives the reason.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};

@@ -1,8 +1,9 @@
-//! `POST /v1/flows/{flow_id}/cancel?wait&wait_ms`: cancel a flow and end the
-//! members that the policy selects: `cancel_all` (unless the body says
-//! otherwise), `cancel_pending` or `flow_only`. With `wait=true` or `wait=1`
-//! the answer comes when they have ended, within five minutes at most; with
-//! `wait_ms` within that time.
+//! `POST /v1/flows/{flow_id}/cancel?wait&wait_ms`: cancels a flow and some or all of its members.
+//!
+//! `cancellation_policy` in the body selects the members: `cancel_all` (the default), `cancel_pending` or `flow_only`.
+//!
+//! With `wait=true` or `wait=1`, the response waits until those members have ended, for at most five minutes. `wait_ms`
+//! does the same with a time limit of your own.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};

@@ -1,7 +1,8 @@
-//! `POST /v1/executions/{execution_id}/cascade`: resolve what depends on an
-//! ended execution. The engine does so by itself, so mostly nothing is left to
-//! resolve. Without a flow in the body the execution's own is meant; the body
-//! may be empty.
+//! `POST /v1/executions/{execution_id}/cascade`: resolves the dependencies of other flow members on a finished one.
+//!
+//! The engine does this automatically when a member finishes, so the call usually finds nothing left to resolve.
+//!
+//! The body may be empty. If it names no flow, the execution's own flow is used, unless `without_flow` is set.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};

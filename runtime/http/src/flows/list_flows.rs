@@ -1,6 +1,7 @@
-//! `GET /v1/flows?partition&cursor&limit`: flows of one partition, by id. At
-//! most 1000 at once; a limit of 0 gives an empty page. Without a partition,
-//! all flows, newest first.
+//! `GET /v1/flows?partition&cursor&limit`: lists flows.
+//!
+//! With `partition`, it lists the flows of that partition, ordered by id. Without it, it lists all flows, newest first.
+//! A page has at most 1,000 flows, and a limit of 0 gives an empty page.
 
 use crate::api::Api;
 use crate::error::Refusal;

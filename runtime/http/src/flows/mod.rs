@@ -1,4 +1,4 @@
-//! Flows: executions that depend on one another.
+//! The routes that create, cancel and read flows, which are graphs of executions that depend on each other.
 
 mod cancel_flow;
 mod cascade_completion;
@@ -6,7 +6,8 @@ mod create_flow;
 mod list_flows;
 mod stage_dependency_edge;
 
-// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+// The handlers of the operations that are marked `by_hand` in the table of operations. `table.rs` finds each under
+// its operation's name, so a handler that serves several operations has several names.
 pub(crate) use cancel_flow::handle as cancel_flow;
 pub(crate) use cascade_completion::handle as cascade_completion;
 pub(crate) use create_flow::{handle as create_flow, handle as submit_flow};
@@ -25,6 +26,7 @@ use axum::response::NoContent;
 use leasehold_contract::AddOutcome;
 use leasehold_wire::{AddExecutionToFlowRequest, ListFlowMembersAnswer, ListFlowMembersQuery, TagAnswer, fields};
 
+/// Records that a member of a cancelled flow has been ended.
 pub(crate) async fn ack_cancel_member(
     State(api): State<Api>,
     FlowTarget(flow): FlowTarget,

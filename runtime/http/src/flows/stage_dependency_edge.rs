@@ -1,5 +1,7 @@
-//! `POST /v1/flows/{flow_id}/edges`: add a dependency to the graph. It holds
-//! nothing back before it is applied. Its id is minted where it is left out.
+//! `POST /v1/flows/{flow_id}/edges`: adds a dependency between two members to a flow's graph.
+//!
+//! The dependency is only *staged*: the downstream member does not wait for it until it is applied with `POST
+//! /v1/flows/{flow_id}/edges/apply`. If the request has no `edge_id`, the server generates one.
 
 use crate::answer::Created;
 use crate::api::Api;

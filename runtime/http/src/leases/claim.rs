@@ -1,6 +1,7 @@
-//! `POST /v1/workers/{worker_id}/claim-one`: take the next execution of a
-//! lane, whatever it needs: a fresh attempt, a continuation or a reclaim; 204
-//! when none came in time.
+//! `POST /v1/workers/{worker_id}/claim-one`: claims the next execution of a lane.
+//!
+//! The claim may start a new attempt, continue an interrupted one, or reclaim an execution whose lease has expired. The
+//! response is 204 if no execution is ready within `max_wait_ms`, or if the server shuts down first.
 
 use crate::answer::Maybe;
 use crate::api::Api;

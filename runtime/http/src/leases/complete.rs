@@ -1,9 +1,10 @@
-//! `POST /v1/executions/{execution_id}/complete`: end an execution with success.
+//! `POST /v1/executions/{execution_id}/complete`: finishes an execution successfully.
 //!
-//! The result is JSON in `result` or base64 in `result_payload`. An empty
-//! result is a result; without either field there is none. With a
-//! fence instead of a handle, `source` may say that an operator completes,
-//! who needs no fence.
+//! The result is JSON in `result`, or base64 in `result_payload`. If both fields are missing, the execution has no
+//! result, which is different from an empty result.
+//!
+//! A worker proves its lease with a [handle or a fence](crate::lease). An operator sets `source` instead, and needs
+//! neither.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -35,6 +36,7 @@ pub(crate) async fn handle(
 ) -> Result<Json<CompleteAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let proof = api.proof(execution_id, request.handle, request.fence.as_ref())?;
+
     let result =
         request.result.or_base64(request.result_payload, request.result_encoding, ["result", "result_payload"])?;
     let result_payload = result.bytes;
@@ -46,6 +48,7 @@ pub(crate) async fn handle(
         );
         return Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail).into());
     }
+
     let completed = match (proof, result.encoding) {
         (Proof::Handle(held), None) => api.engine.complete(&held.handle, result_payload).await?,
         (proof, result_encoding) => {

@@ -1,4 +1,4 @@
-//! Grants, claims of named executions, leases and what ends them.
+//! The routes with which a worker claims an execution, renews its lease, and ends the attempt or gives up the lease.
 
 mod block_execution_for_admission;
 mod claim;
@@ -7,7 +7,8 @@ mod fail;
 mod grants;
 mod renew;
 
-// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+// The handlers of the operations that are marked `by_hand` in the table of operations. `table.rs` finds each under
+// its operation's name, so a handler that serves several operations has several names.
 pub(crate) use block_execution_for_admission::{handle as block_execution_for_admission, handle as block_route};
 pub(crate) use claim::handle as claim;
 pub(crate) use complete::{handle as complete, handle as complete_execution};

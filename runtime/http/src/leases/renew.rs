@@ -1,6 +1,7 @@
-//! `POST /v1/executions/{execution_id}/renew`: move the expiry of a live
-//! lease. A handle renews for its own time unless `lease_ttl_ms` is given; a
-//! fence needs `attempt_index` and `lease_ttl_ms` beside it.
+//! `POST /v1/executions/{execution_id}/renew`: extends a lease that has not expired.
+//!
+//! The worker proves its lease with a [handle or a fence](crate::lease). With a handle, `lease_ttl_ms` is optional and
+//! defaults to the duration in the handle. With a fence, both `attempt_index` and `lease_ttl_ms` are required.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};

@@ -1,4 +1,6 @@
-//! `POST /v1/admin/backup`: streams a consistent copy of the store. The request names no path.
+//! `POST /v1/admin/backup`: makes a consistent copy of the store, and streams it as the response.
+//!
+//! The caller cannot choose a path on the server: the copy is a temporary file.
 
 use crate::api::Api;
 use crate::body::NoBody;
@@ -20,15 +22,19 @@ pub(crate) static ROW: Operation = row!(maintenance backup: POST "/v1/admin/back
 pub(crate) const MEDIA: &str = "application/vnd.sqlite3";
 const CHUNK_BYTES: u64 = 256 << 10;
 
-/// A copy being sent. Each takes the store's size on disk, so only one exists at a time.
+/// A copy that is being sent. A copy takes as much disk space as the store, so only one may exist at a time.
 struct Download {
     file: File,
     left: u64,
+    /// The lock that keeps another backup from starting.
     _alone: OwnedMutexGuard<()>,
 }
 
 impl Download {
-    /// Reads a chunk. Drops the copy with the last one, so a caller that has it all can start the next backup.
+    /// Reads a chunk, and returns it with the rest of the download.
+    ///
+    /// The last chunk releases the file and the lock, so a caller that has received everything can start the next
+    /// backup.
     fn next(mut self) -> io::Result<(Vec<u8>, Option<Self>)> {
         let mut chunk = vec![0; self.left.min(CHUNK_BYTES) as usize];
         self.file.read_exact(&mut chunk).inspect_err(|error| {
@@ -50,14 +56,17 @@ pub(crate) async fn handle(State(api): State<Api>, _: NoBody) -> Result<Response
     let message = "this server cannot make backups; use the store's own tools, see docs/backup.md";
     let source = api.options.backup.as_ref();
     let source = source.ok_or_else(|| Refusal::coded(StatusCode::NOT_IMPLEMENTED, "backup_not_offered", message))?;
+
     let busy = |_| EngineError::ResourceExhausted { pool: "backups", max: 1, retry_after_ms: Some(1000) };
     let alone = api.backups.clone().try_lock_owned().map_err(busy)?;
-    // A task of its own finishes and cleans up even if the caller hangs up.
+
+    // Copy in a separate task that holds the lock, so that it finishes and cleans up even if the caller disconnects.
     let copying = source();
     let access = api.access.clone();
     let caller = api.caller.clone();
     let copying = async move { access.audited(&caller, ROW.name, String::new(), copying).await };
     let (file, alone) = tokio::spawn(async { (copying.await, alone) }).await.map_err(failed)?;
+
     let mut file = file?;
     let length = file.rewind().and_then(|()| file.metadata()).map_err(failed)?.len();
     let chunks = futures::stream::try_unfold(Some(Download { file, left: length, _alone: alone }), |rest| async {

@@ -1,4 +1,4 @@
-//! `GET /v1/capabilities`: which engine this is and what it carries out.
+//! `GET /v1/capabilities`: returns the engine's store and version, and the operations that it supports.
 
 use crate::api::Api;
 use axum::Json;

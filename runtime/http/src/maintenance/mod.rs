@@ -3,7 +3,8 @@
 pub(crate) mod backup;
 mod capabilities;
 
-// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+// The handlers of the operations that are marked `by_hand` in the table of operations. `table.rs` finds each under
+// its operation's name, so a handler that serves several operations has several names.
 pub(crate) use capabilities::handle as capabilities;
 pub(crate) use ping as backend_label;
 
@@ -18,7 +19,7 @@ use std::time::Duration;
 /// The default time to wait for work in progress.
 const GRACE_DEFAULT_MS: u64 = 15_000;
 
-/// The longest that is waited.
+/// The maximum time to wait for work in progress.
 const GRACE_MAX_MS: u64 = 60_000;
 
 pub(crate) async fn ping(State(api): State<Api>) -> Result<Json<PingAnswer>, Refusal> {

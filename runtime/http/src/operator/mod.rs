@@ -1,9 +1,10 @@
-//! Routes that explain, move and repeat work.
+//! The routes with which an operator replays a flow, reschedules an execution, or compares a submit with an execution.
 
 mod replay_flow;
 mod reschedule_execution;
 
-// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+// The handlers of the operations that are marked `by_hand` in the table of operations. `table.rs` finds each under
+// its operation's name, so a handler that serves several operations has several names.
 pub(crate) use crate::flows::list_flows as list_recent_flows;
 pub(crate) use crate::reads::read_execution_info as read_execution_status;
 pub(crate) use replay_flow::handle as replay_flow;
@@ -19,6 +20,7 @@ use axum::Json;
 use axum::extract::State;
 use leasehold_wire::{CompareExecutionAnswer, CreateExecutionRequest};
 
+/// Lists the parts in which a create request differs from an existing execution. It creates nothing.
 pub(crate) async fn compare_execution(
     State(api): State<Api>,
     Target(existing): Target,

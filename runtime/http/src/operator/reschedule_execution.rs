@@ -1,4 +1,6 @@
-//! `POST /v1/executions/{execution_id}/reschedule`: gives a delayed or waiting execution another time.
+//! `POST /v1/executions/{execution_id}/reschedule`: changes the start time of a delayed or waiting execution.
+//!
+//! The request gives either a time (`delay_until`) or a duration from now (`delay_ms`), where 0 means immediately.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};

@@ -1,4 +1,9 @@
-//! `GET /v1/executions/{execution_id}/result?wait_ms`: the stored result, or the end of an execution with it.
+//! `GET /v1/executions/{execution_id}/result?wait_ms`: returns the result of an execution.
+//!
+//! Without `wait_ms`, the response is the stored result, or 404 if there is none.
+//!
+//! With `wait_ms`, the request waits up to that long for the execution to finish. If it finishes, a header gives its
+//! final state. The status is 204 if it has no result or is still open.
 
 use crate::answer::Octets;
 use crate::api::Api;
@@ -17,17 +22,20 @@ use leasehold_wire::openapi::Endpoint;
 use leasehold_wire::{ERASED_HEADER, ResultQuery, STATE_HEADER, WAIT_MAX_MS, fields};
 use std::time::Duration;
 
-/// The result or 204. After a wait that has seen the end, a header names the state.
+/// The response: the result's bytes, or 204 if there are none.
 pub(crate) struct ResultAnswer {
+    /// The final state, if the request waited and the execution has finished.
     state: Option<PublicState>,
     result: Option<Bytes>,
+    /// True if the execution had a result, but it has been erased.
     is_erased: bool,
 }
 
 impl IntoResponse for ResultAnswer {
     fn into_response(self) -> Response {
         let header = self.state.map(|state| [(STATE_HEADER, state.as_str())]);
-        // `false` tells a client that no proxy has left the header out.
+        // If a completed execution has no result, a header says whether it was erased. The header is sent even if it is
+        // `false`, so that a client can tell this case from a proxy that has dropped the header.
         let lacks_result = self.state == Some(PublicState::Completed) && self.result.is_none();
         let erased = lacks_result.then_some([(ERASED_HEADER, if self.is_erased { "true" } else { "false" })]);
         (header, erased, self.result.map(Octets).ok_or(NoContent)).into_response()

@@ -1,5 +1,6 @@
-//! `GET /v1/executions?partition&cursor&limit`: executions of one partition,
-//! by id. At most 1000 at once; a limit of 0 gives an empty page.
+//! `GET /v1/executions?partition&cursor&limit`: lists the executions of one partition, ordered by id.
+//!
+//! A page has at most 1,000 executions, and a limit of 0 gives an empty page.
 
 use crate::api::Api;
 use crate::error::Refusal;

@@ -1,9 +1,10 @@
-//! Reads of executions, attempts and lanes.
+//! The handwritten routes that list executions, and read an execution's status, fields or result.
 
 mod get_execution_result;
 mod list_executions;
 
-// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+// The handlers of the operations that are marked `by_hand` in the table of operations. `table.rs` finds each under
+// its operation's name, so a handler that serves several operations has several names.
 pub(crate) use get_execution_result::handle as get_execution_result;
 pub(crate) use list_executions::handle as list_executions;
 
@@ -18,6 +19,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::time::Rfc3339;
 use leasehold_wire::{ReadExecCoreFieldsAnswer, ReadExecCoreFieldsQuery, ReadExecutionInfoAnswer, Times};
 
+/// Reads single fields of an execution by name, such as `public_state` or `retry_count`.
 pub(crate) async fn read_exec_core_fields(
     State(api): State<Api>,
     Target(id): Target,
@@ -28,7 +30,8 @@ pub(crate) async fn read_exec_core_fields(
     Ok(Json(ReadExecCoreFieldsAnswer(api.engine.read_exec_core_fields(partition, id, &names).await?)))
 }
 
-/// Also serves `read_execution_status`, so the answer has the reason and the progress.
+/// Returns an execution's status. The operation `read_execution_status` shares this route, so the response also has the
+/// reason and the progress.
 pub(crate) async fn read_execution_info(
     State(api): State<Api>,
     Target(id): Target,

@@ -29,7 +29,7 @@ use tower::ServiceExt;
 /// The time for which a spare connection waits for a slow client while no other spare is free.
 const SPARE_PATIENCE: Duration = Duration::from_millis(250);
 
-/// A socket with or without TLS. Without its type, hyper's connection is compiled once.
+/// A socket with or without TLS. It is used as a trait object, so that hyper's connection is compiled only once.
 trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
@@ -56,7 +56,7 @@ async fn displaced(shared: &Shared, progress: &RequestProgress) {
 
 /// Runs the TLS handshake and the HTTP protocol on a connection, and then closes it.
 async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<RequestProgress>, is_spare: bool) {
-    // An item of a feed must not wait for the acknowledgement of the one before.
+    // Turn off Nagle's algorithm, or an event in a stream would wait until the previous one is acknowledged.
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "failed to set TCP_NODELAY on a connection");
     }
@@ -66,6 +66,8 @@ async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<Reque
 
     let spread = |age| varied(age, shared.opened.fetch_add(1, Ordering::Relaxed));
     let retires_at = shared.max_age.and_then(|age| Instant::now().checked_add(spread(age)));
+
+    // Completes when the server stops. A lingering server first gives the client time to begin one last request.
     let mut closed = pin!(async {
         Closing::closed(Some(Extension(shared.closing.clone()))).await;
         if let Some(last_call) = shared.last_call {
@@ -109,6 +111,7 @@ async fn serve_requests(stream: TcpStream, shared: &Shared, progress: &Arc<Reque
         ended.is_err_and(|error| error.is_parse())
     };
 
+    // Closing with unread bytes would reset the connection, and the client could miss the error response.
     if is_unread || progress.is_cut_short() {
         socket.linger().await;
     }
@@ -139,8 +142,9 @@ async fn respond(
     let awaits_consent = request.headers().contains_key(EXPECT);
     let mut request = request.map(|body| progress.begin(body));
 
-    // A request that arrives while the server is leaving may wait until it closes. Ending its wait immediately would
-    // make workers poll in a tight loop.
+    // Choose the signal that ends this request's wait. Normally that is the start of the leaving phase. A request that
+    // arrives during that phase may wait until the server closes, because ending its wait immediately would make
+    // workers poll in a tight loop.
     let interruption = if *shared.leaving.borrow() { &shared.closing.signal } else { &shared.leaving };
     let feed_seats = shared.closing.feed_seats.clone().filter(|_| !is_spare);
     request.extensions_mut().insert(Closing { signal: interruption.clone(), feed_seats });

@@ -1,4 +1,4 @@
-//! Serves a feed as server-sent events.
+//! Serves a *feed*, a stream of items from the engine, as server-sent events.
 //!
 //! Each item is an unnamed event. The last event is named `end` or `refusal`. A server that stops sends neither, which
 //! tells the client to resume. The connection also closes without either event if the client does not read for 75 s.
@@ -31,7 +31,7 @@ use serde::Serialize;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 
-/// The longest silence. Proxies and clients take a longer one for a dead connection.
+/// The longest time without data. After a longer silence, proxies and clients would assume that the connection is dead.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
 /// The id of the last item of a feed that has ended.
@@ -48,7 +48,7 @@ pub(crate) struct Seat {
 }
 
 impl Seat {
-    /// Takes a seat. An application's own server has no limit.
+    /// Takes a seat, or fails with 503 if none is free. There is no limit if the application runs its own server.
     pub fn take(request: &Request) -> Result<Self, Refusal> {
         let closing = request.extensions().get::<Closing>().cloned();
         let permit = permit(closing.as_ref())?;
@@ -88,7 +88,7 @@ impl Seat {
                 None => (Ok(Event::default().event("end").data("{}")), None),
             })
         });
-        // Some proxies hold the headers back until the body begins.
+        // Begin with a `retry` field, because some proxies hold the headers back until the body begins.
         let opening = stream::iter([Ok(Event::default().retry(Duration::from_secs(1)))]);
         let events = opening.chain(events).take_until(Closing::closed(self.closing.map(Extension)));
         ([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))

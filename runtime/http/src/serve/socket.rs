@@ -1,4 +1,7 @@
-//! A TCP stream that gives up on a client that does not read, and closes without losing the last answer.
+//! Wraps the TCP stream of a connection.
+//!
+//! A write fails if the client reads nothing for too long. [`Socket::linger`] closes the connection in a way that lets
+//! the client still receive the last response.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -13,8 +16,9 @@ const LINGER_BYTES_MAX: u64 = 256 << 20;
 
 pub(super) struct Socket {
     stream: TcpStream,
+    /// The longest that a write may be blocked, and that [`Self::linger`] may take.
     patience: Duration,
-    /// Runs while a write is blocked.
+    /// The timer for `patience`, which runs while a write is blocked.
     blocked: Option<Pin<Box<Sleep>>>,
 }
 

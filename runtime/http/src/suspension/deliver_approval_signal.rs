@@ -1,7 +1,7 @@
-//! `POST /v1/executions/{execution_id}/approval-signal`: sends a signal on behalf of somebody whom the caller has
-//! authenticated.
+//! `POST /v1/executions/{execution_id}/approval-signal`: sends an approval to a suspended execution.
 //!
-//! It needs no waitpoint token. The lane defaults to the execution's own.
+//! The caller acts on behalf of a person whom it has authenticated itself. So unlike the route `signal`, this one needs
+//! no waitpoint token. The lane defaults to the execution's own.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};

@@ -1,9 +1,13 @@
-//! `POST /v1/executions/{execution_id}/signal`: send a signal to a waitpoint.
-//! Nothing is revealed before the token is verified. The signal's id is minted
-//! where it is left out; then an idempotency key makes a repeat a duplicate.
+//! `POST /v1/executions/{execution_id}/signal`: sends a signal to a waitpoint.
 //!
-//! A string in `payload` is base64, any other JSON is the payload itself.
-//! `payload_json` takes every JSON value as it is, strings too.
+//! The request must include the waitpoint's signed token in `waitpoint_token`. The engine verifies that token first, so
+//! a sender without it learns nothing about the waitpoint.
+//!
+//! If the request has no `signal_id`, the server generates a new one each time. A retry is then recognised as a
+//! duplicate only if it has an idempotency key.
+//!
+//! A string in `payload` is base64, and any other JSON value there is the payload itself. `payload_json` takes every
+//! JSON value as it is, including strings.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -21,7 +25,7 @@ use leasehold_wire::{Base64, DeliverSignalRequest, fields};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-/// The default target scope of a signal.
+/// The default of `target_scope`, a label that the engine stores with the signal but does not interpret.
 const SCOPE_DEFAULT: &str = "waitpoint";
 
 impl Requested for DeliverSignalRequest {
@@ -46,6 +50,7 @@ pub(crate) async fn handle(
     let bytes = request.payload.as_deref().map(bytes_of).transpose()?;
     let payload = request.payload_json.or_base64(bytes, request.payload_encoding, ["payload_json", "payload"])?;
     let signal = DeliverSignal {
+        // The body may repeat the path's id, but must not name another.
         execution_id: target.agreeing(request.execution_id.as_deref())?,
         waitpoint_id: fields::parse("waitpoint_id", &request.waitpoint_id)?,
         signal_id: api.signal_id(request.signal_id.as_deref())?,
@@ -62,6 +67,7 @@ pub(crate) async fn handle(
         dedup_ttl_ms: request.dedup_ttl_ms.unwrap_or(DEFAULT_SIGNAL_DEDUP_TTL_MS),
         resume_delay_ms: request.resume_delay_ms,
         max_signals_per_execution: request.max_signals_per_execution.unwrap_or(DEFAULT_MAX_SIGNALS_PER_EXECUTION),
+        // The engine rejects an empty token with `missing_token`, so a missing one needs no check here.
         waitpoint_token: request.waitpoint_token.unwrap_or_else(|| WaitpointToken::new("")),
     };
     Ok(Json(api.engine.deliver_signal(signal).await?))

@@ -45,7 +45,7 @@ mod tests {
         assert_eq!(ids, [json!(waiting[0].id), json!(waiting[1].id)]);
         assert_eq!(first.body["entries"][0]["reason"], "waiting_for_signal");
         assert_eq!(first.body["entries"][1]["suspended_at_ms"], api.now() - 10);
-        // The place stays good when what it names has gone on.
+        // The cursor stays valid after the execution that it names has resumed.
         api.post(&waiting[1].id, "resume", json!({})).await;
         let next = first.body["next_cursor"].as_str().unwrap().replace('{', "%7B").replace('}', "%7D");
         let second = api.send(Method::GET, &format!("/v1/suspended?partition=2&limit=2&cursor={next}"), None).await;

@@ -8,7 +8,8 @@ mod rotate_waitpoint_hmac_secret_all;
 mod seed_waitpoint_hmac_secret;
 mod suspend;
 
-// The handler of each row marked `by_hand`. Rows that share a route also share its handler.
+// The handlers of the rows marked `by_hand` in the table of operations (`leasehold-operations`). Rows that share a
+// route also share its handler.
 pub(crate) use deliver_approval_signal::handle as deliver_approval_signal;
 pub(crate) use deliver_signal::handle as deliver_signal;
 pub(crate) use list_suspended::handle as list_suspended;
@@ -65,8 +66,8 @@ pub(crate) async fn read_suspension(
 }
 
 impl Api {
-    /// Like `handle_of`, for operations that also use the attempt's index. A fence has only the attempt's id, so the
-    /// current index is read from the engine.
+    /// Turns a request's proof of its lease into a handle, like `handle_of`, for operations that also use the attempt's
+    /// index. A fence has only the attempt's id, so the current index is read from the engine.
     async fn handle_of_attempt(&self, target: ExecutionId, proof: Proof) -> Result<Handle, Refusal> {
         let by_fence = matches!(proof, Proof::Fence(_));
         let handle = self.handle_of(target, proof)?;

@@ -22,7 +22,8 @@ pub(crate) async fn handle(
     Ok(Unstored(Json(read)))
 }
 
-/// Answers the route that names the execution instead of its partition.
+/// Answers `GET /v1/executions/{execution_id}/waitpoints/{waitpoint_id}/token`, which names the execution instead of
+/// its partition. A waitpoint of another execution is reported as not found.
 pub(crate) async fn of_execution(
     State(api): State<Api>,
     Target(execution_id): Target,

@@ -4,8 +4,8 @@
 //! sets.
 //!
 //! Only one rotation runs at a time, and others get 429. After 120 s the response is 504, and a retry is safe. The
-//! response lists the partitions that failed. It is an error only if all of them failed, and never with
-//! `per_partition`.
+//! response lists the partitions that failed. It is an error only if all of them failed. A request with
+//! `per_partition` gets each partition's own result, and no error even then.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -33,6 +33,7 @@ pub(crate) async fn handle(
     State(api): State<Api>,
     Body(request): Body<RotateWaitpointHmacSecretAllRequest>,
 ) -> Result<Json<RotateWaitpointHmacSecretAllAnswer>, Refusal> {
+    // This lock keeps out other changes of the signing keys until the handler returns.
     let _alone = api.keys_alone()?;
     let new_kid = request.new_kid;
     let rotate = RotateHmacSecret {
@@ -44,6 +45,7 @@ pub(crate) async fn handle(
     let rotated = tokio::time::timeout(LONGEST, api.engine.rotate_waitpoint_hmac_secret_all(rotate));
     let outcomes = rotated.await.map_err(late)??;
 
+    // Count the partitions that accepted the key, and list those that failed.
     let partitions = if request.per_partition { outcomes.iter().cloned().map(view).collect() } else { Vec::new() };
     let mut answer = RotateWaitpointHmacSecretAllAnswer { rotated: 0, failed: Vec::new(), new_kid, partitions };
     let mut first_error = None;
@@ -109,8 +111,8 @@ mod tests {
     async fn only_one_rotation_runs_at_a_time() {
         let api = Harness::new().await;
         let body = json!({"new_kid": "k2", "new_secret_hex": "cd".repeat(32)});
-        let (first_error, second) = tokio::join!(rotate(&api, body.clone()), rotate(&api, body.clone()));
-        assert_eq!(first_error.status, StatusCode::OK, "{}", first_error.body);
+        let (first, second) = tokio::join!(rotate(&api, body.clone()), rotate(&api, body.clone()));
+        assert_eq!(first.status, StatusCode::OK, "{}", first.body);
         assert_eq!((second.status, second.body["retryable"].as_bool()), (StatusCode::TOO_MANY_REQUESTS, Some(true)));
         assert_eq!(rotate(&api, body).await.status, StatusCode::OK, "afterwards there is room");
     }
@@ -118,7 +120,7 @@ mod tests {
     #[tokio::test]
     async fn a_partition_that_does_not_take_the_key_is_named() {
         let api = Harness::new().await;
-        // Its first_error token is minted with a key that the partition makes itself.
+        // A partition without a key generates its own `k1` to sign its first token, so it rejects another `k1`.
         let waiting = api.suspended("mail").await;
         let home: u16 = waiting.id.trim_start_matches("{fp:").split('}').next().unwrap().parse().unwrap();
         let answer = rotate(&api, json!({"new_kid": "k1", "new_secret_hex": "cd".repeat(32)})).await;

@@ -1,5 +1,4 @@
-//! `POST /v1/admin/seed-waitpoint-secret`: install the first key of waitpoint
-//! tokens in every partition.
+//! `POST /v1/admin/seed-waitpoint-secret`: installs the first key that signs waitpoint tokens, in every partition.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -17,6 +16,7 @@ pub(crate) async fn handle(
     State(api): State<Api>,
     Body(request): Body<SeedWaitpointHmacSecretRequest>,
 ) -> Result<(StatusCode, Json<Seeded>), Refusal> {
+    // This lock keeps out other changes of the signing keys until the handler returns.
     let _alone = api.keys_alone()?;
     let seed = SeedHmacSecret { kid: request.kid, secret_hex: request.secret_hex };
     let seeded = api.engine.seed_waitpoint_hmac_secret(seed).await?;

@@ -1,4 +1,4 @@
-//! `POST /v1/executions/{execution_id}/suspend`: ends the lease until a condition is met.
+//! `POST /v1/executions/{execution_id}/suspend`: ends the lease, and suspends the execution until a condition is met.
 //!
 //! Missing ids, and the keys of new waitpoints, are generated. With an idempotency key, a retry gets the first call's
 //! response.
@@ -22,6 +22,7 @@ use std::fmt::Display;
 
 impl Requested for SuspendRequest {}
 
+/// Converts one waitpoint of the request. A new waitpoint gets a generated id and key unless the request has them.
 fn binding(api: &Api, binding: Binding) -> Result<WaitpointBinding, Refusal> {
     match binding {
         Binding::Fresh { waitpoint_id, waitpoint_key } => {
@@ -71,7 +72,8 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
     let now = api.engine.server_time_ms().await?;
     let mut timeout_at: Option<TimestampMs> = request.timeout_at.map(Into::into);
     if matches!(request.notification, Some(Notification::Sent | Notification::Failed)) {
-        // The first call has validated the deadline, which may have passed during a slow notification.
+        // A worker that notifies approvers suspends in two calls, one before and one after it sends the notification.
+        // This is the second. The first call has validated the deadline, which may have passed in the meantime.
         timeout_at = timeout_at.map(|at| at.max(now));
     }
 
@@ -108,6 +110,7 @@ pub(crate) async fn handle(
     Body(mut request): Body<SuspendRequest>,
 ) -> Result<Unstored<Json<SuspendAnswer>>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
+    // The caller proves its lease with either the handle that came with its task or a fence.
     let proof = api.proof(execution_id, request.handle.take(), request.fence.take().as_ref())?;
     let kind = request.handle_kind.unwrap_or(HandleKind::Fresh);
     let args = args(&api, request).await?;

@@ -29,7 +29,8 @@ fn violations(schema: &Value, value: &Value) -> Vec<String> {
     validator.iter_errors(value).map(|error| format!("{}: {error}", error.instance_path())).collect()
 }
 
-/// Copies the schemas that one refers to, at any depth. Compiling all of the document's takes longer than a test.
+/// Copies into `schemas` the schemas to which `schema` refers, at any depth. Only these are compiled, because compiling
+/// all schemas of the document takes longer than a test.
 fn copy_referenced(schema: &Value, schemas: &mut Value) {
     match schema {
         Value::Object(members) => members.values().for_each(|member| copy_referenced(member, schemas)),
@@ -47,7 +48,8 @@ fn copy_referenced(schema: &Value, schemas: &mut Value) {
     }
 }
 
-/// Removes a time in `now` from a request and its items. The server takes it, and the document does not offer it.
+/// Removes the field `now` from a request and its items, unless it is a boolean. The server accepts and ignores a time
+/// there, but the document does not list that field.
 fn drop_ignored(value: &mut Value) {
     let Some(members) = value.as_object_mut() else { return };
     members.retain(|name, value| name != "now" || value.is_boolean());
@@ -65,6 +67,7 @@ fn check_body(uri: &Uri, described: &Value, bytes: &[u8]) {
 fn check_request(uri: &Uri, operation: &Value, body: &[u8]) {
     let Query(mut query) = Query::<BTreeMap<String, String>>::try_from_uri(uri).unwrap();
     for parameter in operation["parameters"].as_array().unwrap().iter().filter(|given| given["in"] == "query") {
+        // A query value is text. It may match the schema as a string, or as JSON such as a number.
         let fits = |value: Value| violations(&parameter["schema"], &value).is_empty();
         let given = query.remove(parameter["name"].as_str().unwrap());
         let is_valid =
@@ -76,8 +79,9 @@ fn check_request(uri: &Uri, operation: &Value, body: &[u8]) {
     check_body(uri, &operation["requestBody"], body);
 }
 
-/// Panics if an exchange departs from the document.
+/// A middleware that panics if a response, or a request that the server has accepted, does not match the document.
 pub(super) async fn check(request: Request, next: Next) -> Response {
+    // Find the operation in the document.
     let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
     // A test may nest the router under a prefix.
     let route = &route[route.find("/v1/").unwrap_or(0)..];
@@ -85,7 +89,9 @@ pub(super) async fn check(request: Request, next: Next) -> Response {
     if ["HEAD", "OPTIONS"].contains(&request.method().as_str()) {
         return next.run(request).await;
     }
-    // The body is copied as it passes, because tests of the limits never finish theirs.
+
+    // Copy the request's body while the server reads it. Reading it first would hang, because some tests of the limits
+    // never finish their body.
     let (uri, sent) = (request.uri().clone(), Arc::new(Mutex::new(Vec::new())));
     let copy = sent.clone();
     let request = request.map(|body| {
@@ -94,6 +100,8 @@ pub(super) async fn check(request: Request, next: Next) -> Response {
             frame
         }))
     });
+
+    // Check the response's status, media type and JSON body.
     let (head, body) = next.run(request).await.into_parts();
     let described = if head.status.is_success() {
         &operation["responses"][head.status.as_str()]
@@ -112,6 +120,8 @@ pub(super) async fn check(request: Request, next: Next) -> Response {
     } else {
         (body, bytes::Bytes::new())
     };
+
+    // Tests send invalid requests on purpose, so only an accepted request must match the document.
     if head.status.is_success() {
         check_request(&uri, operation, &accepted(&sent.lock(), &answer));
     }

@@ -1,4 +1,4 @@
-//! The harness of a server that asks for keys.
+//! Extends the test [`Harness`] for servers that require an API key.
 
 use super::{Harness, json};
 use crate::{HttpOptions, Metrics, Secret};
@@ -27,7 +27,7 @@ impl Harness {
     /// The root key of [`Harness::keyed`].
     pub const ROOT: &str = "hunter2";
 
-    /// A server with a token and with `/metrics`. The requests carry that token.
+    /// Starts a server that has a root key and serves `/metrics`. The harness sends the root key with each request.
     pub async fn keyed(change: impl FnOnce(&mut HttpOptions)) -> Self {
         let api = Self::with(|options| {
             options.token = Some(Secret::try_new(Self::ROOT).unwrap());
@@ -37,12 +37,12 @@ impl Harness {
         api.await.bearing(Some(Self::ROOT))
     }
 
-    /// Returns the same server for another caller.
+    /// Returns a harness for the same server that sends another bearer token, or none.
     pub fn bearing(&self, bearer: Option<&str>) -> Self {
         Self { bearer: bearer.map(str::to_owned), ..self.clone() }
     }
 
-    /// Returns the same server without the comparison with the document.
+    /// Returns a harness for the same server that does not check requests and responses against the OpenAPI document.
     pub fn unchecked(&self) -> Self {
         Self { router: self.unchecked.clone(), ..self.clone() }
     }
@@ -51,7 +51,7 @@ impl Harness {
         self.bearer.as_deref().unwrap_or_default()
     }
 
-    /// Creates an API key, and returns the server for its holder.
+    /// Creates an API key with the fields of `terms`, and returns a harness that sends this key.
     pub async fn key(&self, name: &str, mut terms: Value) -> Self {
         terms["name"] = json!(name);
         let issued = self.send(Method::POST, "/v1/api-keys", Some(terms)).await;
@@ -59,7 +59,7 @@ impl Harness {
         self.bearing(issued.body["secret"].as_str())
     }
 
-    /// Returns a response whose body is still open.
+    /// Sends a request, and returns the response without reading its body.
     pub async fn open(&self, mut request: Request<Body>) -> Response {
         if let Some(bearer) = &self.bearer {
             request.headers_mut().insert("authorization", format!("Bearer {bearer}").parse().unwrap());
@@ -67,7 +67,7 @@ impl Harness {
         self.router.clone().oneshot(request).await.unwrap()
     }
 
-    /// Lets all reads fail, or work again.
+    /// Makes all reads of the store fail if `is_away` is true, and lets them succeed again otherwise.
     pub fn store_is_away(&self, is_away: bool) {
         let rates = Rates { read_busy: f64::from(u8::from(is_away)), ..Rates::NONE };
         self.faults.random(rates, Arc::new(SeededEntropy::new(1)));

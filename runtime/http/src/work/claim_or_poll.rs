@@ -1,8 +1,8 @@
-//! `POST /v1/workers/{worker_id}/claim`: an alias of two operations.
+//! `POST /v1/workers/{worker_id}/claim`: one route for two operations. The request's fields select between them.
 //!
-//! With `credits` the worker says how many executions it can take, and is
-//! given them ([`poll_tasks`]); with `grant_ttl_ms` it is promised one
-//! execution, which it then claims ([`claim_for_worker`]).
+//! * With `credits`, the number of tasks that the worker can take, it claims up to that many ([`poll_tasks`]).
+//! * With `grant_ttl_ms`, the worker gets a *grant*, which reserves one execution for it ([`claim_for_worker`]). The
+//!   worker then claims that execution in a second request.
 
 use super::poll_tasks;
 use crate::answer::Maybe;

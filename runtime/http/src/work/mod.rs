@@ -1,4 +1,4 @@
-//! Routes that hand out tasks and wait for their end.
+//! Serves the routes on which workers claim tasks, and on which clients wait for an execution to finish.
 
 pub(crate) mod claim_or_poll;
 pub(crate) mod poll_tasks;

@@ -1,9 +1,8 @@
-//! `POST /v1/workers/{worker_id}/poll-tasks`: waits for work and takes as much of it as there are credits.
+//! `POST /v1/workers/{worker_id}/poll-tasks`: waits for work, and claims up to `credits` tasks for a worker.
 //!
-//! The answer is `{"tasks": […]}`, empty when none came in time. A repeat with
-//! the same `request_id` is given the same tasks again while their leases
-//! live. A caller that hangs up gives back what could not be delivered: its
-//! request's future is dropped, and the poll with it.
+//! The response is `{"tasks": […]}`, and the list is empty if no work arrived in time. A retry with the same
+//! `request_id` gets the same tasks, for as long as their leases last. If the caller disconnects, the request's future
+//! is dropped together with the poll, and the tasks that could not be delivered return to their queue.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -34,6 +33,7 @@ pub(crate) async fn handle(
     answer(&api, &worker_id, request, None, closing).await.map(Json)
 }
 
+/// Polls the engine and builds the response. `prefetch` is the part of `credits` for which the worker has no free slot.
 pub(crate) async fn answer(
     api: &Api,
     worker_id: &str,
@@ -47,7 +47,8 @@ pub(crate) async fn answer(
     Ok(AssignmentsAnswer { tasks: tasks.collect() })
 }
 
-/// Polls the engine. Returns each task with `is_unread`, which is true if the worker must read its suspension itself.
+/// Polls the engine. Returns each task with `is_unread`, which is true if the task may have a suspension that the
+/// response lacks. The worker must then read that suspension itself, to learn the outcome of its wait.
 pub(crate) async fn claim(
     api: &Api,
     worker_id: &str,
@@ -69,6 +70,7 @@ pub(crate) async fn claim(
         request_id: fields::parse_optional("request_id", request.request_id.as_deref())?,
     };
 
+    // If the server stops during the wait, the poll ends without tasks.
     let tasks = tokio::select! {
         biased;
         tasks = api.engine.poll_tasks(poll) => tasks?,
@@ -82,7 +84,7 @@ pub(crate) async fn claim(
     for (task, is_unread) in &mut tasks {
         if task.suspension.is_none() && task.claimed.may_have_suspension() {
             let read = api.engine.read_suspension(task.claimed.execution_id);
-            // If this read fails, the worker reads the suspension itself.
+            // If there is a suspension, or if this read fails, the worker reads the suspension itself.
             reads.push(async move { *is_unread = !matches!(read.await, Ok(None)) });
         }
     }

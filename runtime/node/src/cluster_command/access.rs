@@ -1,4 +1,5 @@
-//! Opens the store of a cluster without creating or upgrading it, and calls its nodes.
+//! Gives `leasehold cluster` its access to a cluster: opens the store without creating or upgrading it, and asks the
+//! nodes for their reports.
 
 use super::CommandError;
 use crate::config::{Config, StoreKind};
@@ -30,7 +31,7 @@ const NODE_PATIENCE: Duration = Duration::from_millis(2500);
 /// An open store, with all that a call to its nodes needs.
 pub struct Access {
     backend: Box<dyn Backend>,
-    /// The store's counts, whatever the configuration has.
+    /// The partition counts that the store has, which may differ from the configured ones.
     pub partitions: PartitionConfig,
     /// Its secret is empty if none is configured. [`Self::endpoint`] then reads the secret from the store.
     endpoint: Endpoint,
@@ -42,6 +43,7 @@ pub async fn in_time<T, E: Into<CommandError>>(calls: impl Future<Output = Resul
     timeout(FAR_STORE_MAX, calls).await.map_err(late)?.map_err(Into::into)
 }
 
+/// Returns the error for a database that holds no usable store. Without an obstacle, it is simply not set up.
 fn unusable(obstacle: Option<Obstacle>) -> CommandError {
     let missing =
         "the configured store is not set up, so it has no cluster; run this command with a node's configuration";
@@ -84,6 +86,7 @@ impl Access {
                 let redis::Contents::Store { store_id, partitions, .. } = report.contents else {
                     return Err(unusable(report.obstacle(&asked)));
                 };
+                // The library is this version's Lua functions, which opening the store would otherwise load.
                 let lacks_library = report.functions.iter().any(|found| found.own == redis::Own::Missing);
                 if report.upgrade.is_some() && !report.awaits_switch() || lacks_library {
                     return Err(outdated());
@@ -141,8 +144,9 @@ pub fn link(endpoint: &Endpoint, node: NodeId, address: &str) -> Link {
     Link::new(endpoint.clone(), node, address.to_owned(), NODE_PATIENCE)
 }
 
-/// Returns a node's report, or the cause of its silence.
+/// Asks a node for its report. The error says why it did not respond.
 pub async fn report(link: &Link) -> Result<ClusterReport, String> {
+    // The request has no arguments, so it is an empty map.
     let request = wire::encode(&BTreeMap::<u8, u8>::new()).map_err(|error| error.to_string())?;
     let answer = timeout(NODE_PATIENCE, link.call(Channel::Control, REPORT_ROUTE, request)).await;
     let answer = answer.map_err(|_| "it is frozen or overloaded")?.map_err(|failure| failure.to_string())?;

@@ -1,7 +1,10 @@
 //! `leasehold cluster`: shows a cluster and stores its operators' placement overrides.
 //!
-//! The store names the members, the owners and the placement overrides. Each node adds its own report over the link, if
-//! it answers. An override takes effect with the nodes' next heartbeat.
+//! An *override* changes which nodes own the partitions: it drains a node, pins a partition to a node, or puts
+//! rebalancing on hold. It takes effect with the nodes' next heartbeat.
+//!
+//! The command reads the nodes, the partitions' owners and the overrides from the store. It also connects to each node
+//! for that node's own report, if the node responds.
 //!
 //! The commands never create or upgrade the store. `drain --wait` exits with code 3 if no partition moves for 30 s.
 //! `why` also names the nodes that were lost in the last 10 minutes. A default store has 321 partitions: 256 for
@@ -45,6 +48,7 @@ pub enum CommandError {
     Refused(String),
     #[error("{0}")]
     Usage(&'static str),
+    /// `drain --wait` has stopped waiting, because no partition has moved.
     #[error("{0}")]
     GivenUp(String),
 }
@@ -88,6 +92,7 @@ type Layout = fn(&View) -> Shown;
 
 async fn carry_out(args: &ClusterArgs) -> Result<(), CommandError> {
     let command = args.command.as_ref().unwrap_or(&ClusterCommand::Nodes);
+    // For a subcommand that only reads, choose what to ask the nodes for and how to format it.
     let reading: Option<(Asking, Layout)> = match command {
         ClusterCommand::Nodes => Some((Asking::Rates, show::nodes)),
         ClusterCommand::Partitions => Some((Asking::Nobody, show::partitions)),

@@ -57,6 +57,7 @@ pub(super) async fn store(access: &Access, command: &ClusterCommand) -> Result<S
         _ => return Err(CommandError::Usage("this subcommand changes nothing")),
     };
 
+    // The JSON output shows all overrides, with each pinned partition under its name.
     let pin = |(number, label): (&i32, _)| Some((spelled(Partition::from_number((*number).into())?), label));
     let pins: BTreeMap<_, _> = overrides.pins.iter().filter_map(pin).collect();
     Ok(Shown {
@@ -72,13 +73,15 @@ async fn change(
     edit: impl Fn(&mut PlacementOverrides),
 ) -> Result<PlacementOverrides, CommandError> {
     let changed = PlacementOverrides::change(access.store(), |overrides| {
-        // Another operator may have drained a node that is newer than the view.
+        // Forget a drain only if the view has the drain, but not its node. A drain that the view lacks may be another
+        // operator's, for a node that has joined since.
         overrides.drained.retain(|node| view.member(*node).is_some() || !view.wishes.drained.contains(node));
         edit(overrides);
     });
     in_time(changed).await
 }
 
+/// Builds a hold with this reason, in the name of the user who runs the command.
 fn hold(reason: &str) -> Result<Hold, CommandError> {
     let reason = reason.trim().to_owned();
     if !(1..=REASON_CHARS_MAX).contains(&reason.chars().count()) {
@@ -88,6 +91,7 @@ fn hold(reason: &str) -> Result<Hold, CommandError> {
     Ok(Hold { by: names.find(|name| !name.is_empty()).unwrap_or_else(|| "an operator".to_owned()), reason })
 }
 
+/// Returns the number under which a partition's pin is stored, or an error if the store has no such partition.
 fn number(view: &View, partition: Partition) -> Result<i32, CommandError> {
     let unknown = || format!("the store has no partition {}; `cluster partitions` lists them", spelled(partition));
     view.config.contains(partition).then(|| partition.number()).ok_or_else(|| CommandError::Refused(unknown()))

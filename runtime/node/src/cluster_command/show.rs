@@ -1,4 +1,4 @@
-//! Lays out the nodes and the partitions of a cluster.
+//! Formats the output of `leasehold cluster nodes` and `leasehold cluster partitions`, as a table and as JSON.
 //!
 //! The command asks each node for its partition moves, throughput and connections, so those columns are empty for a
 //! node that does not respond.
@@ -43,20 +43,25 @@ fn add_row(table: &mut Table, cells: &[Option<String>]) {
     table.row(cells.iter().map(|cell| cell.as_deref().filter(|text| !text.is_empty()).unwrap_or("-")));
 }
 
+/// Formats one row for each node, and a summary of the cluster.
 pub(super) fn nodes(view: &View) -> Shown {
     let mut table = Table::new(HEADINGS);
     for member in &view.members {
         add_row(&mut table, &cells(view, member));
     }
+
+    // Count the partitions by state.
     let (total, free) = (view.config.all().count(), view.table.free().count());
     let moving = view.reports().map(|report| report.moving_out).sum::<usize>().min(total - free);
     let served = total - free - moving;
 
+    // Each live node should have a link to every other. Count those that are up.
     let infos = view.members.iter().filter_map(Member::live_info);
     let live_nodes = infos.clone().count();
     let links = live_nodes * live_nodes.saturating_sub(1);
     let is_live = |node| view.member(node).is_some_and(|member| member.live_info().is_some());
     let up = view.reports().flat_map(|report| &report.links).filter(|link| link.is_up && is_live(link.node)).count();
+    // This is the newest version of the records' encoding that all live nodes can read.
     let record = infos.map(|it| it.record).min();
 
     let mut summary = vec![format!("partitions  {total}: {served} served, {moving} moving, {free} free")];
@@ -81,11 +86,13 @@ pub(super) fn nodes(view: &View) -> Shown {
     Shown { text: lines.join("\n"), json }
 }
 
+/// Describes the partitions that are moving to and from a node, as in `2 in, 1 out`.
 fn moving(report: &ClusterReport) -> String {
     let ways = [(report.moving_in, "in"), (report.moving_out, "out")].into_iter().filter(|(count, _)| *count > 0);
     ways.map(|(count, way)| format!("{count} {way}")).collect::<Vec<_>>().join(", ")
 }
 
+/// Returns a node's row of the table, in the order of `HEADINGS`.
 fn cells(view: &View, member: &Member) -> [Option<String>; HEADINGS.len()] {
     let (info, report) = (member.card.as_ref(), member.report.as_ref());
     [
@@ -106,6 +113,7 @@ fn cells(view: &View, member: &Member) -> [Option<String>; HEADINGS.len()] {
     ]
 }
 
+/// Returns a node's entry in the JSON output.
 fn fields(view: &View, member: &Member) -> Value {
     let (info, report) = (member.card.as_ref(), member.report.as_ref());
     json!({
@@ -132,6 +140,7 @@ fn fields(view: &View, member: &Member) -> Value {
     })
 }
 
+/// Formats one row for each partition. A partition counts as free if its owner's lease has expired.
 pub(super) fn partitions(view: &View) -> Shown {
     let (mut table, mut items) = (Table::new(["PARTITION", "STATE", "NODE", "LABEL", "EPOCH", "PIN"]), Vec::new());
     for partition in view.config.all() {
@@ -140,6 +149,7 @@ pub(super) fn partitions(view: &View) -> Shown {
         let (node, label) = (member.map(|it| it.node), member.and_then(Member::live_info).map(|info| &info.label));
         let (name, state) = (spelled(partition), if member.is_some() { "owned" } else { "free" });
         let (epoch, pin) = (owner.map(|owner| owner.epoch), view.wishes.pins.get(&partition.number()));
+
         items
             .push(json!({"partition": name, "state": state, "node": node, "label": label, "epoch": epoch, "pin": pin}));
         let epoch = epoch.map(|epoch| epoch.to_string());

@@ -8,10 +8,10 @@ use leasehold_core::partition::Partition;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// One cause: a word for programs and a sentence for people.
+/// One cause: its `kind` in the JSON output, and a sentence for people.
 type Reason = (&'static str, String);
 
-/// Returns the causes that are faults.
+/// Returns the causes that are faults: partitions without an owner, and nodes that are down or cannot be reached.
 pub fn troubles(view: &View) -> Vec<Reason> {
     let mut reasons = Vec::new();
     let free = view.table.free().count();
@@ -64,6 +64,7 @@ fn waits(view: &View) -> Vec<Reason> {
     let hold = view.wishes.hold.iter();
     let mut reasons: Vec<_> = hold.map(|hold| ("held", format!("held by {}: \"{}\"", hold.by, hold.reason))).collect();
 
+    // List the live nodes that get no share of the partitions, such as drained ones.
     let has_receiver = view.members.iter().any(|member| view.is_sharing(member.node));
     for member in view.members.iter().filter(|member| member.live_info().is_some() && !view.is_sharing(member.node)) {
         let (owned, state) = (view.owned(member.node), view.state(member));
@@ -71,6 +72,7 @@ fn waits(view: &View) -> Vec<Reason> {
         reasons.push(("no_share", format!("{} is {state} and has {owned} partitions{stuck}", member.name())));
     }
 
+    // List the pins that no node can satisfy.
     for (number, label) in &view.wishes.pins {
         let Some(partition) = Partition::from_number((*number).into()) else { continue };
         let has_label = |member: &&Member| member.live_info().is_some_and(|info| info.label == *label);
@@ -99,6 +101,7 @@ fn waits(view: &View) -> Vec<Reason> {
     reasons
 }
 
+/// Formats whether the cluster is balanced, followed by all causes.
 pub(super) fn why(view: &View) -> Shown {
     let is_balanced = view.table.is_balanced() && view.table.free().next().is_none();
     let mut reasons = [troubles(view), waits(view)].concat();

@@ -1,4 +1,4 @@
-//! The sections `[access]` and `[dashboard]`.
+//! Defines the sections `[access]` and `[dashboard]` of the configuration file. `docs/access.md` explains the logins.
 
 use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! The server's address: as people write it, and as commands reach it.
+//! Parses the server's listen address from the configuration, and derives the URL at which CLI commands reach it.
 
 use super::{Config, Http};
 use serde::{Deserialize, Deserializer};
@@ -12,7 +12,7 @@ pub fn listen<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SocketAddr, 
         .map_err(|why| serde::de::Error::custom(format!("{text:?} {why}; use host:port, such as 127.0.0.1:7420")))
 }
 
-/// Reads an address as text. A bare port is a number in the file.
+/// Reads an address as text. It also accepts a TOML number, because an address may be only a port.
 pub fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     Ok(match toml::Value::deserialize(deserializer)? {
         toml::Value::String(text) => text,
@@ -20,6 +20,7 @@ pub fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Err
     })
 }
 
+/// Parses `host:port`. A port alone means localhost, and the host `*` or an empty host means all interfaces.
 pub fn parse(text: &str) -> Result<SocketAddr, String> {
     let text = text.trim().trim_start_matches("http://").trim_end_matches('/');
     if let Ok(address) = text.parse() {
@@ -33,6 +34,7 @@ pub fn parse(text: &str) -> Result<SocketAddr, String> {
         host if host.contains(':') => Err("has a scheme, or an IPv6 address without brackets".to_owned()),
         host => {
             let found = (host, port).to_socket_addrs().map_err(|error| format!("names an unknown host ({error})"))?;
+            // Prefer an IPv4 address.
             found.min_by_key(SocketAddr::is_ipv6).ok_or_else(|| "names a host without an address".to_owned())
         }
     }

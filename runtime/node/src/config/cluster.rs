@@ -1,4 +1,5 @@
-//! The section `[cluster]`, and the defaults that it changes.
+//! Parses and validates the section `[cluster]` of the configuration. A node in a cluster also gets a shorter lease and
+//! heartbeat by default, so that the other nodes take over sooner after a crash.
 
 use super::{Config, StoreKind, Token, address, of};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -72,6 +73,8 @@ impl Cluster {
         if text.contains('/') {
             return Err(refused("is a URL"));
         }
+
+        // Split the port off, unless the whole text is an IP address: the colons of IPv6 do not start a port.
         let (host, port) = match text.rsplit_once(':').filter(|_| ip_of(text).is_none()) {
             Some((host, port)) => {
                 (host, port.parse::<NonZeroU16>().map_err(|_| refused("has no port from 1 to 65535"))?.get())

@@ -96,6 +96,7 @@ pub fn apply(
     Ok(config)
 }
 
+/// Lists all settings, by flattening the default configuration.
 pub fn settings() -> Result<Settings, ConfigError> {
     let defaults = Table::try_from(Config::default()).map_err(|error| ConfigError::Together(error.to_string()))?;
     let (mut settings, mut open) = (Settings::new(), Vec::from_iter(defaults));
@@ -109,23 +110,28 @@ pub fn settings() -> Result<Settings, ConfigError> {
     Ok(settings)
 }
 
+/// Returns a dotted key as part of a variable's name: `store.path` gives `STORE__PATH` with the separator `__`.
 fn spelled(key: &str, separator: &str) -> String {
     key.to_ascii_uppercase().replace('.', separator)
 }
 
 /// Returns the setting that a variable names, or `None` if the variable has another purpose.
 fn key_of<'a>(name: &str, settings: &'a Settings) -> Result<Option<&'a str>, String> {
+    // Accept a setting's name with single or double underscores.
     let keys = || settings.keys().map(String::as_str);
     let rest = name.strip_prefix(PREFIX).unwrap_or_default().to_ascii_uppercase();
     let flat = rest.replace(SEPARATOR, "_");
     if let Some(key) = keys().find(|key| spelled(key, "_") == flat) {
         return Ok(Some(key));
     }
+
     let has_section = rest.contains(SEPARATOR);
     // Kubernetes sets `_SERVICE_` and `_PORT` variables for a Service whose name begins with `leasehold`.
     if rest.starts_with("TEST_") || !has_section && (name.contains("_SERVICE_") || name.contains("_PORT")) {
         return Ok(None);
     }
+
+    // The name is no setting. Reject it if it resembles one or has a double underscore, and otherwise ignore it.
     // Names such as LEASEHOLD_TLS_CERT may belong to a proxy beside a single node.
     let may_be_foreign = |key: &str| {
         let is_store_timeout = key.starts_with("store.") && key.ends_with("_timeout_ms");
@@ -148,6 +154,7 @@ fn is_shortened(flat: &str, key: &str) -> bool {
     flat.contains('_') && (lacks_section || lacks_unit)
 }
 
+/// Returns the setting whose variable is within `TYPOS_MAX` typing errors of `name`, counting only letters and digits.
 fn mistyped<'a>(name: &str, keys: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let letters = |text: &str| text.replace(|c: char| !c.is_ascii_alphanumeric(), "").to_ascii_uppercase();
     let name = letters(name);
@@ -209,6 +216,7 @@ fn read_as(key: &str, default: &Value, text: &str) -> Result<Value, String> {
     })
 }
 
+/// Writes a value into the table under a dotted key, and creates the sections on the way.
 fn set(table: &mut Table, key: &str, value: Value) -> Result<(), String> {
     let Some((section, rest)) = key.split_once('.') else {
         table.insert(key.to_owned(), value);

@@ -35,6 +35,8 @@ async fn run(args: &DemoWorkerArgs) -> Fallible {
         drop(guard);
     });
 
+    // The arguments are `server FILE` or `WORKER_NAME [ORDER]`. For that order, the simulated parcel service never
+    // answers, so that the demo can kill the worker in the middle of a step.
     match args.rest.as_slice() {
         [role, file] if role == "server" => serve(args, file, stop).await,
         [name, order] => work(args, name, Carrier { hangs_on: Some(order.parse()?) }, stop).await,
@@ -47,6 +49,7 @@ async fn run(args: &DemoWorkerArgs) -> Fallible {
 async fn serve(args: &DemoWorkerArgs, file: &str, stop: CancellationToken) -> Fallible {
     let mut config = Config::default();
     config.http.token.0 = args.token.clone().unwrap_or_default();
+    // These are the settings of the HTTP server.
     let edge = edge(&config)?;
 
     let listen = args.url.trim_start_matches("http://");

@@ -1,4 +1,5 @@
-//! Records what the payment provider and the carrier were asked to do, and checks it.
+//! Records what the payment provider and the carrier of `leasehold demo` were asked to do. It then checks that each
+//! order was charged once, and shipped or refunded once.
 //!
 //! The ledger lives in the demo's own process, so it survives the kills and does not depend on what the store says.
 
@@ -36,7 +37,8 @@ pub(super) struct Ledger {
 impl Ledger {
     /// Records a call. As with a real payment provider, only the first call with a key takes effect.
     pub fn record(&mut self, Call { effect, order, idempotency_key }: Call) {
-        // A step may run again until its result is stored. An order is only settled once its charge is stored.
+        // A step may run again until its result is stored, but not afterwards. An order is shipped or refunded only
+        // once its charge is stored, so a charge after that is an error.
         if effect != Effect::Charge {
             self.settled.insert(order);
         } else if self.settled.contains(&order) {

@@ -1,4 +1,5 @@
-//! `leasehold demo --open`: reopens the shop after the story, and shows it in the dashboard while new orders arrive.
+//! `leasehold demo --open`: after the demo's crashes and checks (`story.rs`), starts a server and a worker again on the
+//! same store, and shows the dashboard while new orders arrive.
 
 use super::Fallible;
 use super::process::{Endpoint, Process};

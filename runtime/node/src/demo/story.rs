@@ -1,4 +1,8 @@
-//! Places the orders, kills the worker after a third of them and the server after two thirds, and checks the result.
+//! Runs the script of `leasehold demo`: places a shop's orders, kills the worker after a third of them and the server
+//! after two thirds, and checks the result.
+//!
+//! The worker prints each call to the payment provider or the carrier, and the `Ledger` records it. An order counts as
+//! *settled* here once it was shipped or refunded.
 
 use super::Fallible;
 use super::ledger::{Effect, Ledger, WRONG_ADDRESS_EVERY, has_wrong_address};
@@ -44,6 +48,7 @@ pub(super) async fn play(args: &DemoArgs, file: &Path) -> Fallible<Report> {
     let (orders, total, began) = (args.executions, args.executions as usize, Instant::now());
     let say = |text: &str| output::note(&format!("{:5.1} s  {text}", began.elapsed().as_secs_f64()));
 
+    // Start the server, and place the orders.
     let token = Some(SystemEntropy::default().uuid().to_string());
     let (mut server, address) = Process::server(args.listen, token.as_deref(), file).await?;
     output::note(&format!("The API listens on http://{address}"));
@@ -55,6 +60,7 @@ pub(super) async fn play(args: &DemoArgs, file: &Path) -> Fallible<Report> {
     let ids = place_orders(&client, orders).await?;
     say(&format!("{orders} orders are placed; each will charge a card and then ship a parcel"));
 
+    // Kill the first worker while it hangs in the shipping step of `INTERRUPTED_ORDER`.
     let mut ledger = Ledger::default();
     let mut worker = Process::worker(&endpoint, "shop-1", Some(INTERRUPTED_ORDER))?;
     say("the worker shop-1 is started");
@@ -64,12 +70,14 @@ pub(super) async fn play(args: &DemoArgs, file: &Path) -> Fallible<Report> {
     record_rest(&mut worker, &mut ledger).await?;
     say(&format!("the worker is killed with SIGKILL after {} orders, in the middle of a step", ledger.settled.len()));
 
+    // Kill the server while a second worker runs.
     let mut worker = Process::worker(&endpoint, "shop-2", None)?;
     say("the worker shop-2 is started, and takes over as the leases of shop-1 expire");
     record_until(&mut worker, &mut ledger, |ledger| ledger.settled.len() >= total * 2 / 3).await?;
     server.kill().await?;
     say(&format!("the server is killed with SIGKILL after {} orders", ledger.settled.len()));
 
+    // Restart the server, and let all orders finish.
     let (mut server, _) = Process::server(address, endpoint.token.as_deref(), file).await?;
     say("the server is started again on the same file, and the worker reconnects");
     record_until(&mut worker, &mut ledger, |ledger| ledger.settled.len() >= total).await?;

@@ -1,4 +1,5 @@
-//! Runs a command in a process group of its own, so that all it has started ends with it.
+//! Runs the user's command of `leasehold dev` in its own process group, so that all processes that it starts end with
+//! it.
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::ffi::OsString;
@@ -7,7 +8,8 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
-/// Kills its group when its input closes, which also happens when this process is killed.
+/// The script of the *guard*, a shell that leads the group. It ignores the stop signals, and kills the whole group when
+/// its input closes. That also happens when this process is killed.
 const GUARD: &str = "trap '' INT TERM HUP; read -r line; kill -KILL 0";
 
 /// A running command. Dropping it kills what is left of its group.
@@ -18,11 +20,13 @@ pub(super) struct Group {
 }
 
 impl Group {
+    /// Starts the guard, and then the command in the guard's group. `words` is the program with its arguments.
     pub fn start(words: &[OsString], url: &str) -> Result<Self, String> {
         let (program, arguments) = words.split_first().ok_or("the command is empty")?;
         let mut guard = Command::new("/bin/sh");
         guard.args(["-c", GUARD]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
         let guard = guard.spawn().map_err(|error| format!("cannot start /bin/sh to run the command: {error}"))?;
+
         let mut command = Command::new(program);
         // Outside the terminal's group, a read from the terminal would stop the command.
         command.args(arguments).env("LEASEHOLD_URL", url).stdin(Stdio::null());

@@ -1,4 +1,5 @@
-//! Chooses the files that cause no restart: those of `--ignore`, and those that handlers keep writing.
+//! Chooses the files whose changes do not restart the command of `leasehold dev --watch`: those that match `--ignore`,
+//! and those that handlers keep writing.
 
 use globset::{GlobBuilder, GlobMatcher};
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +11,7 @@ const INTERRUPTIONS_MAX: u32 = 3;
 /// The extensions of source code. Somebody who edits it during a long task wants each restart.
 const SOURCES: &str = "py pyi js mjs cjs jsx ts mts cts tsx rs go rb java kt cs php sh toml";
 
-/// A value of `--ignore`: a glob for the last names of a path.
+/// A value of `--ignore`: a glob that matches the last components of a path.
 #[derive(Clone)]
 pub(super) struct Pattern {
     glob: GlobMatcher,
@@ -43,6 +44,7 @@ impl Pattern {
 pub(super) struct Outputs {
     /// The files of the last restart, each with the number of interruptions in a row.
     suspects: BTreeMap<PathBuf, u32>,
+    /// The files that count as outputs, and are no longer watched.
     found: BTreeSet<PathBuf>,
 }
 
@@ -51,9 +53,11 @@ impl Outputs {
         self.found.contains(path)
     }
 
-    /// Counts a restart that these files have caused. Returns a note for the user if one may be an output.
+    /// Counts a restart that these files have caused. `interrupts_work` is true if tasks were running then. Returns a
+    /// note for the user if one of the files may be a handler's output.
     pub fn restarted(&mut self, changed: &[PathBuf], interrupts_work: bool) -> Option<String> {
         let is_source = |path: &Path| path.extension().is_some_and(|own| SOURCES.split(' ').any(|known| own == known));
+        // A file's count starts over after any restart that it did not cause, or that interrupted nothing.
         let suspects = changed.iter().filter(|path| interrupts_work && !is_source(path));
         self.suspects = suspects.map(|path| (path.clone(), self.suspects.get(path).unwrap_or(&0) + 1)).collect();
         let found: Vec<_> = self.suspects.keys().filter(|path| self.suspects[*path] >= INTERRUPTIONS_MAX).collect();

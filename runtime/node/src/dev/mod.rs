@@ -1,4 +1,5 @@
-//! `leasehold dev`: a server on loopback without configuration, and the command that is being developed.
+//! `leasehold dev`: runs a server on loopback without configuration, and optionally the user's own command, such as a
+//! worker, against that server.
 //!
 //! With `--watch`, the command is restarted whenever a source file changes. Before each start, all leases are revoked,
 //! so that interrupted tasks run again immediately.
@@ -50,7 +51,7 @@ const FOLDER: &str = ".leasehold";
 /// The time that the command has to end before a restart.
 const RESTART_GRACE: Duration = Duration::from_secs(2);
 
-/// The time that it has after a signal. A worker drains for 25 seconds.
+/// The time that the command has to end when `leasehold dev` is stopped. A worker drains for 25 seconds.
 const STOP_GRACE: Duration = Duration::from_secs(30);
 
 /// The longest wait for a moment at which no partition is busy, so that all leases can be listed.
@@ -58,7 +59,7 @@ const IDLE_WAIT: Duration = Duration::from_secs(2);
 
 const POLL_EVERY: Duration = Duration::from_millis(5);
 
-/// The longest wait for the partitions to load, before that wait begins.
+/// The longest wait for the partitions to load. `IDLE_WAIT` starts only afterwards.
 const LOAD_WAIT: Duration = Duration::from_secs(30);
 
 pub async fn run(args: DevArgs) -> ExitCode {
@@ -176,7 +177,7 @@ pub(crate) async fn serve_during<T>(
     ended
 }
 
-/// Runs the command, and again after each change. Without a folder to watch, its end is that of the server.
+/// Runs the command, and restarts it after each change. Without `--watch`, it returns when the command exits.
 async fn supervise(
     args: &DevArgs,
     node: &Node,
@@ -224,7 +225,8 @@ async fn supervise(
         };
 
         output::note(&output::printable(&format!("leasehold: {} has changed; restarting", changed[0].display())));
-        // A stopping worker gives its leases back, so look before. A server that is never idle has work too.
+        // List the leases before stopping the worker, which gives them back. If the server is too busy to list them,
+        // assume that the restart interrupts work.
         let interrupts_work = leases(node).await.is_none_or(|leases| !leases.is_empty());
         if let Some(note) = watch.outputs.restarted(&changed, interrupts_work) {
             output::note(&output::printable(&format!("leasehold: {note}")));

@@ -1,4 +1,5 @@
-//! Notices changes of source files by comparing listings. Unlike events, that also works on shared and remote mounts.
+//! Detects changed source files for `leasehold dev --watch`, by listing the folders repeatedly and comparing the
+//! listings. Unlike file system events, that also works on shared and remote mounts.
 
 use super::ignore::{Outputs, Pattern};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,10 +12,10 @@ use tokio::time::Instant;
 /// The least pause between two listings.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The pause is also at least so many times the length of a listing.
+/// The pause is also at least this many times as long as the last listing took.
 const PAUSE_FACTOR: u32 = 20;
 
-/// A burst of changes is waited out for at most so many listings.
+/// While files keep changing, the restart is put off for at most this many listings.
 const BURST_MAX: u32 = 10;
 
 const FILES_MAX: usize = 100_000;
@@ -29,7 +30,7 @@ const MARKS: [&str; 3] = ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"];
 const ENDINGS: &str =
     "~ # .swp .tmp .bak .pyc .log .out .pid .tsbuildinfo .egg-info .db .sqlite .sqlite3 -wal -shm -journal .lock";
 
-/// The inode, the size and the time of change of each file.
+/// Each file's inode, its size, and its modification time as seconds and nanoseconds.
 type Listing = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
 
 pub(super) struct Watch {
@@ -62,6 +63,8 @@ impl Watch {
             return std::future::pending().await;
         }
         self.known.retain(|path, _| !self.outputs.contains(path));
+
+        // `last` is the previous listing that had changes, and `burst` counts such listings.
         let (mut last, mut burst) = (None, 0);
         loop {
             tokio::time::sleep_until(Instant::now() + self.pause).await;

@@ -1,4 +1,4 @@
-//! Diagnoses the settings and the members of a cluster.
+//! Runs the checks of `leasehold doctor` on the settings and the nodes of a cluster.
 
 use crate::cluster_command::{Access, Asking, View, troubles};
 use crate::config::{Cluster, Config};
@@ -8,7 +8,7 @@ use leasehold_cli::doctor::Finding;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-/// Judges the protection of the traffic between nodes.
+/// Checks that the traffic between nodes uses TLS or stays on loopback.
 pub fn listener(cluster: &Cluster, listen: SocketAddr) -> Finding {
     const CHECK: &str = "cluster listener";
     match cluster_tls(cluster) {
@@ -23,13 +23,15 @@ pub fn listener(cluster: &Cluster, listen: SocketAddr) -> Finding {
     }
 }
 
-/// Reports the members and their links. Other checks report a store that cannot be read.
+/// Reports the nodes of the cluster and the links between them. If the store cannot be read, this returns nothing,
+/// because other checks report that.
 pub async fn members(config: &Config) -> Vec<Finding> {
     const CHECK: &str = "cluster";
     let Ok(access) = Access::open(config).await else { return Vec::new() };
     let view = View::read(&access, Asking::Reports).await;
     access.close().await;
     let Some(view) = view.ok().filter(|view| !view.members.is_empty()) else { return Vec::new() };
+
     let warning =
         |(_, text)| Finding::warning(CHECK, text, "if this persists, see `leasehold cluster` and the nodes' logs");
     let mut findings: Vec<_> = troubles(&view).into_iter().map(warning).collect();
@@ -43,6 +45,7 @@ pub async fn members(config: &Config) -> Vec<Finding> {
 }
 
 /// Finds the nodes that own partitions, but lack a kind of live actor or a `single` fleet that another node has.
+/// A `single` fleet claims on only one node at a time.
 fn missing_code(nodes: &[(String, &ClusterReport)]) -> Vec<Finding> {
     const REMEDY: &str = "unless a rollout is in progress, run the same application on that node, or set `weight = 0` \
                           in its cluster settings";
@@ -54,6 +57,7 @@ fn missing_code(nodes: &[(String, &ClusterReport)]) -> Vec<Finding> {
     let all: BTreeSet<_> = nodes.iter().flat_map(|(_, report)| code(report)).collect();
 
     let mut findings = Vec::new();
+    // `share` is the number of partitions that a node owns once the cluster is balanced.
     for (name, report) in nodes.iter().filter(|(_, report)| report.share > 0) {
         let own = code(report);
         let missing: Vec<_> = all.difference(&own).map(String::as_str).collect();

@@ -51,7 +51,9 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
             };
             let mut of_store = within(limit, Box::pin(store(&config, args.keys))).await;
             if !args.connection.url.is_empty() && !file.exists() && is_missing_default_store(&config) {
-                // The server probably has another store. Failures stay, because its file may have been deleted here.
+                // A server was named, but there is no configuration file and no default store. So the server probably
+                // uses another store, and the checks that passed say nothing about it. Failures are still shown,
+                // because the server's file may have been deleted here.
                 for found in of_store.iter_mut().filter(|found| found.verdict == Verdict::Ok) {
                     *found = Finding::ok("store", "not checked; pass --config with the server's store settings");
                 }
@@ -109,6 +111,7 @@ pub fn cause(error: &StoreError) -> String {
     }
 }
 
+/// Reports an HTTP port that other machines can reach without a token, or without TLS.
 fn listener(config: &Config) -> Option<Finding> {
     if config.http.listen.ip().to_canonical().is_loopback() {
         return None;
@@ -127,6 +130,7 @@ fn listener(config: &Config) -> Option<Finding> {
     })
 }
 
+/// Inspects the configured store. `keys` is the option `--keys`, which also counts the keys of a Redis store.
 async fn store(config: &Config, keys: bool) -> Vec<Finding> {
     let partitions = partitions(config);
     let mut findings = match config.store.kind {

@@ -1,4 +1,4 @@
-//! Reports the nodes of a shared store and the partitions that they own.
+//! Reports, for `leasehold doctor`, the nodes of a shared store and the partitions that they own.
 
 use leasehold_backend::{Holdings, NodeRow};
 use leasehold_cli::doctor::Finding;
@@ -8,6 +8,7 @@ use leasehold_core::time::TimestampMs;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Liveness {
     Live,
+    /// The node's lease has expired, but the node is not marked as dead yet.
     Lapsed,
     Dead,
 }
@@ -24,11 +25,12 @@ impl Liveness {
 
 const START: &str = "start one with `leasehold serve`";
 
+/// Returns one finding about the nodes, and one about the partitions.
 pub fn findings(holdings: &Holdings, now: TimestampMs) -> Vec<Finding> {
-    let standing = |standing| holdings.nodes.iter().filter(move |node| Liveness::of(node, now) == standing);
-    let live = standing(Liveness::Live).count();
-    let lapsed = standing(Liveness::Lapsed).count();
-    let detail = format!("{live} live, {lapsed} expired, {} dead", standing(Liveness::Dead).count());
+    let nodes_in = |state| holdings.nodes.iter().filter(move |node| Liveness::of(node, now) == state);
+    let live = nodes_in(Liveness::Live).count();
+    let lapsed = nodes_in(Liveness::Lapsed).count();
+    let detail = format!("{live} live, {lapsed} expired, {} dead", nodes_in(Liveness::Dead).count());
     let nodes = if live == 0 {
         Finding::warning("nodes", format!("{detail}; no node is running"), START)
     } else if lapsed > 0 {

@@ -1,4 +1,6 @@
-//! Diagnoses a store on a PostgreSQL server.
+//! Turns the inspection of a PostgreSQL store into the findings of `leasehold doctor`.
+//!
+//! An *obstacle* keeps the engine from running on the store, and is reported as a failure.
 
 use super::{clock, counts, of_obstacle, ownership, switch};
 use leasehold_cli::doctor::Finding;
@@ -25,7 +27,7 @@ pub fn findings(report: &Report, config: &PartitionConfig) -> Vec<Finding> {
 pub fn durability(server: &Server) -> Vec<Finding> {
     const CHECK: &str = "durability";
     let mut risks = server.risks().into_iter();
-    // A server without fsync risks the whole database. That risk comes first.
+    // Without fsync, a crash can corrupt the whole database. `risks` lists that first, and only it is a failure.
     let worst = if server.fsync { None } else { risks.next() };
     let mut findings = Vec::from_iter(worst.map(|risk| Finding::failure(CHECK, risk.what, risk.mend)));
     findings.extend(risks.map(|risk| Finding::warning(CHECK, risk.what, risk.mend)));
@@ -38,6 +40,7 @@ pub fn durability(server: &Server) -> Vec<Finding> {
 
 fn schema(report: &Report, config: &PartitionConfig) -> Finding {
     const CHECK: &str = "schema";
+    // A store has a mark if it is the source or the target of a move to another store.
     if let Some(mark) = &report.mark {
         return of_obstacle(CHECK, &mark.obstacle());
     }
@@ -57,7 +60,7 @@ fn schema(report: &Report, config: &PartitionConfig) -> Finding {
             Contents::Store { version, partitions, store_id } => {
                 format!("{name} has version {version}, {}, identity {store_id}", counts(*partitions))
             }
-            // Both have been obstacles.
+            // Both cases were already reported as obstacles above.
             Contents::Foreign | Contents::Newer(_) => format!("{name} cannot be used"),
         },
     )

@@ -1,4 +1,6 @@
-//! Diagnoses a store on Valkey or Redis servers.
+//! Turns the inspection of a Valkey or Redis store into the findings of `leasehold doctor`.
+//!
+//! An *obstacle* is a problem that keeps the engine from running on the store, and is reported as a failure.
 
 use super::{clock, counts, of_obstacle, ownership, switch};
 use leasehold::embed::Durability;
@@ -8,9 +10,10 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_redis::inspect::{Contents, Functions, Own, Report};
 use leasehold_redis::{Keyspace, Server};
 
-/// ElastiCache does not move a slot that holds a larger key.
+/// ElastiCache does not move a hash slot to another shard if the slot holds a larger key.
 const MOVABLE_BYTES: u64 = 256_000_000;
 
+/// Returns the findings about the servers, and about the store on them.
 pub fn findings(report: &Report, config: &PartitionConfig) -> Vec<Finding> {
     let kind = if report.clustered { "a Cluster" } else { "one server" };
     let mut findings = vec![Finding::ok("store", format!("{kind} is reachable at {}", report.addresses.join(", ")))];
@@ -100,6 +103,7 @@ pub fn persistence(server: &Server, durability: Durability) -> Finding {
     }
 }
 
+/// Reports whether a server has this version's library of Lua functions, and which other versions it has.
 fn functions(functions: &Functions) -> Finding {
     const CHECK: &str = "functions";
     if let Some(obstacle) = functions.obstacle() {
@@ -118,8 +122,10 @@ fn functions(functions: &Functions) -> Finding {
     Finding::ok(CHECK, format!("{address}: {own}{others}"))
 }
 
+/// Reports whether the keys under the prefix are a usable store, and whether it must be set up or upgraded.
 fn schema(report: &Report, config: &PartitionConfig) -> Finding {
     const CHECK: &str = "schema";
+    // A *mark* means that the store takes part in a move by `leasehold migrate --to`.
     if let Some(mark) = &report.mark {
         return of_obstacle(CHECK, &mark.obstacle());
     }
@@ -150,6 +156,7 @@ fn schema(report: &Report, config: &PartitionConfig) -> Finding {
     )
 }
 
+/// Reports the counts that `--keys` has gathered, and warns of other programs' keys under the prefix.
 fn keys(keys: &Keyspace) -> Vec<Finding> {
     const CHECK: &str = "keys";
     let mut findings: Vec<Finding> = keys
@@ -176,6 +183,7 @@ fn keys(keys: &Keyspace) -> Vec<Finding> {
     findings
 }
 
+/// Reports a server's largest key, and warns once it has three quarters of `MOVABLE_BYTES`.
 fn largest_key((name, bytes): &(String, u64)) -> Finding {
     const CHECK: &str = "keys";
     let detail = format!("{} is its server's largest key, about {} MB", printable(name), bytes.div_ceil(1_000_000));

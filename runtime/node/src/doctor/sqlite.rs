@@ -1,4 +1,6 @@
-//! Diagnoses a SQLite file.
+//! Turns the inspection of a SQLite file and its location into the findings of `leasehold doctor`.
+//!
+//! An *obstacle* keeps the engine from running on the store, and is reported as a failure.
 
 use super::{cause, counts, of_obstacle};
 use leasehold_cli::doctor::Finding;
@@ -38,7 +40,7 @@ fn finding(report: &FileReport, config: &PartitionConfig) -> Finding {
             "store",
             format!("{shown} is empty, and the server will create its tables when it starts; the file is {owner}"),
         ),
-        // One that is foreign has been an obstacle.
+        // A file of another program (`Foreign`) was already reported as an obstacle above.
         FileKind::Store(_) | FileKind::Foreign => {
             let version = match report.kind {
                 FileKind::Store(version) if version < report.known_version => {

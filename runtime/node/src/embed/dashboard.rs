@@ -1,4 +1,4 @@
-//! The dashboard in a program's own axum application, under any prefix.
+//! Serves the dashboard inside your own axum application, under any prefix.
 //! To serve the API, health checks and metrics too, use [`HttpApi`](crate::HttpApi).
 //!
 //! ```no_run
@@ -46,7 +46,7 @@ pub fn router_with(engine: EngineHandle, access: AccessOptions, options: Options
 
 /// Returns the value for [`leasehold_http::HttpOptions::pages`], which serves the pages beside the API.
 ///
-/// Without a prefix they lie under `/ui`.
+/// The default prefix is `/ui`.
 #[doc(hidden)]
 pub fn pages(mut options: Options) -> Pages {
     let words: Vec<_> = options.prefix.split('/').filter(|word| !word.is_empty()).collect();

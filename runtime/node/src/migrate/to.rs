@@ -1,4 +1,7 @@
-//! `leasehold migrate --to` and `--abandon`: opens the stores of a move, and shows its progress and result.
+//! `leasehold migrate --to` moves all data from the configured store to a new one, and `--abandon` gives up an
+//! unfinished move. This file opens the two stores, and prints the progress and the result. `store_move` does the work.
+//!
+//! During a move, each store has a *mark*, which keeps nodes from serving it and says how far the move has come.
 
 use super::{MigrateError, Plan, Target};
 use crate::config::{Config, StoreKind};
@@ -20,10 +23,11 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// Enough for the inner pages of the indexes.
 const READER_CACHE_KIB: u32 = 2048;
 
-/// A place for a store, which this program is able to use.
+/// The source or the target of a move, once an inspection has found that this program can use it.
 struct StoreLocation {
     options: Target,
     plan: Plan,
+    /// True if the location already holds a Leasehold store.
     has_store: bool,
 }
 
@@ -41,6 +45,7 @@ impl StoreLocation {
         if let Some(obstacle) = &plan.obstacle {
             return Err(StoreError::from(obstacle.clone()).into());
         }
+        // The plan's last step describes the store itself, and has a current version only if the store exists.
         let has_store = plan.steps.last().is_some_and(|store| store.from.is_some());
         Ok(Self { options, plan, has_store })
     }
@@ -48,7 +53,8 @@ impl StoreLocation {
     /// Rejects a target that cannot hold the data, and warns of one that may lose it.
     async fn target(config: &Config) -> Result<Self, MigrateError> {
         let place = Self::inspect(config).await?;
-        // A move that has begun must be able to finish.
+        // Reject an unsuitable text encoding only while the target is empty: a move that has begun must be able to
+        // finish.
         if let Some(risk) = place.plan.encoding_risk.clone().filter(|_| !place.has_store) {
             return Err(StoreError::from(risk).into());
         }
@@ -153,6 +159,7 @@ fn with_store_at(config: &Config, url: &str) -> Result<Config, StoreError> {
     Ok(config)
 }
 
+/// Returns a callback that prints each new phase, and the progress within a phase every `REPORT_EVERY`.
 fn progress_printer(partitions: usize) -> impl FnMut(Progress) {
     let clock = SystemClock::default();
     let mut printed = None;

@@ -5,7 +5,7 @@ use leasehold_access::{AccessOptions, Grant, GrantTerms, Proxy};
 use leasehold_contract::EngineError;
 use leasehold_http::{Cors, Hosts, HttpOptions, Pages, Secret, Tls};
 
-/// The first words of the server's own paths.
+/// The first segments of the server's own paths, which the dashboard's prefix cannot use.
 const TAKEN: [&str; 5] = ["v1", "metrics", "healthz", "livez", "readyz"];
 
 /// The checked settings of the server's port.
@@ -21,6 +21,7 @@ pub struct Edge {
 impl Edge {
     /// Adds these settings to the options of a node's router.
     pub fn complete(&self, options: &mut HttpOptions) {
+        // Replace the access options, but keep the node's API keys and its clock.
         let mut access = self.access.clone();
         (access.keystore, access.clock) = (options.access.keystore.take(), options.access.clock.take());
         (options.access, options.hosts, options.pages) = (access, self.hosts.clone(), self.pages.clone());
@@ -68,6 +69,8 @@ fn tls(http: &Http) -> Result<Option<Tls>, String> {
     }
 }
 
+/// Builds the access options. A *login proxy* signs users in and passes on their groups, and a *grant* gives a group a
+/// role.
 fn access(Access { proxy, grant }: &Access, http: &Http) -> Result<AccessOptions, String> {
     let mut options = AccessOptions::default();
     options.read_only = http.read_only;
@@ -102,6 +105,7 @@ fn access(Access { proxy, grant }: &Access, http: &Http) -> Result<AccessOptions
     Err(mistake.to_owned())
 }
 
+/// Checks the dashboard's prefix, and builds its pages. Returns `None` in a build without the dashboard.
 fn pages(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String> {
     let first = dashboard.prefix.split('/').find(|word| !word.is_empty());
     if first.is_none_or(|word| TAKEN.contains(&word)) {
@@ -118,7 +122,7 @@ fn built_in(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String>
     let mut options = leasehold::embed::dashboard::Options::default();
     options.prefix.clone_from(&dashboard.prefix);
     options.frame_ancestors.clone_from(&dashboard.frame_ancestors);
-    // The pages check names as the API does: on loopback, or once a name is listed.
+    // Like the API, the pages check the `Host` header only on loopback, or if `http.hosts` lists a name.
     let checks_names = http.listen.ip().to_canonical().is_loopback() || !http.hosts.is_empty();
     options.hosts = if checks_names { http.hosts.clone() } else { vec!["*".to_owned()] };
     options.check().map_err(|error| format!("dashboard: {}", detail(&error)))?;

@@ -41,9 +41,9 @@ fn host_name() -> Option<String> {
     Some(name.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
-/// Refuses a node without a cluster on a store that has one.
+/// Fails if this node has no cluster address, but a cluster is serving its store.
 ///
-/// After a crash it would take all free partitions, and no member could reach them.
+/// If a node of that cluster crashed, this node would take all free partitions, and no other node could reach them.
 pub async fn refuse_outsider(node: &Node) -> Result<(), String> {
     let backend = &node.engine().env().backend;
     let Some(store) = backend.membership().filter(|_| node.cluster_address().is_none() && !backend.exclusive()) else {

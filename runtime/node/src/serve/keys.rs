@@ -1,4 +1,8 @@
-//! Warns at startup about API keys that a restore has brought back, and about grants that bypass a tenant's limits.
+//! Logs two warnings about access when the server starts.
+//!
+//! * A store that was restored from a backup may contain API keys that were revoked after the backup.
+//! * A *grant* (`[[access.grant]]`) gives a role to a group of dashboard users. If it has no budget or quota, the group
+//!   can bypass the limits of its namespace's API keys.
 
 use crate::config::Access;
 use leasehold_contract::{ApiKeyView, Engine, EngineResult, ListApiKeys, Role};
@@ -17,6 +21,7 @@ async fn live_keys(engine: &dyn Engine) -> EngineResult<Vec<ApiKeyView>> {
     }
 }
 
+/// Returns true if the role with this name may submit work.
 fn submits(role: &str) -> bool {
     Role::ALL.iter().any(|one| one.name().eq_ignore_ascii_case(role.trim()) && one.scopes().contains(Scope::Submit))
 }

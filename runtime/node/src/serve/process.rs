@@ -1,4 +1,4 @@
-//! Signals and limits of the server's process.
+//! Handles the signals that stop the server, and raises its limit on open files.
 //!
 //! Each waiting worker uses a file descriptor on the server, so `serve` raises its soft limit on open files to the hard
 //! limit.
@@ -20,7 +20,8 @@ pub struct Stop(Vec<(&'static str, Signal)>);
 
 impl Stop {
     pub fn new() -> io::Result<Self> {
-        // With a handler, which outlives this value, a write beyond `ulimit -f` fails instead of killing.
+        // Install a handler for `SIGXFSZ`, so that a write beyond `ulimit -f` fails instead of killing the process. The
+        // handler stays installed after this value is dropped.
         drop(signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?);
         let mut signals =
             vec![("SIGINT", signal(SignalKind::interrupt())?), ("SIGTERM", signal(SignalKind::terminate())?)];
@@ -36,7 +37,7 @@ impl Stop {
         self.0[index].0
     }
 
-    /// Waits for a signal that is no echo of the one just received.
+    /// Waits for a second signal. It ignores those that arrive within `ECHO`, which only repeat the first.
     pub async fn repeated(&mut self) {
         wait_for_repeat(async || self.next().await).await;
     }
@@ -48,10 +49,11 @@ async fn wait_for_repeat<T>(mut next: impl AsyncFnMut() -> T) {
     next().await;
 }
 
-/// Returns true under `nohup`; none on a system without `/proc`.
+/// Returns true if the process ignores `SIGHUP`, as under `nohup`. Returns `None` on a system without `/proc`.
 fn ignores_hangup() -> Option<bool> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
+    // The mask's lowest bit stands for signal 1, which is `SIGHUP`.
     Some(u128::from_str_radix(mask.trim(), 16).ok()? & 1 == 1)
 }
 

@@ -1,4 +1,4 @@
-//! Decides whether a move may start, and tells the operator what to do if it may not.
+//! Decides whether `leasehold migrate --to` may start to move a store, and tells the operator what to do if it may not.
 //!
 //! The source must have no running servers, worker leases, unread transactional submits or stranded workflows. The
 //! target's clock must be at most a second behind the source's. For SQLite, that is the clock of the machine that runs
@@ -21,10 +21,14 @@ const CLOCK_TOLERANCE_MS: u64 = 1000;
 const OLDEST_READABLE_FORMAT: u32 = 6;
 
 /// Checks that the target is empty, or is the unfinished copy of this source.
+///
+/// `source` and `target` are the stores' *marks*, which record the move that a store takes part in, and its stage.
 pub(super) fn pair(job: &Move<'_>, source: Option<&Mark>, target: Option<&Mark>) -> StoreResult<()> {
     let unfinished = target.filter(|mark| mark.stage == Stage::Unfinished);
     match (source, unfinished) {
+        // Both stores belong to the same interrupted move, which continues.
         (Some(source), Some(target)) if source.stage != Stage::Unfinished && source.move_id == target.move_id => Ok(()),
+        // The source was already moved elsewhere, or is itself an unfinished copy.
         (Some(source), _) if source.stage != Stage::Frozen => Err(source.obstacle().into()),
         (_, Some(target)) => Err(StoreError::refused(format!(
             "The target, {}, holds an unfinished copy of {} from another move. If that move was abandoned, delete \
@@ -80,6 +84,8 @@ pub(super) async fn idle(source: &dyn Transfer, config: PartitionConfig) -> Stor
     no_live_leases(source, config, now).await
 }
 
+/// Rejects a source with *stranded* workflows, which wait for a child that a failover has lost.
+///
 /// Only a sharded store looks for stranded workflows, so they could hang unreported in the target.
 async fn no_stranded_work(source: &dyn Transfer) -> StoreResult<()> {
     let Some(store) = source.membership() else { return Ok(()) };
@@ -104,7 +110,9 @@ pub(super) fn in_use(node: &NodeRow, now: TimestampMs) -> StoreError {
     ))
 }
 
-/// A worker's handle names the kind of store, so the target might reject the result of a running task.
+/// Rejects a source in which a remote worker may still hold a lease.
+///
+/// The worker's handle for that lease names the kind of store, so the target might reject the task's result.
 async fn no_live_leases(source: &dyn Transfer, config: PartitionConfig, now: TimestampMs) -> StoreResult<()> {
     let mut longest = None;
     for partition in config.flows() {
@@ -131,6 +139,7 @@ fn leased_until(execution: &Execution) -> Option<TimestampMs> {
     let is_leased = execution.vector().ownership_state() == OwnershipState::Leased;
     let lease = execution.lease.as_ref().filter(|lease| is_leased && lease.holder == Holder::Remote)?;
 
-    // A renewal from memory promises up to one more ttl than the store shows.
+    // A node may confirm a renewal before storing it, so the worker may have been promised up to one more lease
+    // duration than the store shows.
     Some(lease.expires_at.plus(lease.ttl_ms)).max(execution.grace_until())
 }

@@ -1,4 +1,5 @@
-//! Collects the rows of a scan into chunks of bounded size. A move writes and compares one chunk at a time.
+//! Collects the rows that a [store move](super) reads into chunks of bounded size. The move writes and compares one
+//! chunk at a time.
 
 use leasehold_backend::transfer::Transfer;
 use leasehold_backend::{LoggedEvent, StoreResult, Wanted};
@@ -11,7 +12,7 @@ const ROWS_MAX: usize = 2048;
 const BYTES_MAX: usize = 2 << 20;
 const PARTITIONS_MAX: usize = 32;
 
-/// SQLite's time to bind the keys of one load grows with their square.
+/// The most keys in one load. The time that SQLite needs to bind them grows with the square of their number.
 const LOAD_KEYS: usize = 128;
 
 /// Counts what has been read from a store.
@@ -36,7 +37,7 @@ pub(super) enum Row {
 /// Some rows of one partition.
 #[derive(Default)]
 pub(super) struct Rows {
-    /// A scan may return a record twice, and a commit must not.
+    /// A map, because a scan may return a record twice, and a commit must contain it only once.
     pub records: BTreeMap<RecordKey, Record>,
     pub blobs: BTreeMap<BlobKey, Blob>,
     /// These follow the events of the chunk before.
@@ -66,7 +67,8 @@ impl Chunk {
         }
     }
 
-    /// The match has no wildcard on purpose: a new variant of [`Record`] needs a scan of its own.
+    /// Adds a row to the totals. The match has no wildcard on purpose: a new variant of [`Record`] needs a scan of its
+    /// own.
     const fn count(&mut self, row: &Row) {
         match row {
             Row::Record(Record::Execution(_)) => self.counts.executions += 1,

@@ -1,4 +1,10 @@
-//! Writes what the target of a move lacks, through ordinary commits, so that the target builds its own indexes.
+//! Copies the source of a [store move](super) into the target, and skips the rows that the target already has.
+//!
+//! It writes through ordinary commits, so that the target builds its own indexes. A commit has one [`Part`] for each
+//! partition that it changes.
+//!
+//! An event's id consists of an epoch and a number, and the epoch is that of the commit which writes the event. To keep
+//! the ids, the copy sets each partition of the target to the old epoch of the events that it writes next.
 
 use super::chunk::{Chunk, Rows};
 use super::{Move, Progress, Report, nonce, overtaken, register_alone, scan, take_all};
@@ -13,11 +19,13 @@ use std::mem::take;
 
 /// Copies the store. `source` has the epoch and the time of each of its partitions.
 pub(super) async fn run(job: &Move<'_>, node: NodeId, source: &[Taken], report: Report<'_>) -> StoreResult<()> {
+    // Take all partitions of the target, which fences off an earlier run of the move.
     let epoch_floor = source.iter().map(|taken| taken.epoch).max().unwrap_or_default();
     register_alone(job.target, node).await?;
     let mut writer = Writer { store: job.target, node, batches: 0, heads: BTreeMap::new() };
     writer.note_taken(&take_all(job.target, job.config, node, epoch_floor).await?);
 
+    // Copy the rows.
     let write = async |chunk| writer.write(chunk).await;
     scan::run(job.source, job.config, write, &mut |counts| report(Progress::Copying(counts))).await?;
 
@@ -26,6 +34,7 @@ pub(super) async fn run(job: &Move<'_>, node: NodeId, source: &[Taken], report: 
     let parts = source.iter().map(|taken| Part { time: taken.time, ..writer.part(taken.partition) }).collect();
     writer.commit(parts).await?;
 
+    // Copy the cluster's settings, and then mark this run's node as dead.
     if let (Some(source), Some(target)) = (job.source.membership(), job.target.membership()) {
         for setting in settings() {
             if let Some(value) = source.read_setting(setting).await? {
@@ -40,19 +49,24 @@ pub(super) async fn run(job: &Move<'_>, node: NodeId, source: &[Taken], report: 
 fn settings() -> impl Iterator<Item = Setting> {
     [Setting::Secret, Setting::Wishes, Setting::Incidents].into_iter().filter(|setting| match setting {
         Setting::Secret | Setting::Wishes => true,
-        // These describe the source's servers. Stranded work stops the move before it begins.
+        // Incidents describe the source's servers. One kind, a workflow that a failover has left waiting, stops the
+        // move before it begins.
         Setting::Incidents => false,
     })
 }
 
+/// Commits chunks to the target.
 struct Writer<'a> {
     store: &'a dyn Transfer,
     node: NodeId,
+    /// The number of commits so far.
     batches: u64,
+    /// The epoch, owner and commit count that the store must find in each partition to accept the next commit.
     heads: BTreeMap<Partition, Expected>,
 }
 
 impl Writer<'_> {
+    /// Records the new epochs of partitions that were just taken. Their commits count from 0 again.
     fn note_taken(&mut self, taken: &[Taken]) {
         for &Taken { partition, epoch, .. } in taken {
             self.heads.insert(partition, Expected { partition, epoch, nonce: nonce(self.node), seq: 0 });

@@ -73,9 +73,9 @@ pub enum Progress {
     Frozen,
     /// The target exists, and is marked as unfinished.
     Created,
-    /// So much is copied.
+    /// The copy is running, and has reached these counts.
     Copying(Counts),
-    /// So much is compared.
+    /// The comparison is running, and has reached these counts.
     Verifying(Counts),
     /// The target equals the source.
     Verified,
@@ -91,7 +91,8 @@ pub type Report<'a> = &'a mut dyn FnMut(Progress);
 impl Move<'_> {
     /// Runs or resumes the move. Returns `None` if an earlier run has finished it.
     pub async fn run(&self, report: Report<'_>) -> StoreResult<Option<Counts>> {
-        // The target's mark is read before the source's is replaced, so a run that was overtaken cannot replace it.
+        // Run the checks. Both marks are read first: if another run takes over afterwards, they no longer match, and
+        // this run cannot replace them.
         let old_source = self.source.mark().await?;
         let old_target = self.target.mark().await?;
         if self.is_finished(old_source.as_ref(), old_target.as_ref()).await? {
@@ -106,6 +107,7 @@ impl Move<'_> {
         let identity = self.upgrade_idle_source().await?;
         report(Progress::Checked);
 
+        // Freeze the source. A resumed move keeps its id and its stage.
         let entropy = SystemEntropy::default();
         let source_mark = Mark {
             stage: old_source.as_ref().map_or(Stage::Frozen, |mark| mark.stage),
@@ -117,6 +119,7 @@ impl Move<'_> {
         replace_mark(self.source, old_source.as_ref(), Some(&source_mark)).await?;
         report(Progress::Frozen);
 
+        // Create the target, or take over that of an earlier run.
         let begin = async {
             source_replicas.confirm(&source_mark, report).await?;
             self.begin(old_target.as_ref(), NewStore { identity: &identity, mark: &target_mark }).await
@@ -129,13 +132,16 @@ impl Move<'_> {
         let partitions = begun?;
         report(Progress::Created);
 
+        // Copy and verify.
         copy::run(self, target_mark.node, &partitions, report).await?;
-        // Writing the mark again puts it behind the copy in the log. The verification notices an earlier failover.
+        // Write the mark again, so that it follows the copy in the replication log: a replica that has the mark then
+        // has the copy too. If a failover has already lost rows, the verification notices.
         replace_mark(self.target, Some(&target_mark), Some(&target_mark)).await?;
         target_replicas.confirm(&target_mark, report).await?;
         let counts = verify::run(self, report).await?;
         report(Progress::Verified);
 
+        // Retire the source before enabling the target, so that the two can never both be served.
         let retired = Mark { stage: Stage::Retired, ..source_mark.clone() };
         replace_mark(self.source, Some(&source_mark), Some(&retired)).await?;
         source_replicas.confirm(&retired, report).await?;
@@ -145,6 +151,7 @@ impl Move<'_> {
         Ok(Some(counts))
     }
 
+    /// Returns true if the source is retired, and the target is an unmarked store with the same store id.
     async fn is_finished(&self, source: Option<&Mark>, target: Option<&Mark>) -> StoreResult<bool> {
         if source.is_none_or(|mark| mark.stage != Stage::Retired) || !self.target_exists || target.is_some() {
             return Ok(false);
@@ -197,6 +204,7 @@ pub async fn abandon(source: &dyn Transfer) -> StoreResult<Option<Mark>> {
     Ok(Some(mark))
 }
 
+/// Replaces a store's mark. Fails if the store no longer has the mark `old`.
 async fn replace_mark(store: &dyn Transfer, old: Option<&Mark>, new: Option<&Mark>) -> StoreResult<()> {
     if store.swap_mark(old, new).await? { Ok(()) } else { Err(overtaken()) }
 }
@@ -227,6 +235,7 @@ async fn take_all(store: &dyn Transfer, config: PartitionConfig, node: NodeId, f
     if taken.len() == partitions.len() { Ok(taken) } else { Err(overtaken()) }
 }
 
+/// Derives from a node's id the number that the store saves with each partition taken, and checks in each commit.
 fn nonce(node: NodeId) -> u64 {
     node.as_uuid().as_u64_pair().1
 }

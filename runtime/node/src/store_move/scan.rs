@@ -17,7 +17,8 @@ use tokio::sync::{Mutex, mpsc};
 /// The longest page of executions, attempts, idempotency keys or lanes.
 pub(super) const SMALL_ROWS: usize = 128;
 
-/// The longest page of blobs or kept records. Each may have 1 MiB.
+/// The longest page of blobs or of *kept* records, which a store holds as opaque bytes under a name. Each may have 1
+/// MiB.
 const LARGE_ROWS: usize = 32;
 
 /// The size that a page aims for.
@@ -61,7 +62,8 @@ async fn lanes(store: &dyn Transfer) -> StoreResult<Vec<LaneId>> {
 /// Rows, each with its stored size in bytes.
 type Page = Vec<(Row, usize)>;
 
-/// Sizes are unknown before a read, so a page grows while its rows are small, and shrinks after a large one.
+/// The number of rows to ask for in the next page. Sizes are unknown before a read, so a page grows while its rows are
+/// small, and shrinks after a large one.
 struct PageLength {
     next: Cell<usize>,
     max: usize,
@@ -251,7 +253,7 @@ fn stored_size(value: &impl Stored) -> StoreResult<usize> {
     Ok(codec::encode(value)?.len())
 }
 
-/// The latest attempt is part of the execution's own record.
+/// Returns the keys of an execution's earlier attempts. The latest attempt is part of the execution's own record.
 fn attempt_keys(execution: &Arc<Execution>) -> impl Iterator<Item = RecordKey> {
     let earlier = execution.attempt.as_ref().map_or(execution.total_attempt_count, |latest| latest.index.0);
     (0..earlier).map(AttemptIndex).map(|index| RecordKey::Attempt(AttemptKey { execution: execution.id.uuid(), index }))

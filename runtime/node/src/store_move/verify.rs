@@ -1,4 +1,6 @@
-//! Reads the source of a move again, and compares each record, blob and event with what the target returns.
+//! Verifies the copy when data is moved from one store (the source) to another (the target).
+//!
+//! It reads the source again in chunks, and compares each record, blob and event with what the target returns.
 
 use super::chunk::{Chunk, Counts};
 use super::{Move, Progress, Report, scan};

@@ -1,4 +1,6 @@
-//! Sets the states of durable actors, and fails a test whose message has paused a mailbox.
+//! Adds helpers for durable actors to [`TestNode`]: setting an actor's state, and detecting poison messages.
+//!
+//! A *poison* message is one that has failed permanently and has therefore paused its mailbox.
 
 use super::TestNode;
 use crate::{Address, DurableActor};
@@ -18,6 +20,7 @@ impl TestNode {
         let mut put = PutActor::new(address.name(), address.key(), JsonText::new(json).expect("serde writes JSON"));
         let stored = async {
             let old = self.engine().read_actor(ReadActor::new(address.name(), address.key())).await?;
+            // `schema` is the version of the state's layout, which decides whether the actor migrates the state.
             (put.if_version, put.schema, put.force) = (old.version, Some(schema), true);
             self.engine().put_actor(put).await
         };

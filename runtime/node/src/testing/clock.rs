@@ -1,4 +1,4 @@
-//! Provides a clock that runs at the usual speed and can jump ahead.
+//! Provides a clock for tests that can jump ahead. Between jumps it either runs at the usual speed or stands still.
 
 use leasehold_backend::{Clock, Sleep};
 use leasehold_core::time::TimestampMs;
@@ -17,6 +17,7 @@ pub(super) struct SkippingClock {
 }
 
 impl SkippingClock {
+    /// Creates a clock that shows `start`. If `runs` is false, only jumps move it.
     pub fn new(start: TimestampMs, runs: bool) -> Self {
         Self { start, started: runs.then(Instant::now), skipped: watch::Sender::default() }
     }
@@ -44,6 +45,8 @@ impl Clock for SkippingClock {
         let (started, mut skipped) = (self.started, self.skipped.subscribe());
         Box::pin(async move {
             loop {
+                // `real` is the part of the deadline that jumps have not covered. A frozen clock never covers it by
+                // itself, so the sleep then waits for the next jump.
                 let real = until.saturating_sub(*skipped.borrow_and_update());
                 let left = match started {
                     Some(at) => real.saturating_sub(at.elapsed()),

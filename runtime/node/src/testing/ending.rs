@@ -1,4 +1,6 @@
-//! Finds out what is left to do for an execution that has ended, so that a wait for it also covers its undos.
+//! Finds out what is left to do for an execution that has ended, so that a test's wait for it also covers its undos.
+//!
+//! A [skip](super::skip) is one call that moves the test's clock forward. It asks this module whether it may stop.
 
 use crate::embed::EngineHandle;
 use leasehold_backend::StoreError;
@@ -15,8 +17,8 @@ use tokio::time::Instant;
 /// The real time that a cancelled handler gets to store its last steps. After that, skipped time expires its lease.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// An undo that workers decline this often in one skip is assumed to have no handler. One decline is not enough,
-/// because another worker may have the handler.
+/// A worker declines a task for which it has no handler. After this many declines of an undo in one skip, no worker is
+/// assumed to have one. One decline is not enough, because another worker may have the handler.
 const DECLINES_MAX: u32 = 20;
 
 /// The state of an execution after its end.
@@ -34,10 +36,12 @@ pub(super) enum Ending {
 pub(super) struct Endings(Mutex<BTreeMap<ExecutionId, Instant>>);
 
 impl Endings {
+    /// Returns what is left to do for an execution that has ended.
     pub async fn of(&self, engine: &EngineHandle, id: ExecutionId) -> EngineResult<Ending> {
         let Some(execution) = load(engine, id).await? else { return Ok(Ending::Over) };
         let Some(journal) = execution.journal()? else { return Ok(Ending::Over) };
         let mut seen = self.0.lock().await;
+        // `lingers_until` is set while the undos wait for a handler that was still running when the execution ended.
         if execution.lingers_until()?.is_none() {
             seen.remove(&id);
             return Ok(if journal.is_unwinding() { Ending::Unwinds } else { Ending::Over });

@@ -75,10 +75,11 @@ pub(super) struct StoredFailure {
     category: Option<String>,
 }
 
-/// The answer to a send.
+/// The engine's response to one message that the client has sent.
 pub(super) struct Sent {
     pub message: SentMessage,
-    /// True for a duplicate under the caller's own key.
+    /// True if an earlier message had the idempotency key that the caller chose. A key that the client has generated
+    /// does not count.
     pub is_repeat: bool,
 }
 
@@ -94,7 +95,7 @@ impl<O> Asked<O> {
         Self { target, sent, result: PhantomData }
     }
 
-    /// Returns its execution.
+    /// Returns the id of the message's execution.
     pub const fn id(&self) -> ExecutionId {
         self.sent.message.execution_id
     }
@@ -104,7 +105,8 @@ impl<O> Asked<O> {
         self.sent.message.duplicate
     }
 
-    /// Yields its frames, and then its end. A [`Transcript`](crate::Transcript) folds them into text.
+    /// Yields the pieces of output (*frames*) that the method streams, and then its outcome. A
+    /// [`Transcript`](crate::Transcript) folds them into text.
     pub async fn follow(&self) -> EngineResult<Feed<FollowItem>> {
         let feed = self.target.engine().follow_execution(FollowExecution::new(self.id())).await?;
         Ok(self.target.codec().open_feed(feed))

@@ -1,4 +1,5 @@
-//! Declares a [`Budget`], whether or not it exists. The engine only creates one or updates one.
+//! Defines the [`Budget`] builder and `Client::put_budget`, which creates a budget or replaces its settings. The engine
+//! has separate operations for those two, so `put_budget` calls both.
 
 use super::Client;
 use leasehold_contract::{BudgetStatus, CreateBudget, EngineResult, GetBudgetStatus, StopWork, UpdateBudget};
@@ -98,7 +99,8 @@ impl Budget {
         update.soft_limits = stored.soft_limits.into_keys().map(|dimension| (dimension, 0)).collect();
         update.soft_limits.extend(wanted.soft_limits);
 
-        // An update keeps the stored time zone unless it names one. An expression can do that itself, as in `TZ=…`.
+        // An update keeps the stored time zone unless it names one, so name UTC to reset it. That is not needed if the
+        // cron expression names its own zone with a `TZ=` prefix.
         let needs_zone = wanted.reset_cron.as_ref().is_some_and(|expression| !expression.contains('='));
         update.reset_time_zone = wanted.reset_time_zone.or_else(|| needs_zone.then(|| "UTC".to_owned()));
         update.reset_cron = wanted.reset_cron;

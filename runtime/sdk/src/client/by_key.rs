@@ -20,7 +20,8 @@ impl<T> Submission<T> {
         self
     }
 
-    /// Creates nothing while an execution of this kind and key is open. The answer then names that one as a duplicate.
+    /// Creates nothing while an execution of this kind and key is open. The submit then returns that execution, marked
+    /// as a duplicate.
     pub fn singleton(self, key: impl Into<String>) -> Self {
         self.with_mode("singleton", KeyMode::Singleton, key.into())
     }
@@ -36,7 +37,7 @@ impl<T> Submission<T> {
 
     /// Runs once no further submission of this kind and key has come for `wait`, with the last payload.
     ///
-    /// The answer is a duplicate if an execution that has not started takes the payload.
+    /// If the key's execution has not started yet, it gets the new payload, and the submit returns it as a duplicate.
     ///
     /// That also updates its delay and deadline. If the execution has started, it continues and a new one is created.
     /// Like `singleton` and `replacing`, this also works inside your own transaction.

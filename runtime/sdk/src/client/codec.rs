@@ -1,4 +1,7 @@
 //! Encodes the payloads of submissions, and gives the client its methods for key rotation and object cleanup.
+//!
+//! An *object* is a large value that the [codec](crate::codec) keeps in object storage, such as S3. Several engines can
+//! share that storage, so each object records which engines own it.
 
 use super::Client;
 use super::draft::{Draft, FlowDraft};
@@ -42,10 +45,12 @@ impl Client {
         self.target.codec().adopt(self.engine()).await
     }
 
-    /// Counts the stored values of each key, and names the missing objects. It reads as [`Self::unused`] does.
+    /// Counts the stored values under each encryption key, and names the missing objects. It reads as [`Self::unused`]
+    /// does.
     ///
-    /// A value that is counted under `?` may still need the old key. The count misses uncommitted transactions and
-    /// concurrent writes, so on a busy server, wait until two calls in a row do not show the old key.
+    /// A value whose key cannot be determined is counted under `?`, and may still need the old key. The count misses
+    /// uncommitted transactions and concurrent writes, so on a busy server, wait until two calls in a row do not show
+    /// the old key.
     ///
     /// It sends at least six requests for each stored execution, one after another, so it is too slow for a large
     /// store. There, before you remove an old key, check that `reencrypt` skips nothing and that every reminder has
@@ -78,8 +83,10 @@ async fn sweep(target: &dyn Target, older_than: Duration, mode: Sweep) -> Engine
 }
 
 impl Draft {
-    /// Returns the salt of the payload, or `None` if the codec leaves the payload unchanged. A repeated submit must get
-    /// the same salt, so it is the idempotency key, the flow's id or the given id. Without those it is random.
+    /// Returns the salt with which the payload is encoded, or `None` if the codec leaves the payload unchanged.
+    ///
+    /// The engine recognises a repeated submit by its encoded payload, so a repeat must get the same salt. The salt is
+    /// therefore the idempotency key, the flow's id or the given execution id. Without those it is random.
     fn salt(&self, target: &dyn Target, flow: Option<&str>) -> Option<String> {
         if !target.codec().changes(&self.args.input_payload) {
             return None;

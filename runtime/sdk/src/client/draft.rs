@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-/// The marker of a dependency whose upstream's result becomes the payload.
+/// Marks a dependency in a flow through which a member gets the result of the earlier member (its *upstream*) as its
+/// payload.
 const RESULT: &str = "result";
 
 /// The default arguments. Cloning them shares their strings. The nil id is a placeholder.
@@ -105,9 +106,10 @@ impl Draft {
         Ok(())
     }
 
-    /// Returns the arguments with an id. An id determines its partition, so a generated one is chosen to fall into the
-    /// partition that would hold a duplicate, or that holds the rest of its mailbox. `runs` chooses the partitions of
-    /// new executions.
+    /// Returns the engine's arguments, and generates an execution id unless the caller chose one.
+    ///
+    /// An id determines its partition. A generated id falls into the partition of the submission's mailbox, or else
+    /// into the one that would hold a duplicate of its idempotency key. Without either, `runs` chooses the partition.
     pub fn place(
         self,
         now: TimestampMs,
@@ -205,7 +207,7 @@ impl FlowDraft {
         self.nodes.iter().map(|node| &node.submission)
     }
 
-    /// Returns the declaration. A node without an id of its own gets one in this partition.
+    /// Returns the flow as the engine takes it. A member without an id of its own gets one in `partition`.
     pub fn finish(self, flow_id: FlowId, partition: u16, now: TimestampMs) -> EngineResult<FlowSpec> {
         if let Some(error) = self.refused {
             return Err(error);

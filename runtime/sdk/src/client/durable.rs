@@ -63,7 +63,7 @@ impl Client {
 }
 
 impl<A: DurableActor> ActorHandle<A> {
-    /// Sets the namespace. The default is that of a confined key, or else `default`.
+    /// Sets the namespace. The default is the namespace to which the API key is confined, or else `default`.
     #[must_use]
     pub fn namespace(self, namespace: Namespace) -> Self {
         Self { namespace: Some(namespace), ..self }
@@ -108,8 +108,10 @@ impl<A: DurableActor> ActorHandle<A> {
         self.decode(self.target.engine().read_actor(self.reading()).await?).await
     }
 
-    /// Yields the present state, and then later ones. It may skip some but never the last, and outlasts outages.
+    /// Yields the present state, and then later ones. It may skip states, but never the latest, and it reconnects after
+    /// an outage.
     pub async fn watch(&self) -> EngineResult<Feed<Snapshot<A>>> {
+        // The stream's state is the handle, the engine's feed, and the version that was yielded last.
         let start = (self.clone(), self.open().await?, None);
         Ok(Feed::new(stream::try_unfold(start, |(this, mut feed, last)| async move {
             loop {

@@ -5,14 +5,14 @@ use leasehold_contract::{EngineResult, EventStream, Feed, FollowExecution, Follo
 use leasehold_core::ids::ExecutionId;
 
 impl Client {
-    /// Yields the frames of all attempts as they become durable, and then the result.
+    /// Streams the output (*frames*) of all attempts as it becomes durable, and then the result.
     ///
     /// If the store or the partition is unavailable, it keeps trying for about 30 s, and then fails with that
     /// error.
     ///
     /// # Errors
     ///
-    /// `execution_not_found`, and `resource_exhausted` beyond 10,000 tails.
+    /// `execution_not_found`, and `resource_exhausted` if 10,000 readers are already following output.
     pub async fn follow(&self, id: ExecutionId) -> EngineResult<Feed<FollowItem>> {
         let feed = self.engine().follow_execution(FollowExecution::new(id)).await?;
         Ok(self.target.codec().open_feed(feed))

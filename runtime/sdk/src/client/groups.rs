@@ -46,7 +46,7 @@ impl Client {
 }
 
 impl CancelAll {
-    /// Sets the namespace. The default is that of a confined key, or else `default`.
+    /// Sets the namespace. The default is the namespace to which the API key is confined, or else `default`.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespace = Some(namespace.into());
         self

@@ -1,4 +1,4 @@
-//! Keeps one client's submissions of a key in order, because the order of arrival decides which one wins.
+//! Keeps one client's submissions of a key in order, because the order of arrival decides which one takes effect.
 //!
 //! The key is an idempotency key, or that of a singleton, a replacement or a debounce. Concurrent requests could
 //! overtake each other, so each key has a lock that its submissions take in turn.
@@ -23,9 +23,10 @@ impl KeyOrder {
     /// Waits for the earlier submissions of these keys. Later ones wait until the guards are dropped.
     pub async fn enter(&self, drafts: &[Draft]) -> Vec<OwnedMutexGuard<u64>> {
         let mut guards = Vec::new();
-        // Two batches take their keys in the same order, so neither blocks the other for good.
+        // The keys are locked in sorted order, so two batches cannot deadlock.
         for key in drafts.iter().filter_map(key_of).collect::<BTreeSet<_>>() {
-            // With Tokio's budget spent, the call would yield before it has joined the queue.
+            // Tokio makes a task yield once it has done much work in one poll. Without `unconstrained`, that could
+            // happen before this call has joined the queue, and a later call could overtake it.
             let mut guard = tokio::task::unconstrained(self.queue(key).lock_owned()).await;
             *guard += 1;
             guards.push(guard);
@@ -48,7 +49,7 @@ impl KeyOrder {
     }
 }
 
-/// The position of a call in the queues of its keys.
+/// The position of a call in the queues of its keys: each key's lock, with its count when the call took it.
 #[cfg(feature = "engine")]
 pub(super) struct Position(Vec<(Arc<Queue>, u64)>);
 

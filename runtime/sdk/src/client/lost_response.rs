@@ -1,6 +1,9 @@
 //! Resends the submissions of an embedded client whose response was lost between two nodes.
 //!
-//! The caller never sees the generated id of a failed submission, so only the client can resend it safely.
+//! In a cluster, a node forwards a submission to the owner of its partition. If the response is lost, the submission
+//! may or may not be stored. Resending it under the same id is safe for as long as retention keeps that first copy,
+//! because the engine then reports a duplicate. The caller never sees the generated id of a failed submission, so only
+//! the client can do this.
 
 use super::draft::Draft;
 use super::overload::ClockTimer;
@@ -30,8 +33,10 @@ fn is_kept(create: &CreateExecution, now: TimestampMs) -> bool {
         .is_ok_and(|first| Keep { max_age_ms: first.own_retention_ms(), max_count: None }.lasts(KEEP_MIN_MS))
 }
 
-/// Resends each submission whose result is `outcome_unknown`, and replaces that result once a resend succeeds. The
-/// error of a resend says nothing about the first try, so it replaces nothing.
+/// Resends each submission whose result is `outcome_unknown`, and replaces that result once a resend succeeds.
+///
+/// The error of a resend says nothing about the first try, so it replaces nothing. The boolean in `creates` is true if
+/// the id was generated for the first try.
 pub(super) async fn resolve(
     engine: &EngineHandle,
     creates: &[(CreateExecution, bool)],

@@ -11,6 +11,7 @@ impl Client {
     pub async fn status(&self, id: ExecutionId) -> EngineResult<Option<ExecutionStatus>> {
         let found = retrying(&*self.target, || self.engine().read_execution_status(id)).await?;
         let Some(mut status) = found else { return Ok(None) };
+        // The reasons may have been stored through a codec, for example encrypted, so decode them.
         self.target.codec().open_reason(&mut status.failure_reason).await;
         self.target.codec().open_reason(&mut status.reason).await;
         Ok(Some(status))
@@ -20,7 +21,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `execution_not_eligible` in any other state; `invalid_input` for a number that can only be seconds.
+    /// `execution_not_eligible` in any other state. `invalid_input` if `at` is evidently in another unit than
+    /// milliseconds, such as seconds.
     pub async fn reschedule(&self, id: ExecutionId, at: TimestampMs) -> EngineResult<Rescheduled> {
         let delay_until = Some(leasehold_input::instant_ms(at.0)?);
         self.engine().reschedule_execution(RescheduleExecution { execution_id: id, delay_until }).await
@@ -36,7 +38,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// `unsafe_replay` if a member could build on reversed work. Replay that member by its id first.
+    /// `unsafe_replay` if a member could rely on work that an undo has reversed. Replay that member by its id first.
     pub async fn replay_flow(
         &self,
         flow_id: FlowId,

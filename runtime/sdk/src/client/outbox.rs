@@ -24,7 +24,7 @@ pub(super) struct Destination {
 }
 
 struct Queued<T, R> {
-    /// One send that waits for its request.
+    /// The message or submission to send.
     item: T,
     /// The size of its payload.
     bytes: usize,

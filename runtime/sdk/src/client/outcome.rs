@@ -10,8 +10,7 @@ use std::collections::BTreeMap;
 /// The result of a submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Submitted {
-    /// The execution: the new one, or the one its key or id already stood
-    /// for.
+    /// The new execution, or the existing one with the same key or id.
     pub execution_id: ExecutionId,
     /// True when it existed before. Its content was not changed;
     /// [`Submission::send_compared`](crate::Submission::send_compared) compares it.
@@ -48,7 +47,7 @@ pub struct SubmittedFlow {
 /// The outcome of an execution that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The label shown to people.
+    /// The final state, such as `completed` or `failed`.
     pub public_state: PublicState,
     /// The result that the handler returned, if any.
     pub result: Option<Bytes>,

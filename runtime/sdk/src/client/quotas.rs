@@ -1,4 +1,5 @@
-//! Declares a [`Quota`], whether or not it exists. The engine has only separate operations to create and to update one.
+//! Defines the [`Quota`] builder and `Client::put_quota`, which creates a quota or replaces its limits. The engine has
+//! separate operations for those two, so `put_quota` calls both.
 
 use super::Client;
 use leasehold_contract::{CreateQuotaPolicy, EngineError, EngineResult, QuotaStatus, UpdateQuotaPolicy};

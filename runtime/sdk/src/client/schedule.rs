@@ -1,4 +1,7 @@
 //! Builds the definition of a schedule: when it is due, and which execution or flow it then submits.
+//!
+//! In this file, a *run* is the execution or flow that a schedule submits for one due time. A worker *declares* its
+//! schedules under the name of an *owner*, such as a service, and so replaces that owner's earlier schedules.
 
 use crate::hook::Hook;
 use crate::queueing::Queueing;
@@ -127,7 +130,7 @@ impl Schedule {
         self
     }
 
-    /// Sets the rule for several due times, as after an outage. The default is [`CatchUp::Latest`].
+    /// Sets what happens if several runs are due at once, as after an outage. The default is [`CatchUp::Latest`].
     pub const fn catch_up(mut self, catch_up: CatchUp) -> Self {
         self.args.catch_up = catch_up;
         self
@@ -141,7 +144,7 @@ impl Schedule {
         self
     }
 
-    /// Drops a time that has been due for longer than this.
+    /// Skips a run that has been due for longer than this.
     pub fn catch_up_window(mut self, window: Duration) -> Self {
         self.args.catch_up_window_ms = Some(ms(window));
         self
@@ -220,7 +223,7 @@ impl Schedule {
         self
     }
 
-    /// Attaches a quota policy to each execution. It also paces a backfill.
+    /// Attaches a quota policy to each execution. It also limits the runs that a backfill creates.
     pub const fn quota(mut self, id: QuotaPolicyId) -> Self {
         self.quota = Some(id);
         self

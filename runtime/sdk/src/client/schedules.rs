@@ -1,4 +1,6 @@
-//! Stores, lists and controls schedules.
+//! Gives the client its methods to store, list and control schedules. `schedule.rs` builds their definitions.
+//!
+//! In this file, a *run* is the execution or flow that a schedule submits for one due time.
 
 use super::Client;
 use super::schedule::Schedule;
@@ -26,7 +28,7 @@ impl Client {
         Ok(answer)
     }
 
-    /// Declares all schedules of an owner once, and retires the owner's other schedules.
+    /// Declares the whole set of schedules of an owner, such as a service, and retires that owner's other schedules.
     ///
     /// The server remembers the owner's eight previous sets. Declaring one of them has the outcome `superseded` and
     /// leaves the current set in effect. If only a previous set is declared for three minutes, that set is
@@ -49,7 +51,7 @@ impl Client {
         self.engine().list_schedules(list).await
     }
 
-    /// Names a stored schedule, without sending anything. A declared one is `owner:name`.
+    /// Returns the handle of a stored schedule, without sending anything. A declared schedule is named `owner:name`.
     pub fn schedule(&self, name: impl Into<String>) -> ScheduleHandle {
         ScheduleHandle { target: self.target.clone(), name: name.into(), namespace: None, trace: None }
     }
@@ -93,17 +95,17 @@ impl ScheduleHandle {
         self.target.codec().open_schedule(answer).await
     }
 
-    /// Deletes it. Its runs go on. A declared schedule must be retired first.
+    /// Deletes the schedule. Runs that it has already created continue. A declared schedule must be retired first.
     pub async fn delete(&self) -> EngineResult<ScheduleAnswer> {
         self.target.engine().delete_schedule(args!(self, DeleteSchedule)).await
     }
 
-    /// Drops its times until [`Self::resume`]. Its runs go on.
+    /// Skips the schedule's due times until [`Self::resume`]. Runs that it has already created continue.
     pub async fn pause(&self) -> EngineResult<ScheduleAnswer> {
         self.target.engine().pause_schedule(args!(self, PauseSchedule)).await
     }
 
-    /// Ends a pause. Times that were due before it stay due.
+    /// Ends a pause. Runs that were already due before the pause stay due.
     pub async fn resume(&self) -> EngineResult<ScheduleAnswer> {
         self.target.engine().resume_schedule(args!(self, ResumeSchedule)).await
     }

@@ -1,4 +1,7 @@
-//! Sends signals to waiting executions, and votes, which need no waitpoint token.
+//! Sends signals and votes to suspended executions.
+//!
+//! A signal goes to a waitpoint, and needs that waitpoint's token. A vote approves or rejects. It names the waitpoint
+//! by its key, and needs no token.
 
 use super::CREATOR;
 use super::Client;
@@ -24,7 +27,7 @@ use std::time::Duration;
 pub struct Signal {
     target: Arc<dyn Target>,
     args: DeliverSignal,
-    /// The first refused argument.
+    /// The error of the first invalid argument.
     refused: Option<EngineError>,
     /// True once this signal or a clone of it was sent.
     sent: Arc<AtomicBool>,
@@ -56,7 +59,7 @@ impl Client {
         Signal { target: self.target.clone(), args, refused: None, sent: Arc::default() }
     }
 
-    /// Votes for a wait that has begun. `key` is the step's name, or in a quorum the approver's.
+    /// Approves a wait that has begun. `key` is the name of the waiting step, or in a quorum the name of the approver.
     ///
     /// It needs no token, so authenticate the person `by` first. A repeat of their vote is a duplicate.
     ///
@@ -67,7 +70,7 @@ impl Client {
         vote(&*self.target, id, key, by, "approved").await
     }
 
-    /// Votes against a wait that has begun.
+    /// Rejects a wait that has begun. The arguments are those of [`Self::approve`].
     ///
     /// # Errors
     ///
@@ -124,7 +127,7 @@ impl Signal {
         self
     }
 
-    /// Makes a repeat a duplicate.
+    /// Sets an idempotency key, so that sending the signal again with the same key has no further effect.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.args.idempotency_key = Some(key.into());
         self

@@ -1,4 +1,4 @@
-//! Sends messages to executions, and lists their journals.
+//! Gives the client its methods for workflows: it sends them messages, and lists their journals.
 
 use super::Client;
 use super::overload::retrying;
@@ -32,7 +32,8 @@ impl Client {
     /// Returns an execution's whole journal, without the entries that a restart has deleted. `list_steps` of the
     /// engine returns one page.
     ///
-    /// The markers that workers store before a fallback are left out, so `seq` can have gaps.
+    /// Workers store an internal marker before a step that follows a failed or dropped one. Those markers are left out,
+    /// so the entries' positions (`seq`) can have gaps.
     pub async fn steps(&self, id: ExecutionId) -> EngineResult<Vec<StepEntry>> {
         let mut args = ListSteps::new(id);
         let mut entries = Vec::new();
@@ -51,7 +52,8 @@ impl Client {
 }
 
 impl Message {
-    /// Makes a repeat a duplicate. The key counts once in the execution's life.
+    /// Sets an idempotency key. For as long as the execution exists, a later message with the same key is a duplicate,
+    /// and is not delivered.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         if let Ok(args) = &mut self.args {
             args.idempotency_key = Some(key.into());

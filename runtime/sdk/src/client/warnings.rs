@@ -46,6 +46,7 @@ impl Review {
         let execution = submitted.execution_id;
         let Some(draft) = self.compared.filter(|_| submitted.duplicate) else { return Ok(submitted) };
         let refuses = draft.refuses_different;
+        // A server's response lists the differing parts. Otherwise the engine must be asked for them.
         let differs = match differs {
             Some(differs) => {
                 Ok(recheck_payload(target, execution, &draft.args.input_payload, differs).await.join(", "))
@@ -77,7 +78,8 @@ fn warn_of_own_group(draft: &Draft) {
     }
 }
 
-/// Logs or refuses a duplicate that differs from its execution in these parts.
+/// Logs a duplicate that differs from the existing execution, or returns an error if `refuses` is true. `differs` lists
+/// the differing parts, such as `payload, lane`, and is empty if there are none.
 pub(super) fn judge_duplicate(execution: ExecutionId, differs: &str, refuses: bool) -> EngineResult<()> {
     if refuses && !differs.is_empty() {
         return Err(EngineError::idempotency_conflict(execution, differs.split(", ").map(str::to_owned).collect()));

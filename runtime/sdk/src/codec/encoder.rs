@@ -1,7 +1,8 @@
-//! Encodes the values in the arguments of a call.
+//! Encodes the values in the arguments of a call to the engine, by wrapping them in [envelopes](super::envelope).
 //!
-//! An [`Encoder`] serves one call to the engine, and has a method for each kind of argument that holds values. It
-//! derives each value's salt from the call's seed and a counter, so a retry of the call produces the same bytes.
+//! An [`Encoder`] serves one call to the engine, and has a method for each kind of argument that holds values. A
+//! value's *salt* makes equal values encode differently. The encoder derives it from a seed that the caller passes and
+//! from a counter, so a retry of the call produces the same bytes.
 //!
 //! "The store" here is the codec's object storage for large values, and not the engine's store.
 
@@ -35,7 +36,7 @@ pub(super) type Object = BTreeMap<String, Box<RawValue>>;
 pub enum Role<'a> {
     /// A payload with its salt. The engine compares it with earlier submits, so all SDKs must choose the same salt.
     Payload(&'a str),
-    /// Any value that may go to a store.
+    /// Any other value that moves to the store if it is large.
     Value,
     /// A value that never moves to the store, because no read lists all such values and a cleanup could not find them.
     Inline,
@@ -170,7 +171,8 @@ impl Encoder<'_> {
     /// third at a time until the envelope fits.
     pub(crate) fn reason(&mut self, reason: &mut String) -> EngineResult<()> {
         let mut most = REASON_BYTES_MAX;
-        // A reason that looks like an envelope must be escaped. One that reports a failure to decode stays readable.
+        // Without the option `reasons`, only a reason that looks like an envelope is encoded, to escape it. A reason
+        // that reports a failure to decode is never encoded, because operators must be able to read it.
         if !(self.codec.0.reasons || is_marked(reason.as_bytes())) || reason.starts_with(UNDECODED) {
             return Ok(());
         }

@@ -7,7 +7,8 @@
 //! * One envelope for each [`Layer`], such as encryption.
 //! * `stored`, if the result is large. It names an *object* in the [`Store`], which holds the content.
 //!
-//! Encoding is deterministic for a value and its *salt*, so that the engine can recognise a repeated call.
+//! The caller passes a *salt* with each value, such as its idempotency key. The same value and salt always encode to
+//! the same bytes, so that the engine can recognise a repeated call.
 
 use async_trait::async_trait;
 use base64::Engine as _;
@@ -80,7 +81,7 @@ pub trait Layer: Send + Sync + 'static {
 /// It must accept names of up to 128 characters.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
-    /// Returns once the whole object is durable. It renews the time of one that exists.
+    /// Returns once the whole object is durable. If the object exists, its time in [`Self::list`] must be updated.
     async fn put(&self, name: &str, data: Bytes) -> Result<(), BoxError>;
 
     /// Returns an object.
@@ -150,7 +151,7 @@ pub(super) fn hex_digest(data: &[u8]) -> String {
     ring::digest::digest(&ring::digest::SHA256, data).as_ref().iter().flat_map(digits).collect()
 }
 
-/// Returns JSON with sorted keys, which is the form that 0.3.0 computes its digests from.
+/// Returns JSON with sorted keys, which is the form from which version 0.3.0 of the SDK computes its digests.
 fn sorted_json(data: &[u8]) -> Option<Vec<u8>> {
     let mut value = serde_json::from_slice::<serde_json::Value>(data).ok()?;
     // Another crate of the program may have turned on `preserve_order`.
@@ -231,9 +232,10 @@ impl Codec {
         self
     }
 
-    /// Returns a value as the engine gets it. A failure of the store is a retryable `transport`.
+    /// Encodes a value. A failure of the store is a retryable `transport`.
     ///
-    /// It knows no engine, so its object has no owner until one adopts it.
+    /// If the value is large, its object is uploaded without an owning engine, so no cleanup deletes it until you call
+    /// `adopt_objects`.
     pub async fn encode(&self, data: Bytes, salt: &[u8]) -> EngineResult<Bytes> {
         let (encoded, large) = self.split(data, salt)?;
         if let Some(Large { store, name, data }) = large {
@@ -242,7 +244,8 @@ impl Codec {
         Ok(encoded)
     }
 
-    /// Returns a value as the engine gets it, and the object that must be stored first.
+    /// Encodes a value without uploading anything. For a large value, also returns the object that the caller must
+    /// upload first.
     pub(super) fn split(&self, data: Bytes, salt: &[u8]) -> EngineResult<(Bytes, Option<Large<'_>>)> {
         let data = self.inline(data, salt)?;
         let store = self.0.store.as_ref().filter(|_| data.len() > INLINE_BYTES_MAX);
@@ -253,7 +256,8 @@ impl Codec {
         Ok((envelope("stored", [("name".to_owned(), name.clone())]), Some(Large { store: &**store, name, data })))
     }
 
-    /// Returns the digests of a payload's canonical form, followed by those that 0.3.0 would compute, if they differ.
+    /// Returns the digests of a payload's canonical form, followed by those that version 0.3.0 would compute, if they
+    /// differ.
     fn keyed_digests(&self, plain: &[u8], salt: &[u8]) -> Vec<String> {
         let of = |data: &[u8]| self.0.layers.iter().flat_map(|layer| layer.digests(data, salt)).collect::<Vec<_>>();
         let current = canonical(plain);
@@ -307,6 +311,7 @@ impl Codec {
         let mut passed = Vec::new();
         let data =
             if is_marked(&data) { Box::pin(self.open(data, &mut passed)).await.map_err(unreadable)? } else { data };
+        // A layer is current if the value has passed through it, under the key that the layer now writes with.
         let is_current = |layer: &Arc<dyn Layer>| {
             let own = passed.iter().find(|passed| passed.name == layer.name());
             own.is_some_and(|own| layer.current_key().is_none_or(|key| own.key.as_deref() == Some(key)))
@@ -378,7 +383,7 @@ impl Codec {
         if self.is_set() { !matches!(data, b"" | b"null") } else { parse(data).is_some() }
     }
 
-    /// Returns the most bytes that the engine gets for a value. Its limits apply to those.
+    /// Returns an upper bound on the encoded size of a value of this length. The engine's limits apply to that size.
     pub(crate) fn size(&self, bytes: usize) -> usize {
         let size = self.0.layers.iter().fold(bytes, |size, _| size * 4 / 3 + LAYER_BYTES);
         if self.0.store.is_some() { size.min(INLINE_BYTES_MAX) } else { size }

@@ -28,7 +28,7 @@ const LEFTOVER_TIME: Duration = Duration::from_hours(1);
 
 type Request<T> = BoxFuture<'static, Result<T, BoxError>>;
 
-/// The open requests of one transfer. Each ends with its result, or with `None` if that does not count.
+/// The open requests of one transfer. Each ends with its result, except that a repeat that fails ends with `None`.
 type Requests<T> = FuturesUnordered<BoxFuture<'static, Option<Result<T, BoxError>>>>;
 
 impl Codec {
@@ -137,6 +137,7 @@ async fn race<T: Send + 'static>(
             () = sleep(task, patience) => {}
         }
 
+        // No response has come in time. Report that, and send one more request.
         let reason = format!("the codec's store has not responded for {} s", patience.as_secs());
         match task {
             // Without a lease, give up, but only after one repeat.

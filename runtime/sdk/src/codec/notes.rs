@@ -1,4 +1,5 @@
-//! Records which engines own an object, so that several can share one object storage.
+//! Records which engines own an *object*, a large value in the codec's object storage, so that several engines can
+//! share that storage.
 //!
 //! A *note* is the small object `NAME.STORE_ID` next to the object `NAME`. It contains `used`, or `unused` once a
 //! [sweep](super::unused) has marked the object. The note's modification time is then the time of the mark.
@@ -34,7 +35,7 @@ pub(super) struct Listed {
 }
 
 impl Listed {
-    /// Returns true for an object without any note, as 0.3.0 writes it.
+    /// Returns true for an object without any note, as version 0.3.0 of the SDK writes it.
     pub const fn is_unowned(self) -> bool {
         self.noted_at.is_none() && !self.has_other_notes
     }
@@ -80,7 +81,8 @@ impl Notes<'_> {
         Ok(found)
     }
 
-    /// Replaces the notes that copies of this store have written, and returns the names of their objects.
+    /// Replaces the notes written by copies of this engine's store, such as the original of a restored backup, with
+    /// this engine's own. Returns the names of their objects.
     pub async fn take_over(self) -> EngineResult<BTreeSet<String>> {
         let mut taken = BTreeSet::new();
         for (whole, _) in self.entries().await? {

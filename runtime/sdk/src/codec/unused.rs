@@ -1,8 +1,8 @@
-//! Deletes the objects to which no value in the engine refers.
+//! Deletes the large values (*objects*) in the codec's object storage to which no value in the engine refers.
 //!
-//! A *sweep* reads all the engine's values to find the names in use. It then marks each old unused object, by
-//! changing its [note](super::notes). Only a later sweep deletes the object, so a backup that is younger than the mark
-//! still has all its values.
+//! A *sweep* reads all the engine's values to find the names in use. It then marks each old unused object, by changing
+//! its [note](super::notes), a small file that records that this engine owns the object. Only a later sweep deletes the
+//! object, so a backup of the engine's store that was made after the mark still finds all its objects.
 
 use super::envelope::{Codec, NAME_BYTES, Store, is_name, outage};
 use super::notes::{Listed, Notes};
@@ -111,12 +111,15 @@ impl Sweeper<'_> {
         let mut foreign = 0_u64;
         for (name, listed) in notes.list().await? {
             if listed.is_unowned() {
+                // Without a note, the object may belong to any engine.
                 unowned += 1;
             } else if used.contains(&name) {
+                // This engine uses the object, so its note must exist and must not say `unused`.
                 if writes && (listed.noted_at.is_none() || notes.is_marked(&name).await?) {
                     notes.claim(&name).await?;
                 }
             } else if listed.noted_at.is_none() {
+                // Only other engines own the object.
                 foreign += 1;
             } else if self.is_old(listed) {
                 // A mark does not count if the object was written after it.
@@ -153,6 +156,7 @@ impl Sweeper<'_> {
         for name in marked {
             let Some(listed) = all.get(&name).copied().filter(|listed| self.is_old(*listed)) else { continue };
             if listed.has_other_notes || listed.written_at.is_none() {
+                // Another engine owns the object too, or the object is already gone.
                 if self.mode == Sweep::Remove {
                     self.notes.remove(&name).await?;
                 }

@@ -1,4 +1,7 @@
 //! Counts how many stored values each encryption key protects, so that an operator knows when a key can be retired.
+//!
+//! A *place* is a text that says where a value is stored, such as `state default/cart/ann`. An *object* is a large
+//! value in the codec's object storage.
 
 use super::decoder::{mentions_envelope, unindented};
 use super::encoder::Object;
@@ -45,7 +48,8 @@ impl Usage {
     }
 }
 
-/// Collects a value if it is an envelope, or else those that the engine has put into it.
+/// Collects the [envelopes](super::envelope) in a value: the value itself, or those that the engine has nested in it,
+/// down to a depth of `levels`.
 fn envelopes(data: &[u8], levels: u8, found: &mut Vec<Bytes>) {
     if !mentions_envelope(data) {
         return;
@@ -75,6 +79,7 @@ impl Visitor for Counter {
         let mut found = Vec::new();
         envelopes(&data, LEVELS, &mut found);
         for envelope in found {
+            // Decoding records the key of each layer that it reaches, even if it then fails.
             let mut layers = Vec::new();
             let is_read = self.codec.open(envelope.clone(), &mut layers).await.is_ok();
             let keys: Vec<_> = layers.into_iter().filter_map(|layer| layer.key).collect();

@@ -1,4 +1,5 @@
-//! Visits every value that an engine stores, still encoded. Cleanup and the count of key usage are its visitors.
+//! Visits every value that an engine stores, still encoded. `unused.rs` uses this to find the large values that are
+//! still needed, and `usage.rs` to count the values under each encryption key.
 
 use super::encoder::{payload_of, targets};
 use async_trait::async_trait;
@@ -16,12 +17,13 @@ use leasehold_core::stream::StreamCursor;
 const PAGE: u32 = 1000;
 const ATTEMPTS_PAGE: usize = 100;
 
-/// Gets each value with its place, such as `schedule default/nightly`.
+/// Gets each value with its *place*, a text that says where it is stored, such as `schedule default/nightly`.
 #[async_trait]
 pub(super) trait Visitor: Send {
     async fn value(&mut self, place: &str, data: Bytes);
 
-    /// Returns true to get the values that never go to a store too. They cost further requests.
+    /// Returns true to also get the values that never move to object storage: reminders, signals, the failure reasons
+    /// of attempts, and streamed output. They cost further requests.
     fn wants_inline(&self) -> bool {
         false
     }
@@ -35,7 +37,8 @@ pub(super) async fn walk(engine: &dyn Engine, visitor: &mut dyn Visitor) -> Engi
     // Fail early if the API key lacks the scope `payloads`. Other reads would silently leave the values out.
     engine.read_actor(ReadActor::new("any", "any")).await?;
     let mut walk = Walk { engine, visitor, place: String::new() };
-    // Reminders and schedules come before the executions into which the engine copies their values.
+    // The engine copies the values of reminders and schedules into new executions. Visit the executions last, so that a
+    // value that moves during the walk is not missed.
     walk.actors().await?;
     walk.schedules().await?;
     walk.executions().await

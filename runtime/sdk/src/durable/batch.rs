@@ -13,6 +13,7 @@ use leasehold_core::steps::JsonText;
 /// The changes of the messages that will be finished together.
 #[derive(Clone)]
 pub(super) struct Batch {
+    /// The arguments of the call that commits the batch.
     pub finish: FinishMessages,
     /// The state after its messages.
     pub stored: ActorSnapshot,
@@ -35,8 +36,8 @@ impl Batch {
         Self { finish, stored, is_closed: false, reminders: 0, bytes: 0 }
     }
 
-    /// Stores an unchanged state again, so that it gets the codec's current key. A state that would then be too large
-    /// is left alone, because a refusal would block the mailbox.
+    /// Makes the commit store the state even if it is unchanged, so that it gets the codec's current key. A state that
+    /// would then be too large is left alone, because a refusal would block the mailbox.
     pub fn rewrite(&mut self, codec: &Codec) {
         let bytes = size(self.stored.state.as_ref(), codec);
         let fits = bytes <= STATE_BYTES_MAX && self.bytes + bytes <= FINISH_BYTES_MAX;
@@ -51,6 +52,7 @@ impl Batch {
     /// Adds the changes of a message. If they would exceed a limit, returns the reason and leaves the batch unchanged.
     pub fn add(&mut self, changes: Changes, codec: &Codec) -> Result<(), String> {
         let Changes { message, stored, tells_itself } = changes;
+        // Work out the batch's totals with this message. The state counts once, in its latest version.
         let reminders = self.reminders + message.reminders.len();
         let bytes = self.bytes
             + size(message.result.as_ref(), codec)

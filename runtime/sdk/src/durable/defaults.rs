@@ -1,27 +1,31 @@
-//! Keeps a state's unpredictable defaults, such as a new id, the same in all runs of a message.
+//! Keeps the generated defaults of an actor's state, such as a random id, the same in all runs of a message.
 //!
-//! Such a default differs each time that the state is read. A step may pass the value on long before the state is
-//! stored, so the journal records it before the first step.
+//! If the stored state lacks a field, deserializing fills in the field's default. A generated default differs each
+//! time. A step may pass the value on long before the state is stored, so the journal records it before the first step.
 
 use super::members::{Members, encode, members};
 use leasehold_core::mailbox::ActorSnapshot;
 use serde_json::Value;
 
-/// The drawn defaults of one run.
+/// The generated defaults of one run.
 pub(super) struct Drawn {
-    /// Those that the journal has, and after [`Self::apply`] also the new ones.
+    /// The generated fields that the journal has, and after [`Self::apply`] also those that this run has generated.
     members: Members,
     /// True if `members` has entries that the journal lacks.
     has_grown: bool,
 }
 
 impl Drawn {
+    /// Starts with the JSON object of defaults that an earlier run has stored in the journal, if any.
     pub fn new(journalled: Option<&[u8]>) -> Self {
         Self { members: journalled.map(members).unwrap_or_default(), has_grown: false }
     }
 
-    /// `first` and `second` are two reads of `stored`. Records the members in which they differ as drawn. If the
-    /// journal already has values for some members, returns `first` with those values.
+    /// Finds the generated defaults, and applies those of an earlier run.
+    ///
+    /// `first` and `second` each result from deserializing `stored` and serializing it again. A field that `stored`
+    /// lacks and in which they differ has a generated default, which is recorded. If the journal already has values for
+    /// some fields, this returns `first` with those values, and otherwise `None`.
     pub fn apply(&mut self, stored: &ActorSnapshot, first: &[u8], second: &[u8]) -> Result<Option<Vec<u8>>, String> {
         if first == second && self.members.is_empty() {
             return Ok(None);

@@ -29,7 +29,8 @@ pub trait DurableActor: Default + Serialize + DeserializeOwned + Send + 'static 
     /// The name: 1 to 128 bytes without a slash, comma or space.
     const NAME: &'static str;
 
-    /// The number of the state's layout, from 1. Code with a lower number leaves a state to newer workers.
+    /// The number of the state's layout, from 1. A worker does not run methods on a state that was stored with a higher
+    /// number.
     const SCHEMA: u32 = 1;
 
     /// Converts a state from a lower schema to [`Self::SCHEMA`], before a method or a read. The default keeps it.
@@ -56,7 +57,7 @@ pub trait DurableActor: Default + Serialize + DeserializeOwned + Send + 'static 
 #[serde(transparent)]
 #[non_exhaustive]
 pub struct AnyActor {
-    /// The members of the state.
+    /// The fields of the state's JSON object.
     pub members: Map<String, Value>,
 }
 
@@ -97,7 +98,7 @@ pub struct Method<A, I = (), O = ()> {
 }
 
 impl<A, I, O> Method<A, I, O> {
-    /// Defines a method. Its messages have the kind `NAME.METHOD`.
+    /// Defines a method. Its messages have the kind `NAME.METHOD`, such as `cart.add`.
     pub const fn new(name: &'static str) -> Self {
         let name = Cow::Borrowed(name);
         Self {
@@ -129,7 +130,8 @@ impl<A, I, O> Method<A, I, O> {
         self
     }
 
-    /// Allows it to wait for a signal or a topic. All later messages of the key wait too.
+    /// Allows the method to wait for a signal, or for a message with `Steps::receive`. That blocks all later messages
+    /// to the same actor until the method ends.
     pub const fn holds_key(mut self) -> Self {
         self.holds_key = true;
         self

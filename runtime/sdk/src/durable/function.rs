@@ -1,4 +1,4 @@
-//! Turns the functions of methods into one type that a worker can call.
+//! Erases the types of a durable actor's methods, so that a worker can keep and call them all as [`Registered`].
 //!
 //! A call has two stages, because their failures differ. [`Open`] reads the state: if that fails, the message waits for
 //! a deploy. The [`Opened`] that it returns runs the method: if that fails, the message fails.
@@ -49,8 +49,8 @@ pub trait StepsMethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
 
 type Running<'a, O> = BoxFuture<'a, Result<O, HandlerError>>;
 
-/// The errors that an async method may return. A single one lets the compiler infer it in `|_, ()| async { Ok(()) }`,
-/// so further ones are opt-in.
+/// The errors that an async method may return. By default that is only `HandlerError`, so that the compiler can infer
+/// the error type of a closure such as `|_, ()| async { Ok(()) }`. The feature `anyhow` allows others.
 pub trait FromMethodError<E> {
     fn from_method_error(error: E) -> Self;
 }
@@ -101,7 +101,7 @@ pub(super) type Opened =
 /// generated defaults of the state, such as a random id. Its journal keeps them, so that every run sees the same.
 type Open = dyn Fn(&ActorSnapshot, Option<&mut Drawn>) -> Result<Opened, String> + Send + Sync;
 
-/// A method of a worker.
+/// An actor's method as it is registered with a worker.
 pub(crate) struct Registered {
     pub actor: &'static str,
     pub schema: u32,

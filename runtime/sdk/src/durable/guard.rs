@@ -19,7 +19,7 @@ pub(super) struct Guard {
     pub namespace: Namespace,
     pub name: String,
     pub key: String,
-    /// The run with steps, which a mistake stops at once.
+    /// The state of the run, if the method runs with steps. A mistake stops that run at once.
     pub run: Option<Arc<Shared>>,
     /// The first mistake.
     pub failure: OnceLock<HandlerOutcome>,
@@ -52,6 +52,7 @@ pub(crate) fn check_send(line: &Location<'_>, asked: Option<(Option<&Namespace>,
     let is_own = asked.is_some_and(|(namespace, name, key)| {
         namespace.is_none_or(|namespace| *namespace == guard.namespace) && name == guard.name && key == guard.key
     });
+    // Any other send is allowed inside the body of a step, because later runs skip that body.
     let mistake = if is_own {
         "a method cannot ask its own actor, because that would deadlock; call the function directly"
     } else if is_in_body() {

@@ -28,9 +28,10 @@ pub enum Remind {
     At(TimestampMs),
     /// Once after this time, unless the reminder of its name is due earlier.
     Within(Duration),
-    /// With this period, of at least a second. A time is skipped while the last message is open.
+    /// With this period, of at least a second. A due time is skipped if the previous reminder's message has not
+    /// finished.
     Every(Duration),
-    /// At this time, and from then on with this period. A time in the past only sets the rhythm.
+    /// At this time, and from then on with this period. If the time is in the past, it only aligns the later due times.
     EveryFrom(TimestampMs, Duration),
 }
 
@@ -39,8 +40,10 @@ pub(super) struct Invocation {
     pub execution_id: ExecutionId,
     pub now: TimestampMs,
     pub sent_at: TimestampMs,
-    /// The call of the first message in the batch, which is the only one with a lease.
+    /// A worker can run several queued messages as [one batch](super::serve). This is the call of the first, which is
+    /// the only one with a lease.
     pub call: Arc<Call>,
+    /// Identifies the actor, and records the method's first mistake, such as a change inside a step.
     pub guard: Arc<Guard>,
 }
 
@@ -118,7 +121,8 @@ impl<A: DurableActor> Me<A> {
 
     /// Returns an argument of a handler, such as [`Data`](crate::Data) or [`Frames`](crate::Frames).
     ///
-    /// It needs the message's own lease, so a pure method that calls it joins no batch.
+    /// It needs the message's own lease, and only the first message of a batch has one. In a later message of the batch
+    /// it fails, and that message runs again with its own claim.
     pub fn ctx<T: FromCall>(&self) -> Result<T, HandlerError> {
         if self.invocation.execution_id != self.invocation.call.task.claimed.execution_id {
             let error = HandlerError::transient("Me::ctx is unavailable in a batch; the message will be retried alone");
@@ -129,7 +133,7 @@ impl<A: DurableActor> Me<A> {
             .map_err(|rejection| HandlerError::new(rejection.reason, rejection.class).with_category(rejection.category))
     }
 
-    /// Sends a message when this method succeeds. One to the own address runs before those that wait.
+    /// Sends a message when this method succeeds. A message to the actor itself runs before its other queued messages.
     ///
     /// For options such as [an idempotency key](Child::idempotency_key), [start](Self::start) an [`Address::message`].
     ///
@@ -149,6 +153,7 @@ impl<A: DurableActor> Me<A> {
     pub fn start(&mut self, task: Child) {
         let mailbox = task.queueing.mailbox.as_ref();
         self.changes.tells_itself |= mailbox.is_some_and(|to| to.name == A::NAME && to.key == self.key());
+        // Remember the recipient, so that a later `Steps::ask`, which would overtake this message, is detected.
         if let Some((run, to)) = self.invocation.guard.run.as_ref().zip(mailbox) {
             run.note_tell(to);
         }

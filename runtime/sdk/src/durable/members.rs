@@ -1,4 +1,4 @@
-//! Reads and writes the JSON of states and arguments.
+//! Encodes and decodes the JSON of durable actors' states and arguments, and splits a JSON object into its fields.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,7 +18,7 @@ pub(super) fn encode(subject: &str, value: &impl Serialize) -> Result<Vec<u8>, S
     crate::json::to_vec(value).map_err(|error| format!("the {subject} cannot be serialized as JSON: {error}"))
 }
 
-/// Returns the members of an object, and none of any other JSON.
+/// Returns the fields of a JSON object. For any other input the map is empty.
 pub(super) fn members(json: &[u8]) -> Members {
     decode(json).unwrap_or_default()
 }

@@ -1,7 +1,8 @@
 //! Runs the claimed messages of an actor, and stores their changes in one commit, the *finish*.
 //!
 //! The *front* is the first message in the mailbox, and the only one with a lease. Its *followers* are the next
-//! messages, which the claim brings along. They join the front's batch as long as all the methods are pure.
+//! messages, which the claim brings along. They join the front's batch as long as all the methods are pure, which means
+//! that they touch nothing but their actor.
 //!
 //! A finish names the version of the state that it started from. If the stored state has changed since, the engine
 //! returns the newer state, and the front runs again.
@@ -73,6 +74,7 @@ impl Serving<'_> {
                 Ok(_) => match self.context.leave().await {},
                 Err(outcome) => return outcome,
             }
+            // The repeat runs only the front.
             followers = &[];
         }
     }
@@ -96,6 +98,7 @@ impl Serving<'_> {
         alone.finish.pure = self.method.is_pure && self.middleware.is_empty();
         alone.add(front, &context.codec).map_err(unstorable)?;
 
+        // Run followers until one cannot join, or the batch's time is up.
         let mut batch = alone.clone();
         for follower in followers {
             let has_room = alone.finish.pure && !batch.is_closed && clock.monotonic() < end;
@@ -171,8 +174,8 @@ impl Serving<'_> {
         self.run_front_with_steps(stored, message).await
     }
 
-    /// Runs a method under the driver of steps. A method without steps also comes here if its state cannot be read,
-    /// because only the driver can park the message.
+    /// Runs a method as a workflow, under `steps::drive`, the *driver*. A method without steps also comes here if its
+    /// state cannot be read, because only the driver can park the message.
     async fn run_front_with_steps(&self, stored: &ActorSnapshot, message: Message) -> Ended {
         let open = self.method.open.clone();
         let stored = stored.clone();
@@ -186,6 +189,8 @@ impl Serving<'_> {
 
         let start = move |run: Arc<Shared>| {
             run.set_holds_key(holds_key);
+            // Read the state. Its generated defaults, such as a random id, come from the journal if an earlier run has
+            // stored them. New ones are stored before the first step.
             let mut drawn = Drawn::new(run.defaults().as_deref());
             let opened = open(&stored, Some(&mut drawn)).and_then(|opened| {
                 drawn.unstored()?.into_iter().for_each(|json| run.keep_defaults(json));

@@ -1,8 +1,9 @@
-//! Holds the credits of a remote fleet, and shares them among its polls.
+//! Decides how many tasks each poll of a remote worker asks the server for. `server.rs` sends the polls.
 //!
-//! Each credit asks for one task, and most stand for a free slot. A fleet with short handlers also earns prefetch
-//! credits ([`Ahead`]). A poll uses those only during a backlog, when the server has more tasks ready than the last
-//! poll asked for.
+//! The fleet grants a *credit* for each task that it can accept, and a poll asks for one task for each credit that it
+//! takes. Most credits stand for a free slot. A fleet with short handlers also gets prefetch credits ([`Ahead`]), for
+//! tasks that wait in the worker until a slot is free. A poll uses those only during a *backlog*, when the server has
+//! more tasks ready than the last poll asked for.
 
 use leasehold_contract::CREDITS_MAX;
 use leasehold_fleet::{Ahead, Intake};
@@ -21,7 +22,8 @@ pub(super) enum Expected {
     Nothing,
     /// A backlog, but the poll asks only for tasks that have a free slot.
     ForSlots,
-    /// A backlog whose next task has needed a slot. The poll waits for one, and then also asks for a prefetch.
+    /// The last poll filled its free slots, but not its prefetch credits, so the next task may be one that cannot be
+    /// prefetched. The poll waits for a free slot, and then also asks for a prefetch.
     SlotFirst,
     /// A backlog, for which the poll may use prefetch credits too.
     Backlog,
@@ -36,7 +38,7 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    /// Returns what the next poll expects after this one has got so many tasks.
+    /// Returns what the next poll expects after this one has received `count` tasks.
     pub const fn next_expected(self, count: u32) -> Expected {
         if count == self.credits {
             Expected::Backlog
@@ -87,7 +89,7 @@ pub(super) struct Polls {
     credits: Mutex<Credits>,
     /// Wakes the polls that wait for credits.
     granted: Notify,
-    /// Wakes the second loop of polls.
+    /// Wakes the second loop of polls, which a large worker runs only during a backlog.
     pub backlog: Notify,
     /// Cancelled when no further poll may be sent.
     pub closed: CancellationToken,
@@ -111,6 +113,7 @@ impl Polls {
                 let mut credits = self.credits.lock();
                 let usable = credits.usable(expected);
                 if usable > 0 && usable == seen {
+                    // During a backlog, a large worker leaves half of its credits to its other poll.
                     let share = credits.half().filter(|_| expected != Expected::Nothing).unwrap_or(usable);
                     let taken = usable.min(share).min(CREDITS_MAX);
                     let prefetch = taken.saturating_sub(credits.for_slots());

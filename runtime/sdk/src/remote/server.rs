@@ -1,7 +1,7 @@
-//! Hosts a fleet on a remote server, and turns its credits into polls.
+//! Connects a worker's fleet to a server over HTTP, by implementing [`Host`], and polls that server for tasks.
 //!
-//! A background task sends the polls, each an HTTP request for as many tasks as it has credits, and passes their tasks
-//! to the fleet.
+//! The fleet grants a [credit](super::polls) for each task that it can accept. A background task, the *intake*, sends
+//! the polls, each an HTTP request for as many tasks as it has credits, and passes their tasks to the fleet.
 //!
 //! A poll that used all its credits indicates a backlog. The next poll then does not wait for work, so the client can
 //! send it in one request with the outcomes that freed its slots.
@@ -9,7 +9,8 @@
 //! With a backlog, a large worker has two polls open, each for half of its credits. It reads one answer while the
 //! server works on the other.
 //!
-//! A poll that fails is repeated with its credits under its [`PollId`], which recovers the tasks of a lost answer.
+//! A poll that fails is repeated with the same credits and the same [`PollId`]. If only the response was lost, the
+//! server then returns the tasks that it had already claimed for that poll.
 
 use super::error::{RemoteError, SERVER_TOO_OLD};
 use super::outage::OutageLog;
@@ -159,6 +160,7 @@ impl Server {
     ) -> Result<Vec<Task>, RemoteError> {
         let id = PollId(self.entropy().next_u64());
         poll.request_id = Some(id.first());
+        // True once a proxy has refused this poll with its own error page, which has no Leasehold error code.
         let mut has_met_page = false;
         loop {
             let due = self.clock().monotonic() + poll.max_wait;
@@ -197,12 +199,13 @@ impl Server {
         }
     }
 
-    /// Moves start deadlines earlier by the time that the response to a poll was under way.
+    /// Moves the tasks' `start_by` deadlines earlier by the time that the response to a poll was under way.
     ///
     /// The fleet counts from the arrival, but a response may sit unread while the whole process is paused.
     /// The server's clock is read only if a deadline could have passed since the poll was sent.
     async fn deduct_transit(&self, tasks: &mut [Task], sent: TimestampMs) {
         let transit_ms_max = self.steady_now().since(sent);
+        // The deadlines that may have passed, each with the time of its task's claim.
         let mut doubtful = Vec::new();
         for task in tasks {
             let claimed_at = task.claimed.lease_expires_at.minus(task.claimed.lease_ttl_ms);
@@ -251,8 +254,8 @@ impl Server {
             let poll = options.poll(credits, if expected == Expected::Nothing { POLL_WAIT } else { Duration::ZERO });
             let hang_up = async {
                 polls.closed.cancelled().await;
-                // A proxy or a batch hides a hang-up from the server. So let the poll finish, and the fleet gives its
-                // tasks back.
+                // If the poll were simply dropped, a proxy or a shared request could hide that from the server, which
+                // would still claim tasks for it. So let the poll finish, and the fleet gives its tasks back.
                 tokio::select! {
                     biased;
                     () = sink.closed() => {}
@@ -337,8 +340,8 @@ impl Host for Server {
         None
     }
 
-    /// Returns a high number, because frequent tries let a lease survive an outage that ends just before it would
-    /// expire.
+    /// Returns how often the fleet looks for due renewals within one lease. The number is high, because frequent tries
+    /// let a lease survive an outage that ends just before it would expire.
     fn renewal_rounds(&self) -> u64 {
         20
     }

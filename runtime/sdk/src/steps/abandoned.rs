@@ -1,8 +1,8 @@
 //! Tracks the steps that the handler has stopped waiting for, such as the loser of a `select!`.
 //!
 //! The journal records each such step with a `gave_up` entry. The step then stays pending in later runs, even if its
-//! outcome arrives, so those runs take the same path as this one. A `forget` entry can cancel a `gave_up`, after which
-//! the step returns as usual.
+//! outcome arrives, so those runs take the same path as this one. A `forget` entry can *lift* (cancel) a `gave_up`,
+//! after which the step returns as usual. A `seq` is an entry's position in the journal.
 
 use super::Name;
 use super::journal::Journal;
@@ -10,7 +10,7 @@ use super::journal::Journal;
 /// A step that the handler has awaited and then dropped.
 pub(super) struct AbandonedStep {
     pub name: Name,
-    /// The failed step that the handler had just seen, as in `try_join!`.
+    /// The step whose failure the handler had just received when it dropped this one, as happens in `try_join!`.
     pub cause: Option<String>,
 }
 
@@ -20,7 +20,8 @@ pub(super) struct Abandoned {
     steps: Vec<AbandonedStep>,
     /// The number of `steps` that [`Self::next_unrecorded`] has returned.
     recorded: usize,
-    /// The `seq` of each `gave_up` that this run has last lifted. The journal may not show that yet.
+    /// The `seq` of each `gave_up` in the last call of [`Self::note_lifted`]. The journal may not show them as lifted
+    /// yet.
     lifted: Vec<u64>,
 }
 

@@ -39,7 +39,7 @@ use std::sync::atomic::Ordering;
 pub struct Steps {
     /// The state of the current run, which all clones and scopes share.
     pub(super) run: Arc<Shared>,
-    /// The scopes, each followed by a slash.
+    /// The prefix of step names: the id of each enclosing [`Self::scope`], followed by a slash.
     pub(super) prefix: String,
 }
 
@@ -58,7 +58,8 @@ impl FromCall for Steps {
 }
 
 impl Steps {
-    /// Returns steps whose names begin with `id` and a slash. A loop or a shared function needs no other ids then.
+    /// Returns a `Steps` that puts `id` and a slash before the name of each step. Use it in a loop or a shared
+    /// function, so that its steps get unique names.
     pub fn scope(&self, id: impl Display) -> Self {
         Self { run: self.run.clone(), prefix: format!("{}{id}/", self.prefix) }
     }
@@ -76,8 +77,8 @@ impl Steps {
 
     /// Runs the handler again from its first line, with an empty journal and this value as [`Self::carried`].
     ///
-    /// The future never returns, so write `return steps.restart(&value).await;`.
-    /// Untaken messages stay. Open children become detached, and undos lapse.
+    /// The future never returns, so write `return steps.restart(&value).await;`. Messages that no step has received yet
+    /// stay in the journal. Open children become detached, and the undos of earlier steps are discarded.
     ///
     /// Steps get new idempotency keys, and the retry count is reset. The journal keeps every entry from the oldest
     /// untaken message on.

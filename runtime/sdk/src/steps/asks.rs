@@ -13,7 +13,7 @@ use crate::durable::{Address, DurableActor, Method};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// An ask that still needs its undo, or the statement that it has none.
+/// An ask that is not sent yet. Send it with [`Self::undo`] or [`Self::no_undo`].
 #[must_use = "the message is not sent until you call `undo` or `no_undo`"]
 pub struct Ask<A, I, O> {
     site: Site,
@@ -24,12 +24,18 @@ pub struct Ask<A, I, O> {
 }
 
 impl Steps {
-    /// Sends a message exactly once, and returns the method's result. The run holds no slot while it waits.
+    /// Sends a message exactly once, and returns the method's result. The worker's slot is free during the wait.
     ///
-    /// An ask that would close a cycle of waiting actors may fail with the category `deadlock`. A told method that
-    /// passes this error on with `?` runs again, once its undos and the waiting ask have run. That does not count
-    /// as a retry. If a client is waiting for a method in the cycle, the client gets the error and can try again. If
-    /// every method in the cycle was told, the newest message is interrupted. Cycles of up to 128 actors are detected.
+    /// # Deadlocks
+    ///
+    /// If a method of actor A asks actor B while B's method asks A, each waits for the other. The engine detects such
+    /// cycles of up to 128 actors, and fails one ask with the category `deadlock`:
+    ///
+    /// * If a client is waiting for a method in the cycle, that method's ask fails. When the method passes the error
+    ///   on, the client gets it and can try again.
+    /// * If every method in the cycle was started by `tell`, the ask of the newest message fails. When its method
+    ///   passes the error on with `?`, its undos run, then the ask that it was blocking, and then the method again.
+    ///   That does not count as a retry.
     #[track_caller]
     pub fn ask<A, I, O>(
         &self,
@@ -41,7 +47,10 @@ impl Steps {
         Ask { site: self.site(name.into()), address, method, argument, idempotency_key: None }
     }
 
-    /// Sends a message exactly once. It stays if this execution fails, so a method uses [`Me::tell`](crate::Me::tell).
+    /// Sends a message exactly once, without waiting for its result.
+    ///
+    /// The message is not cancelled if this execution later fails. An actor's method must change nothing when it fails,
+    /// so it cannot call this. It uses [`Me::tell`](crate::Me::tell), which sends only when the method succeeds.
     ///
     /// For options such as [an idempotency key](Child::idempotency_key), [spawn](Self::spawn) a detached
     /// [`Address::message`].
@@ -58,8 +67,10 @@ impl Steps {
 }
 
 impl<A: DurableActor, I: Serialize, O: DeserializeOwned + 'static> Ask<A, I, O> {
-    /// Makes a repeat a duplicate, as [`Child::idempotency_key`] does. Others may rely on such an ask, so an undo is
-    /// refused.
+    /// Sets an idempotency key. A later message to this actor and method with the same key does not run, and gets the
+    /// first message's outcome, as with [`Child::idempotency_key`].
+    ///
+    /// Other executions may thus rely on the effect of this ask, so it cannot have an undo.
     ///
     /// A duplicate fails with `repeat_unanswered` if the original message is still waiting for a retry, or was erased.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
@@ -67,7 +78,8 @@ impl<A: DurableActor, I: Serialize, O: DeserializeOwned + 'static> Ask<A, I, O> 
         self
     }
 
-    /// Sends it. If it completes and this execution ends without success, `undo` gets the same argument.
+    /// Sends the ask. If the method completes and this execution then ends without success, the actor's method `undo`
+    /// is called with the same argument.
     ///
     /// The undo runs before the calling actor's next message, unless that would cause a deadlock. It should never
     /// return a permanent error, because the change would then not be reversed.
@@ -77,7 +89,7 @@ impl<A: DurableActor, I: Serialize, O: DeserializeOwned + 'static> Ask<A, I, O> 
         self.send(Some(undo))
     }
 
-    /// Sends it. Its effect stays, however this execution ends.
+    /// Sends the ask without an undo. Its effect stays, however this execution ends.
     #[must_use = "the result is lost unless it is awaited"]
     pub fn no_undo(self) -> StepFuture<O> {
         self.send(None)

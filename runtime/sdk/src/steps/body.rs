@@ -16,8 +16,10 @@ struct Running<'a> {
     site: &'a Site,
     /// Identifies the body among the running bodies of the run.
     number: u64,
-    /// The body's own waker. If the body left a copy of the handler's waker behind, say in a pooled connection, the
-    /// driver would think that the handler still awaits something.
+    /// The body's own waker.
+    ///
+    /// The [poller](super::poller) counts the copies of the handler's waker to see what the handler awaits. If the body
+    /// left such a copy behind, say in a pooled connection, the handler would still seem to await something.
     flag: Arc<WakeFlag>,
 }
 
@@ -65,7 +67,7 @@ impl Site {
         Shield((kind == BodyKind::Shielded).then_some(self))
     }
 
-    /// Runs a future as a body.
+    /// Awaits a future, and counts it as a running body meanwhile. Calling a step inside it is a misuse.
     pub async fn as_body<T>(&self, kind: BodyKind, body: impl Future<Output = T>) -> T {
         let number = self.run.state().bodies.begin(kind);
         let running = Running { site: self, number, flag: WakeFlag::set() };

@@ -1,11 +1,11 @@
-//! Decides which failures of steps park their execution under `OnBug::Park`, and what that park forgets.
+//! Decides which failed steps park their execution under `OnBug::Park`, and which steps then run again.
 //!
-//! A *bug* is a panic in a body, or a message that does not decode. It is first stored like any other failure. The
-//! journal marks it as a bug, which lets any worker park for it after a crash. The write that parks also forgets the
-//! failure, which means that the next run tries the step again.
+//! A *bug* is a panic in a step's body, or a message that does not decode. It is first stored like any other failure,
+//! but marked as a bug, so that another worker still parks the execution after a crash. The write that parks also
+//! *forgets* the failure: it adds a journal entry that cancels the failure, so the next run tries the step again.
 //!
 //! A handler may catch a message that does not decode, to skip it. It never receives the bug of a body, because it
-//! would take that for an ordinary failure, and might refund the order.
+//! would take that for an ordinary failure, and might react to it, for example by refunding an order.
 
 use super::entries::{forget_entries, lift_entry};
 use super::fallbacks::without_handled;
@@ -15,7 +15,10 @@ use leasehold_core::steps::NewEntry;
 use std::collections::BTreeSet;
 
 impl RunState {
-    /// Returns the bugs of bodies, except those that an earlier run has caught and followed with another step.
+    /// Returns the steps whose body has a bug that the handler must not receive.
+    ///
+    /// A bug is left out if an earlier run has stored another step after it. That run has caught the failure, and later
+    /// runs must take the same path.
     pub fn uncatchable_bugs(&self) -> BTreeSet<String> {
         let journal = &self.journal;
         let is_body_bug =
@@ -26,15 +29,18 @@ impl RunState {
         journal.bugs.names().filter(|name| is_body_bug(name) && seq(name) > last_step).map(str::to_owned).collect()
     }
 
-    /// Returns true if the failure of this step, which the handler has returned, is a bug that it has not handled.
+    /// Takes a step whose failure the handler has returned. Returns true if that failure is a bug, and the handler has
+    /// started no step since it received the failure.
     ///
-    /// A handler that has called a step since the failure may have compensated for it, and must not succeed later.
+    /// A later step may have compensated for the failure. The failed step must then not run again and succeed.
     pub fn is_uncaught_bug(&self, step: &str) -> bool {
         self.journal.bugs.contains(step) && self.failures.seen().iter().any(|name| name == step)
     }
 
-    /// Lets the next run await the steps again that the handler dropped only because of these failed steps, as
-    /// `try_join!` does. It queues an entry that cancels the `gave_up` entry of each.
+    /// Lets the next run await the steps that the handler dropped only because one of the `failed` steps failed.
+    ///
+    /// For example, `try_join!` drops its other branches at the first error. The journal has a `gave_up` entry for each
+    /// dropped step, and this queues the entries that cancel those.
     pub fn resume_siblings(&mut self, failed: &[String]) {
         let failed = without_handled(&self.journal, &self.names, failed.iter().cloned().collect());
         let siblings =
@@ -43,11 +49,14 @@ impl RunState {
         self.writes.extend(given_up.map(|given_up| lift_entry(given_up.seq)));
     }
 
-    /// Returns the entries that forget the bugs of bodies, and those among `failed` and among the steps that the
-    /// handler has dropped. Other failures stay, and so does the timeout of a `receive`.
+    /// Returns the entries that forget bugs, so that their steps run again after the park.
+    ///
+    /// These are the [uncatchable bugs](Self::uncatchable_bugs), and the bugs among `failed` and among the steps that
+    /// the handler has dropped. Other failures stay in the journal, and so does the timeout of a `receive`.
     pub fn forget_bugs(&self, failed: Vec<String>) -> Vec<NewEntry> {
         let dropped = self.abandoned.steps().map(|step| step.name.to_string());
         let bugs = failed.into_iter().chain(dropped).filter(|name| self.journal.bugs.contains(name));
+        // A failure must stay if an earlier run has started a fallback step after it.
         let mut bugs = without_handled(&self.journal, &self.names, bugs.collect());
         bugs.extend(self.uncatchable_bugs());
         forget_entries(bugs)

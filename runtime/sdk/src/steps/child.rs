@@ -98,7 +98,7 @@ impl Child {
         Self { policy: Some(inheriting_budgets(policy)), ..self }
     }
 
-    /// Sets the policy as JSON. An unknown member is refused with the nearest known name.
+    /// Sets the policy as JSON. An unknown field is an error, which suggests the nearest known name.
     pub fn policy_json(self, json: impl AsRef<[u8]>) -> Self {
         match leasehold_input::policy(json.as_ref()) {
             Ok(checked) => self.with_policy(serde_json::from_slice(&checked)),
@@ -136,7 +136,7 @@ impl Child {
         self.with_member("spread", true)
     }
 
-    /// Keeps it for this time after its end, in place of the rule of its lane.
+    /// Keeps the finished child for this long, in place of its lane's retention rule.
     pub fn keep_for(self, time: Duration) -> Self {
         self.with_member("retention_ms", u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
     }
@@ -152,7 +152,7 @@ impl Child {
         self.with_member("group", Value::Null)
     }
 
-    /// Lets it expire at this time. A number that can only be seconds is refused.
+    /// Lets it expire at this time. A value that looks like Unix seconds instead of milliseconds is refused.
     pub fn deadline_at(mut self, at: TimestampMs) -> Self {
         match leasehold_input::instant_ms(at.0) {
             Ok(at) => self.request.execution_deadline_at = Some(at),
@@ -161,8 +161,10 @@ impl Child {
         self
     }
 
-    /// Makes a repeat of a message to an actor a duplicate, also from another execution. The repeat does not run, and
-    /// ends as the first message did. The key counts for this actor and this method.
+    /// Sets the idempotency key of a message to an actor.
+    ///
+    /// A later message to this actor and method with the same key does not run, even if another execution sends it. It
+    /// gets the first message's outcome.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         match self.queueing.mailbox.as_mut().filter(|mailbox| mailbox.actor) {
             Some(mailbox) => mailbox.idempotency_key = Some(key.into()),

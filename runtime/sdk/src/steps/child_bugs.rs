@@ -1,9 +1,11 @@
-//! Makes the child of a workflow wait for a fix after a bug, also if it has no steps.
+//! Makes a workflow's child wait for a fix after a bug, even if the child's handler has no steps.
 //!
-//! A failed child fails its parent, whose undos then run. So without this, a bug in a child would refund every open
-//! order. A real park would write to the journal, and a handler without steps refuses a task that has journal entries,
-//! because it would repeat their effects. So "park" in this file means a plain delay, with a progress report that tells
-//! operators why.
+//! A failed child fails its parent, and the parent's undos then run. So without this, one bug in a child could reverse
+//! the work of every running parent, for example by refunding every open order.
+//!
+//! Such a child cannot park as a workflow does, because that writes to the journal. A handler without steps refuses a
+//! task that has journal entries, since it would repeat their effects. So "park" in this file means a plain delay, with
+//! a progress report that tells operators why.
 
 use super::ending::{cannot_start, is_retried, unstorable_result, unstored_child};
 use super::options::FAIL_ON_PURPOSE;
@@ -26,9 +28,13 @@ pub(crate) async fn park_on_bug(
     let ended = AssertUnwindSafe(handler).catch_unwind().await;
     let is_final = |category: &str| !context.token().is_cancelled() && !is_retried(context, task, category);
 
-    // Each claim raises the lease epoch, so this counts the earlier claims that began no new attempt.
+    // The pause grows with the number of earlier parks. Each claim raises the lease epoch, but a claim after a park
+    // begins no new attempt, so the difference between the two counts the parks.
     let parks = task.claimed.lease_epoch.0.saturating_sub(u64::from(task.claimed.attempt_index.0) + 1);
     let next_try = engine_time(context, task).plus(misuse_pause_ms(parks));
+
+    // A panic, or a failure to build the handler's arguments, is tried again after the pause. A result that cannot be
+    // stored waits for an operator instead, because the handler has already done its work.
     let (reason, until) = match ended {
         Err(panic) if is_final(category::HANDLER_PANIC) => {
             (format!("the handler panicked; {FAIL_ON_PURPOSE}: {}", panic_message(&*panic)), next_try)

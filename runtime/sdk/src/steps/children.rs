@@ -45,7 +45,7 @@ impl Steps {
         Spawned::new(self.site(name.into()), child, None)
     }
 
-    /// Creates a child and returns its result, read as JSON. The run holds no slot while it waits.
+    /// Creates a child and returns its result, read as JSON. The worker's slot is free during the wait.
     #[track_caller]
     pub fn call<T: DeserializeOwned + 'static>(&self, name: impl Into<StepName>, child: Child) -> StepFuture<T> {
         self.spawn(name, child).result()
@@ -82,6 +82,7 @@ impl Spawned {
     /// Queues the `spawn` entry of a child, unless an earlier run has stored it. An invalid child is stored as the
     /// step's final error instead.
     pub(super) fn new(site: Site, mut child: Child, undo: Option<Child>) -> Self {
+        // Check for two mistakes that an actor's method can make with messages.
         if child.is_tell() {
             site.forbid_in_method("Steps::tell would send the message even if the method fails; use Me::tell");
         }
@@ -93,12 +94,14 @@ impl Spawned {
         let mut state = site.run.state();
         state.note_start(&site.name);
         if child.queueing.mailbox.is_some() {
+            // The actor may reject the message, so its failure must be checked for a rejection.
             state.actor.note_mailbox();
         }
 
         let request = |child: Child| child.into_request(&site.run.context.codec);
         let requests = || Ok::<_, String>((request(child.traced())?, undo.map(request).transpose()?));
-        // After a replay has forgotten this spawn, the engine can adopt the earlier child instead of making a second.
+        // If a replay has discarded this step's earlier `spawn` entry, its child may still exist. The new entry names
+        // the old one, so that the engine can reuse that child instead of creating a second.
         let orphan = state.journal.orphans.get(&site.name).copied();
         match state.journal.stored(&site.name) {
             None if !state.is_stopping() => state.writes.push(match requests() {
@@ -136,6 +139,7 @@ impl Spawned {
                     Some(other) => Err(Blocked::other(&site.name, other)),
                 })
                 .await;
+            // Steps return in the journal's order, and the id has the position of the `spawn` entry.
             let spawn = site.run.state().journal.record(&site.name).map_or(0, |record| record.seq);
             site.deliver(OutcomePosition::of(spawn), id).await
         }
@@ -209,6 +213,7 @@ async fn all(site: &Site, children: &[Spawned]) -> Result<Vec<Option<Bytes>>, St
                 return Err(Blocked::Need(Need::All { children: sources.clone(), first_open: open }));
             }
 
+            // All children have ended. Return their results, or the first failure with the others attached.
             let mut values = Vec::with_capacity(open);
             let mut failed: Option<Box<StepFailed>> = None;
             for (_, name) in sources.iter() {

@@ -3,6 +3,9 @@
 //! A *choice* is a step that waits for the first of several branches, as `first` and `receive` do. It stores the label
 //! of the winner as its result, so that every later run takes the same branch. If the winner is a message, the entry's
 //! `of` field holds the message's `seq` (its position in the journal), which marks the message as taken.
+//!
+//! Steps return one at a time, so that a race between them has the same winner in every run. An outcome's *place* is
+//! its position in that order, and a step's *turn* is its permission to go on. See [`order`](super::order).
 
 use super::api::Steps;
 use super::children::{Spawned, outcome};
@@ -60,7 +63,7 @@ pub(super) fn misfit<T: DeserializeOwned>(message: Option<Bytes>) -> Option<Stri
 pub enum When {
     /// After this time has passed.
     After(Duration),
-    /// At this time. A number that can only be seconds is refused.
+    /// At this time. A value that looks like Unix seconds instead of milliseconds is refused.
     At(TimestampMs),
 }
 
@@ -144,16 +147,21 @@ impl Steps {
         sleep(self.site(name.into()), when.into()).boxed()
     }
 
-    /// Takes the oldest untaken message of a topic, and reads it as JSON. It may have arrived before this call.
+    /// Takes the oldest message of a topic that no step has taken yet, and reads it as JSON. It may have arrived before
+    /// this call.
     ///
-    /// A message that does not decode is taken too, and fails the step with the category `message_decode`.
+    /// If the message does not decode, the step takes it and fails with the category `message_decode`. Then:
     ///
-    /// After `message_decode`, catch the error and receive the next message under another name, because a replay reads
-    /// the same message again. Under `OnBug::Park`, an uncaught `message_decode` leaves the message untaken and parks,
-    /// unless another step has run since. The next run reads that message first, even after a timeout.
+    /// * If you catch the error, receive the next message under another step name. A replay reads the same message
+    ///   again.
+    /// * If you pass the error on under `OnBug::Park`, the execution parks and the message becomes untaken again,
+    ///   unless another step has run since. The next run reads that message first, even if the step's timeout has
+    ///   passed.
     ///
-    /// An untaken message survives a crash, a retry and a failure. If you remove the timeout of a step that has timed
-    /// out, it still returns no value, so make the type an `Option`.
+    /// An untaken message survives a crash, a retry and a failure.
+    ///
+    /// If you change a [`Self::receive_within`] into this call, executions in which the step has already timed out have
+    /// no message for it. Make `T` an `Option`, so that they get `None`.
     #[track_caller]
     pub fn receive<T: DeserializeOwned + 'static>(
         &self,
@@ -191,8 +199,9 @@ impl Steps {
     ///
     /// The other children run on, and the other messages stay untaken. If a child fails first, this step fails.
     ///
-    /// The branch that happened first wins, even if the handler runs much later. An error of [`Won::json`] that you
-    /// pass on with `?` counts as a bug between steps.
+    /// The branch that happened first wins, even if the handler runs much later. If you pass an error of [`Won::json`]
+    /// on with `?`, it counts as a bug in the handler, so by default the execution parks once its retries are spent.
+    /// See [`OnBug`](super::OnBug).
     #[track_caller]
     pub fn first<K: Into<String>>(
         &self,
@@ -266,6 +275,7 @@ impl Choice {
         for (label, Branch(cause)) in branches {
             sources.push(match cause {
                 Cause::Message(topic) => {
+                    // An actor's method may wait for a message only if it was declared with `holds_key`.
                     site.check_holds_key();
                     (EntryKind::Message, topic)
                 }
@@ -300,7 +310,8 @@ impl Choice {
         let name = &site.name;
         let mut are_timers_set = false;
 
-        // The choice is made in its turn, so that the loser of a race takes no message.
+        // Choose the branch only in this step's turn. If the step loses a `select!` to an earlier outcome, the handler
+        // drops it before then, and it takes no message.
         while let Some((place, branch)) = site.until(|state| self.candidate(state, &mut are_timers_set)).await? {
             site.turn(place, TurnKind::Normal).await?;
             let mut state = site.run.state();
@@ -311,9 +322,10 @@ impl Choice {
             }
         }
 
-        // The stored choice has the place of the entry that decided it, which is the same in every run.
+        // Wait until the choice is stored. Its place is that of the message, sleep or child that decided it, which is
+        // the same in every run.
         let mut place = None;
-        let won = site.until(|state| match state.journal.stored(name) {
+        let stored_choice = site.until(|state| match state.journal.stored(name) {
             Some(Stored::Result { value, of }) => {
                 let ends = self.sources.iter().filter(|(kind, _)| *kind != EntryKind::Message);
                 place = of
@@ -325,8 +337,9 @@ impl Choice {
             None => Err(Blocked::Need(Need::Choice(name.clone()))),
         });
 
-        let won = won.await;
-        let won = site.deliver(place.unwrap_or_else(|| site.place()), won).await;
+        let result = stored_choice.await;
+        let won = site.deliver(place.unwrap_or_else(|| site.place()), result).await;
+        // The handler now receives the choice, so its message stays taken.
         site.run.state().choices.remove(name);
         won
     }
@@ -359,12 +372,15 @@ impl Choice {
         let value = serde_json::json!(chosen).to_string();
         let mut entry = NewEntry::named(EntryKind::Result, &*self.site.name).with_value(value);
         entry.of = of;
+        // Track the choice until the handler receives it. If it never does, the message must become untaken again.
         state.choices.add(self.site.name.clone());
         state.writes.push(entry);
     }
 
-    /// Reads a stored choice. If the winner has failed, the error also lists the choice and its timers, so that a retry
-    /// or a replay forgets them with the failure and chooses again.
+    /// Reads a stored choice. `chosen` is the entry's value, and `of` is the `seq` of the message that it took.
+    ///
+    /// If the winner has failed, the error also lists the choice and its timers. A retry or a replay then discards
+    /// their entries together with the failure, and chooses again.
     fn won(&self, journal: &Journal, chosen: Option<&Bytes>, of: Option<u64>) -> Result<Won, Blocked> {
         let won = match chosen.and_then(|chosen| serde_json::from_slice(chosen).ok()) {
             Some(Chosen::Unreadable { unreadable }) if of.is_some() => {

@@ -17,7 +17,7 @@ use leasehold_core::steps::{EntryKind, NewEntry};
 use serde::de::DeserializeOwned;
 
 impl Steps {
-    /// Refuses all later messages of a topic, and returns its untaken ones in order, read as JSON.
+    /// Refuses all later messages of a topic, and returns in order those that no step has received yet, read as JSON.
     ///
     /// A handler that calls this before it returns loses no message. A restart opens the topic again.
     /// A message that does not decode is logged, and stays untaken. Under [`OnBug::Park`] it parks the execution.
@@ -74,6 +74,7 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
     site.outcome(|state| {
         let journal = &state.journal;
         if let Some(last) = &last {
+            // `Need::Choice` also keeps other steps from returning until the takers are stored.
             match journal.stored(last) {
                 None => return Err(Blocked::Need(Need::Choice(last.clone()))),
                 Some(Stored::Result { .. }) => {}
@@ -94,7 +95,8 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
 
 /// Returns a `result` for each untaken message.
 ///
-/// The result for an unreadable message takes nothing. It is still stored, so that later runs skip the message too.
+/// The result for a message that does not decode has no `of`, so it leaves the message untaken. It is still stored, so
+/// that later runs skip the message too.
 fn takes(site: &Site, journal: &Journal, topic: &Name, misfit: Check) -> Result<Vec<NewEntry>, Blocked> {
     let mut entries = Vec::new();
     for seq in journal.untaken_of(topic) {

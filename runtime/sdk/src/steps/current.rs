@@ -1,5 +1,5 @@
-//! Gives a library the steps of the handler that has called it, through task-local variables, so that they need not be
-//! passed as arguments.
+//! Provides `Steps::current` and `Step::current`, which read task-local variables. With them, a library that a handler
+//! calls can use steps without receiving them as an argument.
 
 use super::site::Shared;
 use super::{Step, Steps, is_in_body};
@@ -14,9 +14,9 @@ tokio::task_local! {
 }
 
 impl Steps {
-    /// Returns the steps of the handler that runs the caller, if that takes [`Steps`].
+    /// Returns the steps of the handler in which the caller runs, if that handler has a [`Steps`] argument.
     ///
-    /// A body and a spawned task get none, because they may call no step.
+    /// Returns `None` inside the body of a step and in a spawned task, because neither may call a step.
     pub fn current() -> Option<Self> {
         let run = RUN.try_with(Arc::clone).ok().filter(|run| run.is_taken.load(Ordering::Relaxed) && !is_in_body())?;
         Some(Self { run, prefix: String::new() })
@@ -31,7 +31,7 @@ impl Steps {
 }
 
 impl Step {
-    /// Returns the step in whose body the caller runs. A spawned task gets none.
+    /// Returns the step in whose body the caller runs. Returns `None` outside a body, and in a spawned task.
     pub fn current() -> Option<Self> {
         STEP.try_with(Self::clone).ok()
     }

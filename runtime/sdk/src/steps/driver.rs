@@ -4,7 +4,7 @@
 //! handler, sends the queued entries, and wakes the steps when the journal has them.
 //!
 //! The run parks once it can only wait, and further polls of the handler move nothing. After a mistake in the handler's
-//! use of steps (a misuse), it parks until a fix is deployed.
+//! use of steps (a misuse), it parks until a fix is deployed. The [`steps` module](super) outlines a whole run.
 //!
 //! A run is *idle* if its steps can only wait, and *quiet* if polling the handler again has also moved nothing. While
 //! it waits and cannot park, it polls the engine for [news](super::reads), such as a message.
@@ -128,12 +128,15 @@ struct Driver<'a> {
 }
 
 impl Driver<'_> {
-    /// Drives the run to its end. The result is a report, a panic or `Leave`.
+    /// Drives the run to its end, and sends the last write if it ends with a park for a fix or with a restart. Returns
+    /// `Stop::Report`, `Stop::Panic` or `Stop::Leave`.
     async fn finish(mut self) -> Stop {
         let stop = self.advance().await;
         let stop = unless_effect_is_left(&self.run.state(), stop);
+
         let write = match stop {
             Stop::Leave if self.run.context.is_lingering() => {
+                // The attempt was cancelled or has timed out. Let its running bodies finish, and store their results.
                 linger(&self.run, &mut self.poller).await;
                 return Stop::Leave;
             }
@@ -179,7 +182,9 @@ impl Driver<'_> {
         // The pending read for news. It outlives each round of the loop, because a body that wakes often would
         // otherwise restart its pause, and so postpone it for ever.
         let mut event: Option<BoxFuture<'_, EngineResult<Event>>> = None;
+        // The time at which to log the warning about `SILENCE`.
         let mut warn_at = None;
+        // True once the last suspension has been read after a failure of the handler.
         let mut has_read_wait = false;
 
         loop {
@@ -192,13 +197,16 @@ impl Driver<'_> {
             // A park drops the handler, so first give its branches the chance to move, and then check again.
             let is_idle = self.is_idle();
             let is_quiet = is_idle && self.poller.settle().await && self.is_idle() && !self.poller.is_woken();
-            // A step that an earlier run dropped stays pending. If no timer of the handler can drop it again, let it go
-            // on.
+
+            // A step that an earlier run dropped stays pending, because the handler is expected to drop it again. If
+            // the handler has no timer that could still do so, let the step continue.
             if is_quiet && run.has_given_up && (self.poller.other_awaits() == OtherAwaits::No || !run.expects_timer()) {
                 run.state().lift_unreplaced();
             }
-            // The handler has failed, so its failed steps are about to be forgotten. After that the engine may no
-            // longer return the last suspension, so read its outcome first and save it with the same write.
+
+            // The handler has failed, so the next write discards its failed steps, to let a retry run them again. After
+            // that the engine may no longer return the last suspension, so read its outcome first and save it with the
+            // same write.
             if !has_read_wait && run.state().failures.must_forget() {
                 has_read_wait = true;
                 let entry = self.poller.beside(unread_wait(&run).boxed()).await;
@@ -284,8 +292,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Applies the result of a read for news. If a sleep is due, it queues a `woke` entry that proves this to later
-    /// runs.
+    /// Applies the result of a read for news. If a sleep is due, it queues a `woke` entry, whose timestamp shows later
+    /// runs that the sleep is over.
     fn apply_news(&self, event: EngineResult<Event>) -> ControlFlow<Stop> {
         match event {
             // A read does not check the lease. A step that this run has not written shows that another worker has the
@@ -300,8 +308,8 @@ impl Driver<'_> {
         Continue(())
     }
 
-    /// Sends a write and learns its answer. If it may end the lease, the handler is not polled meanwhile,
-    /// because a body that started then could run without a lease.
+    /// Sends a write, and adds the entries of its response to the run's journal. If it may end the lease, the handler
+    /// is not polled meanwhile, because a body that started then could run without a lease.
     async fn write(&mut self, write: Write) -> ControlFlow<Stop> {
         let run = self.run.clone();
         let answer = if write.may_end_lease() {
@@ -325,6 +333,8 @@ impl Driver<'_> {
                 return self.refused(write, &error);
             }
         };
+
+        // The response omits the values that the write has sent, so put them back.
         reads::restore_values(&mut answer.items, write.entries);
         self.learn_own(&answer.items);
         // The write has parked or restarted the execution, so the lease has ended.
@@ -347,7 +357,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Learns the entries of an answer, and logs each child that the engine could not adopt.
+    /// Adds the entries of a response to the run's journal. Logs each spawn for which the engine could not reuse the
+    /// child of an earlier run.
     fn learn_own(&self, entries: &[StepEntry]) {
         for StepEntry { name, reason, .. } in entries.iter().filter(|entry| entry.kind == EntryKind::Spawn) {
             if let Some(reason) = reason {

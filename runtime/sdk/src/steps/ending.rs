@@ -37,12 +37,14 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
         return;
     }
 
+    // Work out whether a bug may park this execution, and whether the failure is the bug of a step.
     let has_steps = has_waited || state.journal.is_begun || !state.writes.is_empty();
     let may_park = run.on_bug == OnBug::Park && has_steps;
     let is_final = |category: &str| !is_retried(&run.context, &run.task, category);
-    // The failure of a child would start its parent's undos, so it need not have steps of its own.
+    // A child may park even without steps of its own, because its failure would start its parent's undos.
     let child_may_park = run.on_bug == OnBug::Park && run.context.terms().is_some_and(|terms| terms.is_child);
-    // A method whose changes cannot be stored has made none. Parking it would block its actor.
+    // If the changes of an actor's method cannot be stored, none of them has taken effect, so it can simply fail.
+    // Parking it would block its actor.
     let is_actor_method = run.context.actor().is_some_and(|actor| !actor.ordered);
     let is_step_bug = raised.uncaught_step().is_some_and(|step| state.is_uncaught_bug(step));
 
@@ -78,7 +80,8 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
             note_delay(&run, &mut state);
             Stop::Report(delay)
         }
-        // The work is done, and a failure would undo it. Without steps, another run would also repeat it.
+        // If the handler has done its work but its result cannot be stored, park, because a failure would undo that
+        // work. A child without steps parks until an operator promotes it, because each new run would repeat the work.
         Ok(outcome) => match unstorable_result(&outcome, &run.context.codec).filter(|_| raised.steps.is_empty()) {
             Some(reason) if child_may_park && state.names.is_empty() => Stop::Unstored(unstored_child(&reason)),
             Some(reason) if may_park && (child_may_park || !is_actor_method) => bug(&reason),
@@ -87,9 +90,11 @@ pub(super) async fn handle(run: Arc<Shared>, start: Start) {
         Err(panic) => Stop::Panic(panic),
     };
 
+    // Record what the next run must know about the steps that failed or were dropped.
     match stop {
         Stop::Panic(_) | Stop::Report(HandlerOutcome::Fail { .. }) => {
-            // A receive that was dropped during its write must leave its message to the next attempt.
+            // Discard the failed steps, so that a retry runs them again. Also discard each `receive` or `first` whose
+            // result the handler never got, so that the next attempt can take its message.
             let unseen: Vec<_> = state.choices.steps().collect();
             state.failures.note_handler_failed(raised.steps.into_iter().chain(unseen));
         }
@@ -150,7 +155,8 @@ pub(super) fn unless_effect_is_left(state: &RunState, stop: Stop) -> Stop {
 
     let journal = &state.journal;
     let dropped = state.abandoned.steps().map(|step| &step.name).chain(journal.given_up.keys());
-    // An open ask counts too, because it is going to run.
+    // A step has an effect if it has an undo and has not failed. That includes an ask that is still open, because it is
+    // going to run.
     let has_effect = |record: &Record| {
         journal.undoable.contains(&record.seq) && !matches!(record.stored, Stored::Child { end: Some((_, Err(_))), .. })
     };

@@ -8,13 +8,14 @@ use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
 use leasehold_core::steps::{EntryKind, FORGET_NAMES_MAX, NewEntry};
 use std::collections::BTreeSet;
 
-/// The name of the `result` that keeps the generated defaults of an input or an actor's state, such as a random id.
+/// The name of the `result` entry that stores the generated defaults of an input or an actor's state, such as an id.
 pub(super) const DEFAULTS: &str = "leasehold.defaults";
 
-/// Begins the name under which a wait's outcome is stored before the handler has reached that wait.
+/// The prefix of the name under which a wait's outcome is stored before the handler has reached that wait.
 pub(super) const SAVED_WAIT: &str = "leasehold.wait/";
 
-/// Begins the name of a [fallback's marker](super::fallbacks). All SDKs ignore results under `leasehold.wait/`.
+/// The name prefix of the entry which records that a [fallback](super::fallbacks), the step after a failure, has
+/// started. It is under `leasehold.wait/`, because all SDKs ignore results with that prefix.
 pub(super) const FALLBACK: &str = "leasehold.wait/fallback/";
 
 /// Returns true if an entry with this name is a fallback's marker, which records that the fallback has started.
@@ -22,7 +23,7 @@ pub(crate) fn is_fallback_marker(name: &str) -> bool {
     name.starts_with(FALLBACK)
 }
 
-/// Returns true for an `error` that no further try follows.
+/// Returns true for an `error` entry after which the step is not retried. Other errors have a backoff in `sleep_ms`.
 pub(super) fn is_final_error(entry: &NewEntry) -> bool {
     entry.kind == EntryKind::Error && entry.sleep_ms.is_none()
 }

@@ -42,9 +42,11 @@ impl StepFailed {
         Self { name, reason, category, others: Vec::new(), choice: Box::default(), tries: 0, is_rejection: false }
     }
 
-    /// Returns true if an actor has rejected the ask, or a body of a message has returned a permanent error.
+    /// Returns true for a *rejection*: a permanent error from the actor method that this step asked, or from a step's
+    /// body inside an actor method or an ordered task.
     ///
-    /// In a message, `?` passes the rejection on, and the next message runs.
+    /// In an actor method or an ordered task, `?` passes the rejection on. That fails only this message, and the next
+    /// one in the mailbox runs.
     pub fn is_rejection(&self) -> bool {
         self.is_rejection && self.others.iter().all(Self::is_rejection)
     }
@@ -73,8 +75,9 @@ impl StepFailed {
 
 impl Display for StepFailed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // An application's error may wrap this one. Its conversion to a `HandlerError` finds the first one that gets
-        // displayed, so displaying one here keeps the failure permanent.
+        // An application's error may wrap this one. When `?` converts that error, it takes the class of the first
+        // `HandlerError` that gets displayed (see `worker/error_chain.rs`). Displaying one here keeps the failure
+        // permanent.
         HandlerError::from(self.clone()).with_message(self.summary()).fmt(f)
     }
 }

@@ -1,4 +1,4 @@
-//! Tracks the final errors of steps, which no further try follows.
+//! Tracks the final errors of steps. An error is final if its step will not be tried again.
 //!
 //! Such an error is first held back, then stored in the journal, and then returned to the handler. If the handler fails
 //! because of it, the error is forgotten: a journal entry cancels it, so that a retry or a replay runs the step
@@ -9,8 +9,8 @@ use leasehold_core::steps::NewEntry;
 /// The failed steps of a run.
 #[derive(Default)]
 pub(super) struct Failures {
-    /// Final errors are queued only once no body runs, so the journal has them where the handler receives them.
-    /// No further body starts until they are stored.
+    /// Final errors that wait until no other body is running. Writing them only then puts them at the position in the
+    /// journal at which the handler receives them. No further body starts until they are stored.
     held_back: Vec<NewEntry>,
     /// The failed steps that the handler has seen since it last started a step.
     seen: Vec<String>,

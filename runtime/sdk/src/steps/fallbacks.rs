@@ -1,8 +1,9 @@
 //! Keeps a failed or dropped step from running again once its fallback has started. A retry or a replay that repeated
 //! the step could otherwise run both paths, such as a payment by card and one by invoice.
 //!
-//! A fallback is the first step after the handler has received a failure or dropped a step. A body or a wait is only
-//! stored when it ends, so a marker is stored before it starts: a result whose value is the fallback's name.
+//! A fallback is the first step after the handler has received a failure or dropped a step. A step with a body or a
+//! wait gets its journal entry only when it ends, so after a crash nothing would show that it had started. The run
+//! therefore first stores a *marker*: an extra `result` entry whose value is the fallback's name.
 //!
 //! A `seq` is a position in the journal, and a `gave_up` is the entry that records a dropped step.
 
@@ -81,11 +82,12 @@ impl Fallbacks {
         self.reversals.extend(reversed.iter().map(|reversed| (name.clone(), reversed.clone())));
     }
 
-    /// Takes the failed steps that the caller wants to forget, and leaves out each failure after which a step has
+    /// Takes the failed steps that the caller wants to run again, and leaves out each failure after which a step has
     /// reversed earlier work. The failed step may rely on that work, so it must not run again.
     ///
     /// A reversal that has failed counts too, because it may only have lost its response.
     pub fn without_compensated(&self, journal: &Journal, mut failed: BTreeSet<String>) -> BTreeSet<String> {
+        // Each span covers the positions between a reversed step and the step that reverses it.
         let seq_of = |name: &str| Some(journal.record(name)?.seq);
         let tried = self.reversals.iter().filter_map(|(name, reversed)| Some((seq_of(name)?, seq_of(reversed)?)));
         let stored = journal.reversals.iter().map(|(reversal, reversed)| (*reversal, *reversed));

@@ -18,7 +18,7 @@ use super::waiters::Need;
 use leasehold_core::steps::{EntryKind, NewEntry};
 use std::time::Duration;
 
-/// Gives its step up if it is dropped before [`Self::end`].
+/// A guard that lives while the handler awaits a step. If it is dropped before [`Self::end`], the step is given up.
 pub(super) struct Awaiting<'a>(Option<&'a Site>);
 
 impl Awaiting<'_> {
@@ -65,8 +65,9 @@ impl Site {
             let failed = StepFailed::new(&self.name, &failure.reason, &failure.category);
             return self.deliver(OutcomePosition::of(seq), Err(failed)).await;
         }
-        // The handler may race this step against a timer that is not a step, so delay the park until that timer can
-        // fire again. Such a timer cannot be longer than the execution's age when the step was given up.
+        // The earlier run may have dropped this step because of a timer that is not a step, such as
+        // `tokio::time::timeout`. Delay the park until that timer can fire again. It cannot be longer than the
+        // execution's age when the step was given up.
         let longest = Duration::from_millis(given_up.at.since(self.run.task.created_at)) + PATIENCE;
         let _holding = self.run.hold(Hold::Timer(self.run.now() + longest));
         let pending = || Blocked::Need(Need::GivenUp(self.name.clone(), self.line));
@@ -79,10 +80,12 @@ impl RunState {
     pub fn record_abandoned(&mut self) {
         while let Some(name) = self.abandoned.next_unrecorded() {
             if self.choices.remove(&name) {
-                // Its message was taken but never delivered, so another step may have it.
+                // The step is a `receive` or `first` whose result the handler never got. Discard that result, so that
+                // another step can take its message.
                 self.writes.push(forget_entry(vec![name.to_string()]));
             }
 
+            // Queue the entry unless an earlier run has stored it. Either way, the next step is this one's fallback.
             if let Some(seq) = self.abandoned.stored_at(&self.journal, &name) {
                 self.fallbacks.note_give_up(seq);
             } else {
@@ -92,9 +95,10 @@ impl RunState {
         }
     }
 
-    /// Lets the pending steps of an idle run go on, if nothing else can move and no step has started in their place.
+    /// Lifts the `gave_up` entries of the steps for which the handler waits, if nothing else can move.
     ///
-    /// A step that this run has started while they were pending is no fallback for them.
+    /// A step stays given up if an earlier run started another step in its place, a [fallback](super::fallbacks). A
+    /// step that this run has started too does not count as one.
     pub fn lift_unreplaced(&mut self) {
         if !self.writes.is_empty() || self.waiters.needs().any(|need| self.dead_end(need).is_none()) {
             return;

@@ -11,9 +11,10 @@ use std::time::Duration;
 pub(super) enum Hold {
     /// The handler is inside `Steps::busy`.
     Busy,
-    /// A short wait, such as a backoff, is cheaper than a park.
+    /// The run waits in memory until this time, because a short wait, such as a backoff, is cheaper than a park.
     Until(Duration),
-    /// The handler awaits a step that an earlier run gave up. Its own timer may be about to give the step up again.
+    /// The handler awaits a step that an earlier run has dropped, perhaps because of `tokio::time::timeout`. The run
+    /// may wait until this time, because the handler's own timer may be about to drop the step again.
     Timer(Duration),
 }
 

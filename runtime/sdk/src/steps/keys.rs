@@ -74,8 +74,11 @@ impl Step {
         self.seed.as_ref().map_or_else(|| self.key(), |seed| seed.key(&self.name, self.generation.count))
     }
 
-    /// Identifies this step within its execution. It is the pointer of a wait's suspension, the key of the row that
-    /// `transact` stores, and the idempotency key if the execution has no seed. Stored work depends on this formula.
+    /// Returns an id for this step within its execution. Stored work depends on this formula. It has three uses:
+    ///
+    /// * A wait stores it with its suspension, so that a later run recognises that suspension.
+    /// * `transact` uses it as the key of the step's row.
+    /// * It is the idempotency key if the execution has no seed.
     pub(super) fn key(&self) -> String {
         uuid_of(&format!("{}\n{}\n{}\n{}", self.execution_id, self.created_at.0, self.generation.seq, self.name))
     }

@@ -1,4 +1,5 @@
-//! Finishes the bodies of a cancelled or timed-out attempt, and stores their results before its undos or its retry.
+//! Lets the running step bodies of a cancelled or timed-out attempt finish, and stores their results before the undos
+//! or the retry begin.
 //!
 //! A body that has taken effect needs a stored result, or its undo would never run. So the worker lingers: it keeps
 //! the lease for a grace period (`cancel_grace`), in which it starts no step and stores only results.
@@ -22,6 +23,7 @@ pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
     run.state().stop(Stop::Leave);
 
     loop {
+        // Poll the handler once, and collect the results that its bodies have queued.
         if run.now() <= end {
             poller.beside(std::future::ready(())).await;
         }
@@ -36,7 +38,8 @@ pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
             // Renew every third of the lease's length, until one more lease reaches the end of the grace period.
             renew_at = if run.now() + ttl < end { run.now() + ttl / 3 } else { end };
             let mut storing = pin!(store(run, entries.clone()));
-            // The write outlasts any outage, but no body may go on after the end.
+            // During an outage the write is retried, possibly beyond `end`. The handler is polled only until `end`, and
+            // the write is then awaited alone.
             let stored = tokio::select! {
                 biased;
                 () = clock.sleep_until(end) => None,
@@ -50,6 +53,7 @@ pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
                 warn_of_lost_undos(run, &entries, &error);
             }
         } else if is_running {
+            // Wait until the handler moves or the next renewal is due.
             poller.rest(Some(&mut clock.sleep_until(renew_at).boxed())).await;
         } else {
             return;
@@ -59,8 +63,8 @@ pub(super) async fn linger(run: &Shared, poller: &mut Poller) {
 
 /// Writes late results to the journal. Without entries, it only extends the lease.
 async fn store(run: &Shared, mut entries: Vec<NewEntry>) -> EngineResult<()> {
-    // The write that the cancel refused may have been the retry of one that was stored. Skip such entries, because a
-    // second result would be undone twice.
+    // An entry may already be stored: its write succeeded, the response was lost, and the retry was refused because of
+    // the cancellation. Skip such entries, because a step with two results would be undone twice.
     let mut after = Some(run.state().journal.length).filter(|_| !entries.is_empty());
     while let Some(known) = after {
         let page = run.context.plain.list_steps(known).await?;

@@ -1,4 +1,4 @@
-//! Connects a durable actor's method to its run.
+//! Adds the checks and the state that a run with steps needs if its handler is a durable actor's method.
 //!
 //! Some uses of steps are mistakes in a method, such as a restart. These fail the message, whereas a mistake in a
 //! workflow parks it, because a parked method would block its mailbox.
@@ -55,7 +55,8 @@ impl Shared {
 }
 
 impl Site {
-    /// Fails the run if it is an actor's method. An ordered task also has a mailbox, but may make such calls.
+    /// Fails the run with the message `mistake` if it is an actor's method. An ordered task also has a mailbox, but is
+    /// not failed.
     pub fn forbid_in_method(&self, mistake: &str) {
         if self.run.context.actor().is_some_and(|actor| !actor.ordered) {
             self.run.fail(misused(self.line, mistake));

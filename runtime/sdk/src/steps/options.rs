@@ -101,15 +101,20 @@ pub(super) const FAIL_ON_PURPOSE: &str =
 
 /// The reaction to a bug in a workflow, once a step is stored and the retries are spent.
 ///
-/// A bug is a panic in the handler, a step or a child, an error that `?` has converted between steps, a result that
-/// cannot be stored, or an uncaught [`StepFailed`](super::StepFailed) for a message that does not decode. A
-/// [`HandlerError`] whose class the handler has chosen is never a bug.
+/// These failures count as bugs:
+///
+/// * A panic in the handler, a step or a child.
+/// * An error that `?` has converted outside a step.
+/// * A result that cannot be stored.
+/// * An uncaught [`StepFailed`](super::StepFailed) for a message that does not decode.
+///
+/// A [`HandlerError`] that the handler has built itself, as with `HandlerError::permanent`, is never a bug.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnBug {
     /// Fails the execution, which starts its undos.
     Fail,
-    /// Parks the execution as misuse does, until a deployment mends the bug.
+    /// Parks the execution until you deploy a fix, as a [misuse of steps](super#misuse) does.
     ///
     /// A workflow that has neither stored a step nor started a `wait` still fails. But a workflow's child or ask
     /// parks even without steps, because its failure would start the parent's undos. That includes a payload that it

@@ -1,12 +1,13 @@
 //! Delivers outcomes in the journal's order, so that a race has the same winner on every run.
 //!
 //! A step does not return as soon as it finds its outcome. It queues for a *turn*, the permission to return or to start
-//! a body. The driver grants one turn whenever the handler is quiet, meaning that none of its branches can move.
-//! A step that is not polled in its turn loses the turn, and queues again when it is next awaited.
+//! a body. The [driver](super::driver), the loop that polls the handler, grants one turn whenever the handler is quiet,
+//! meaning that none of its branches can move. A step that is not polled in its turn loses the turn, and queues again
+//! when it is next awaited.
 //!
-//! Only a quiet handler shows whether a step has siblings, and that costs a second poll. So a cached journal notes the
-//! number of *sequential results*: those that its handler took before it first awaited two things at once. Later runs
-//! on this worker take those results without a turn.
+//! Waiting for a turn costs a second poll of the handler for each step, and is needless while the handler awaits only
+//! one step at a time. So a cached journal notes the number of *sequential results*: those that its handler took before
+//! it first awaited two things at once. Later runs on this worker take those results without a turn.
 
 use std::collections::BTreeMap;
 use std::task::Waker;
@@ -94,8 +95,9 @@ impl Order {
             return Some(first);
         }
 
-        // The outcome comes from an earlier attempt, whose worker may have died in the middle of a shielded body. That
-        // body starts first, so that its undo gets stored. Its result will follow the outcome, which still wins a race.
+        // The outcome comes from an earlier attempt, whose worker may have died in the middle of a shielded body. If
+        // such a body is waiting to start, it goes first, so that its undo gets stored. Its result comes later in the
+        // journal than this outcome, so the winner of a race does not change.
         let starts = Turn { place: OutcomePosition::START, number: 0, kind: TurnKind::Normal }..;
         self.queue
             .range(starts)

@@ -1,9 +1,13 @@
 //! Keeps a run from parking while one of its branches can still go on.
 //!
-//! A park drops the handler's future with all its branches. A hold delays the park: while the handler is inside
-//! `Steps::busy`, during a short backoff, or while a timer of the handler may still drop a step that an earlier run has
-//! dropped. Timed holds end at `half_time`, when half of the attempt's timeout is used, so that they cannot make the
-//! attempt time out.
+//! A park drops the handler's future with all its branches. A [`Hold`] delays the park in three cases:
+//!
+//! * The handler is inside `Steps::busy`.
+//! * A step waits for a short backoff.
+//! * The handler awaits a step that an earlier run has dropped, and its own timer may be about to drop it again.
+//!
+//! Timed holds end at `half_time`, when half of the attempt's timeout is used, so that they cannot make the attempt
+//! time out.
 
 use super::api::Steps;
 use super::holds::Hold;
@@ -38,7 +42,9 @@ impl Steps {
         let _holding = self.run.hold(Hold::Busy);
         let output = future.await;
 
-        // As with the outcome of a step, the handler could react by dropping a body whose undo is not stored yet.
+        // If a parallel step with an undo or a transaction is running, wait for it. The handler could otherwise react
+        // to this output by dropping that step before its result is stored. The position puts this return after all
+        // stored outcomes, and before the start of any new body.
         if BODY.try_with(Option::is_none).unwrap_or(false) && self.run.state().bodies.has_shielded() {
             // The only error is a misuse, which has already ended the run.
             drop(self.unnamed("busy").turn(OutcomePosition::of(u64::MAX - 1), TurnKind::Normal).await);
@@ -68,7 +74,8 @@ impl Shared {
         (self.now() + PATIENCE).min(self.half_time)
     }
 
-    /// Holds the run for a short backoff, if another try of the same length fits behind it.
+    /// Delays the park during a short backoff, if another try that lasts as long as the last one (`took`) would end
+    /// before `half_time`.
     pub(super) fn wait_out(&self, backoff: Duration, took: Duration) -> Option<Holding<'_>> {
         // With a backoff of zero, a park is quicker than asking for the engine's time.
         let fits = !backoff.is_zero() && backoff < PATIENCE && self.now() + backoff + took < self.half_time;
@@ -80,7 +87,8 @@ impl Shared {
         self.state().holds.all().any(|hold| matches!(*hold, Hold::Timer(until) if self.now() < until))
     }
 
-    /// Returns true if the run must not park now. `further` is a hold of the driver's own.
+    /// Returns true if the run must not park now. `further` is one more hold, which the caller keeps itself.
+    /// `other_awaits` says whether the handler awaits something that is not a step, such as a timer.
     pub(super) fn is_held(&self, further: Option<Hold>, other_awaits: OtherAwaits) -> bool {
         let lasts = |until| self.now() < until && self.context.may_begin_step();
         // `is_calling` means that a call on the handler's context, such as a report of progress, is in flight.

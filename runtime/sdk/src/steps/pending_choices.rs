@@ -3,9 +3,10 @@
 use super::Name;
 use std::collections::HashSet;
 
-/// The steps that have queued their choice, and have not returned it yet.
+/// The steps that have queued their *choice* for the journal, and have not returned it to the handler yet.
 ///
-/// A choice may take a message. If the handler never gets the choice, it must be forgotten to free that message.
+/// A choice records which message or branch a `receive` or `first` has selected, and may consume a message. If the
+/// handler never gets the choice, a `forget` entry must cancel it, so that the message can be received again.
 #[derive(Default)]
 pub(super) struct PendingChoices(HashSet<Name>);
 

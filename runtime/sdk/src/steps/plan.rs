@@ -1,8 +1,8 @@
 //! Decides the next move of a run: a write, a park, a suspension or its end.
 //!
-//! The driver asks after each poll of the handler, and carries the move out. Nothing here does I/O. The `Need` of each
-//! blocked branch says what it waits for. A mistake in the handler's use of steps parks the execution for a growing
-//! time, so that a deployment can fix it.
+//! The [driver](super::driver) asks after each poll of the handler, and carries the move out. Nothing here does I/O.
+//! The `Need` of each blocked branch says what it waits for. A mistake in the handler's use of steps parks the
+//! execution for a growing time, so that a deployment can fix it.
 
 use super::entries::{error_entry, is_final_error, refusal_entry};
 use super::state::{RunState, Stop};
@@ -129,6 +129,7 @@ impl RunState {
             return false;
         };
 
+        // Only the result of a body has `took_ms`. That body has taken effect, so its step must not simply fail.
         if kind == EntryKind::Result && took_ms.is_some() {
             self.stop_unstored(&name, reason);
         } else if category.as_deref() == Some(category::STEP_REFUSED) {
@@ -163,9 +164,11 @@ impl RunState {
         }
     }
 
-    /// Returns the park of an idle run whose write has `written` entries, unless the run suspends instead.
+    /// Returns the park for a run that can only wait. `written` is the number of entries in the same write. Returns
+    /// `None` if the run suspends instead, or stops for a misuse.
     fn park_or_suspend(&mut self, written: usize) -> Option<StepPark> {
         let is_backoff = |need: &Need| matches!(need, Need::One((EntryKind::Error, _)));
+        // Leave out the waits that can never end. If there are no others, the handler has a mistake.
         let waits: Vec<&Need> = self.waiters.needs().filter(|need| self.dead_end(need).is_none()).collect();
         if waits.is_empty() {
             let reason = self.waiters.needs().find_map(|need| self.dead_end(need))?;
@@ -189,6 +192,7 @@ impl RunState {
             }
         }
 
+        // List what the branches still wait for, each source once.
         let sources = waits.iter().flat_map(|need| need.sources());
         let mut seen = HashSet::new();
         let is_open = |kind, name: &str| kind != EntryKind::Spawn || self.journal.ended_by(name).is_none();

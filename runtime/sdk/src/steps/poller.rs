@@ -1,4 +1,5 @@
-//! Polls a handler beside the work of its driver, and notices when all its branches are blocked.
+//! Polls a workflow's handler while the [driver](super::driver) calls the engine, and notices when all its branches are
+//! blocked.
 //!
 //! A run may park only when its handler is *quiet*, which means that none of the futures that it awaits can move. Rust
 //! has no way to ask a future that, so the handler gets a waker of its own, which records whether anything has woken
@@ -81,7 +82,8 @@ impl Poller {
         Self { handler: Some(handler), run, waker: flag.clone().into(), flag, restless: 0 }
     }
 
-    /// Polls the handler if it was woken, and again for each outcome that can be delivered. Returns true if it moved.
+    /// Polls the handler if it was woken, and again for each step that gets its [turn](super::order) to return. Returns
+    /// true if it has polled the handler or woken a step.
     pub fn poll_handler(&mut self, cx: &Context<'_>) -> bool {
         let Some(handler) = &mut self.handler else { return false };
         let mut has_moved = false;
@@ -95,7 +97,9 @@ impl Poller {
                     self.handler = None;
                     return true;
                 }
-                // A branch that finds Tokio's budget spent is woken only after this task has yielded.
+                // The handler is not quiet if it has woken itself. It may not be quiet either if Tokio's budget for
+                // this task is spent, because Tokio then defers wakes until the task has yielded. So yield, and poll
+                // again.
                 if self.flag.is_set.load(Ordering::Acquire) || !tokio::task::coop::has_budget_remaining() {
                     self.restless = (self.restless + 1) % RESTLESS_MAX;
                     if self.restless == 0 {
@@ -128,7 +132,8 @@ impl Poller {
         let state = self.run.state();
         let steps =
             state.waiters.wakers().try_fold(0, |count, waker| (waker.data() == self.waker.data()).then_some(count + 1));
-        // `flag` and `waker` are two copies. A wake drops its copy only after it has set the flag.
+        // Each blocked step holds one copy, and `self.flag` and `self.waker` are two more. Any further copy belongs to
+        // another future. A wake drops its copy only after it has set the flag.
         match steps {
             Some(steps) if Arc::strong_count(&self.flag) > steps + 2 => OtherAwaits::Yes,
             Some(_) => OtherAwaits::No,
@@ -162,7 +167,8 @@ impl Poller {
         .await
     }
 
-    /// Returns true once the runtime has gone round without waking the handler.
+    /// Yields to Tokio's scheduler until one round passes without a move of the handler, and then returns true. Returns
+    /// false if the handler still moves after [`ROUNDS_MAX`] rounds.
     pub async fn settle(&mut self) -> bool {
         for _ in 0..ROUNDS_MAX {
             // Tokio defers the wake of a branch that yields. This yield is woken together with those.

@@ -19,8 +19,9 @@ impl Site {
             OnError::Permanent => return error.with_class(FailureClass::Permanent),
             OnError::Delay(delay) => delay,
         };
+
         let context = &self.run.context;
-        // This worker's clock may differ from the engine's by any amount.
+        // Count the delay from the engine's time, because this worker's clock may differ from it by any amount.
         let now = context.repeat(|| context.engine().engine().server_time_ms()).await.unwrap_or_else(|cause| {
             self.warn(&format!(
                 "could not read the server's time, so the delay counts from the last lease renewal: {cause}"
@@ -34,6 +35,7 @@ impl Site {
 /// Warns when a handler delays for the second time after the same final error. A delay does not retry that step.
 pub(super) fn note_delay(run: &Shared, state: &mut RunState) {
     let Some(step) = state.failures.seen().first() else { return };
+    // Delays are counted by the position of the step's error in the journal.
     let Some(seq) = state.journal.ended_by(step) else { return };
     let delays = state.journal.delays.entry(seq).or_default();
     *delays += 1;

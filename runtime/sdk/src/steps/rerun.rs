@@ -1,4 +1,6 @@
-//! Starts a handler again after each step, so that a test exposes its effects outside steps.
+//! Implements a test mode that ends the run after each step, so that the handler starts again from its first line.
+//!
+//! Side effects outside steps then happen several times, which lets a test detect them.
 
 use super::failed::StepFailed;
 use super::site::{Shared, Site};
@@ -17,7 +19,8 @@ impl Site {
     pub async fn rerun_if_enabled(&self) -> Result<(), StepFailed> {
         let reruns = {
             let state = self.run.state();
-            // Ending beside another body would repeat that body, or let the loser of a race finish.
+            // Do not end while another step's body is unfinished. The next run would repeat that body, or let the loser
+            // of a race finish.
             self.run.reruns.load(Ordering::Relaxed) && state.bodies.is_empty() && !state.bodies.has_stalled()
         };
         if reruns { Box::pin(self.end(Stop::Leave)).await } else { Ok(()) }

@@ -1,11 +1,14 @@
 //! Lets the readers of an output stream discard the output of a failed try.
 //!
-//! A body can append frames to its execution's stream, and a retry appends them again. So each frame is labelled with
-//! its step. Before a retry, a frame of the type `step_retry` withdraws the earlier frames with that label.
+//! A step's body can append pieces of output, called *frames*, to its execution's stream, and a retry appends them
+//! again. So each frame is labelled with its step. Before a retry, the worker appends a *mark*: a frame of the type
+//! `step_retry`, which tells readers to discard (*withdraw*) the earlier frames with that label.
 //!
-//! In a durable actor or an ordered task, the payload of a mark is always `{"step":"NAME"}`. Elsewhere, readers may not
-//! know about marks. So a mark is empty after text, which readers concatenate, and repeats the last value after JSON,
-//! which they parse.
+//! The payload of a mark depends on who reads it:
+//!
+//! * In a durable actor or an ordered task, it is always `{"step":"NAME"}`.
+//! * Elsewhere, readers may not know about marks, so the payload must not disturb them. After text, which readers
+//!   concatenate, it is empty. After JSON, which they parse, it repeats the last value.
 //!
 //! An ordered task, like an actor's method, is a message in a mailbox, so `context.actor()` is set for both.
 
@@ -137,6 +140,7 @@ pub(crate) async fn append_marked(
     origin: &OriginTry,
     mut frames: Vec<Frame>,
 ) -> EngineResult<AppendFrameOutcome> {
+    // Find the try that is writing. Frames from outside any step get no label.
     let is_spawned = RUN.try_with(|_| ()).is_err();
     let Some(this) = TRY.try_with(Arc::clone).ok().or_else(|| origin.0.clone().filter(|_| is_spawned)) else {
         return append(context, frames).await;
@@ -148,6 +152,7 @@ pub(crate) async fn append_marked(
         )));
     }
 
+    // The try's first append may need a mark before it.
     this.note(&frames);
     if !this.has_emitted.swap(true, Ordering::Relaxed) {
         // This step writes again, so it must not be withdrawn as forgotten: that mark would cover the new frames too.

@@ -1,14 +1,15 @@
 //! Keeps the outcome of a wait from being lost or stored twice.
 //!
-//! The engine keeps only the last suspension. If a run does not reach the step that began it, the run saves the outcome
-//! under a name of its own. The other SDKs work this out from the journal, and need no such type.
+//! The engine keeps only an execution's last suspension, so the next wait would overwrite the outcome of this one. If a
+//! run does not reach the step that began the suspension, the run therefore saves the outcome in the journal, under a
+//! separate name. The other SDKs work this out from the journal, and need no such type.
 
 use super::Name;
 use super::journal::Journal;
 use leasehold_core::steps::NewEntry;
 use std::collections::HashMap;
 
-/// The waits whose outcome this run has taken care of.
+/// The waits whose outcome this run stores in the journal, or has found there.
 #[derive(Default)]
 pub(super) struct SavedWaits {
     /// The name under which this run stores or has found each outcome, by the key of the wait's step.

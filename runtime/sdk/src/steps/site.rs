@@ -1,8 +1,9 @@
-//! Connects one call of a step to the state of its run.
+//! Defines [`Shared`], the state of one run of a workflow, and [`Site`], through which one call of a step uses it.
 //!
-//! All kinds of steps work alike. A step reserves its name, checks the journal, and blocks with a `Need` until the
-//! driver has changed the journal. It then waits for its [turn](super::order), because steps return one at a time in
-//! the order of their outcomes.
+//! All kinds of steps work alike. A step reserves its name, and looks for its outcome in the journal. If there is none,
+//! it blocks with a `Need`, which says what it waits for. The [driver](super::driver), the loop that polls the handler
+//! and talks to the engine, wakes the step when the journal has changed. The step then waits for its
+//! [turn](super::order), because steps return one at a time in the order of their outcomes.
 
 use super::Name;
 use super::failed::StepFailed;
@@ -40,11 +41,12 @@ pub(crate) struct Shared {
     pub(super) key_seed: Option<Arc<KeySeed>>,
     pub(super) defaults: StepDefaults,
     pub(super) on_bug: OnBug,
-    /// The monotonic time at which half of the attempt timeout is used.
+    /// The monotonic time at which half of the attempt timeout is used. After that, the run parks for short waits too,
+    /// so that they cannot make the attempt time out.
     pub(super) half_time: Duration,
     /// True if an earlier run has dropped a step, as the loser of a `select!` is dropped.
     pub(super) has_given_up: bool,
-    /// True if the handler takes `Steps` as an argument. An actor's method has a run even if it does not.
+    /// True once the handler has extracted its `Steps` argument. An actor's method can have a run without one.
     pub(super) is_taken: AtomicBool,
     /// True if a test wants the handler to start again after each step.
     pub(super) reruns: AtomicBool,
@@ -58,9 +60,15 @@ impl Shared {
 
         let mut state = RunState::new(journal);
         if context.actor().is_some() {
+            // The task is a message in a mailbox, so a step's failure can be a rejection (see `deliver`).
             state.actor.note_mailbox();
         }
-        // An earlier attempt may have left output of forgotten steps, and may have died in the middle of a body.
+
+        // A later attempt has two things to take over from the earlier ones:
+        // * A retry or a replay may have discarded some steps' outcomes. Readers must be told to discard the output
+        //   that those steps streamed.
+        // * The last worker may have died in the middle of a body with an undo, which must then run again before the
+        //   stored outcomes are returned.
         if task.claimed.attempt_index.0 > 0 {
             state.stale_output = StaleOutput::new(state.journal.void_labels());
             state.order = Order::inheriting(context.steps().map_or(0, |steps| steps.length));
@@ -97,7 +105,7 @@ pub(super) enum Blocked {
     Need(Need),
     /// The step has a final error.
     Failed(Box<StepFailed>),
-    /// The cause and the remedy.
+    /// The handler has a mistake. The text gives the cause and the remedy.
     Misuse(String),
 }
 
@@ -153,13 +161,18 @@ impl Drop for Queueing<'_> {
 }
 
 impl Site {
-    /// Reserves a name for this call. The handler has evidently moved on, so this also records the steps that it has
-    /// dropped, and stores generated defaults before the first step.
+    /// Reserves a name for this call, and stops the run as a misuse if the name is invalid or already used.
+    ///
+    /// Every new step passes through here, so this also queues the entries that must precede it.
     pub fn claim(&self, name: &Name) {
         let mut state = self.run.state();
         self.check_caller(&mut state);
+
+        // The handler has moved on to a new step, so record the steps that it has dropped meanwhile.
         state.record_abandoned();
         state.names.note_created(self.name.clone());
+
+        // The first step stores the generated defaults of the input or the actor's state, such as a random id.
         if let Some(defaults) = state.actor.take_defaults() {
             state.writes.push_before_bodies(defaults);
         }
@@ -179,7 +192,8 @@ impl Site {
         state.stop(Stop::Misuse(format!("step {name:?} at {}: {reason}", self.line)));
     }
 
-    /// Repeats `check` whenever its need may be met. Never returns once the run is stopping.
+    /// Calls `check` until it returns a value or a final error. After `Blocked::Need`, it waits until that need may be
+    /// met. Never returns once the run is stopping.
     pub async fn until<T>(&self, mut check: impl FnMut(&mut RunState) -> Result<T, Blocked>) -> Result<T, StepFailed> {
         let mut waiting = Waiting(&self.run, None);
         let mut value = None;
@@ -198,7 +212,8 @@ impl Site {
         self.deliver(self.place(), outcome).await
     }
 
-    /// Returns the place of this step's outcome. Only a misused step has none.
+    /// Returns the position of this step's outcome in the order in which steps return. Only a misused step has no
+    /// outcome, and it comes last.
     pub fn place(&self) -> OutcomePosition {
         self.run.state().journal.place(&self.name).unwrap_or(OutcomePosition::START)
     }
@@ -209,6 +224,8 @@ impl Site {
         outcome.map_err(|mut failed| {
             let mut state = self.run.state();
             state.failures.note_seen(failed.names());
+            // A rejection is a permanent error that fails one message without pausing its mailbox. It is stored as a
+            // prefix of the category, which the handler must not see.
             if state.actor.can_see_rejections() {
                 failed.read_rejection();
             }
@@ -216,7 +233,8 @@ impl Site {
         })
     }
 
-    /// Waits for a [turn](super::order): until the handler is quiet, and has all awaited outcomes before `place`.
+    /// Waits for a [turn](super::order): until no branch of the handler can move, and the handler has received all
+    /// awaited outcomes before `place`.
     pub fn turn(&self, place: OutcomePosition, kind: TurnKind) -> impl Future<Output = Result<(), StepFailed>> {
         let mut queueing = Queueing(&self.run, None);
         std::future::poll_fn(move |cx| {
@@ -228,7 +246,8 @@ impl Site {
             }
 
             queueing.1 = None;
-            // The handler goes on now, and may stop polling a body that is still running.
+            // The handler goes on now, and may stop polling a body that is still running. Such a body would never end,
+            // so the run must check for one.
             state.bodies.suspect_stall();
             Poll::Ready(Ok(()))
         })
@@ -242,6 +261,7 @@ impl Site {
     /// Ends the run, and blocks until the handler is dropped. It returns only if it is called from a spawned task.
     pub async fn end<T>(&self, stop: Stop) -> Result<T, StepFailed> {
         self.run.state().stop(stop);
+        // The run is stopping, so `until` stays pending without calling this check. The need is only a placeholder.
         self.until(|_| Err(Blocked::Need(Need::Write(self.name.clone())))).await
     }
 
@@ -286,6 +306,8 @@ impl Site {
         check: &mut dyn FnMut(&mut RunState) -> Result<(), Blocked>,
     ) -> Poll<Result<(), StepFailed>> {
         let mut state = self.run.state();
+        // Withdraw the need of the last poll. If there is none, the handler has just reached this wait, and may have
+        // stopped polling a running body.
         if let Some(ticket) = waiting.1.take() {
             state.waiters.unblock(&ticket);
         } else {
@@ -306,7 +328,7 @@ impl Site {
         Poll::Pending
     }
 
-    /// Returns `Ready(Ok)` if a step may go on here and now.
+    /// Returns `Ready(Ok)` if the step may go on, `Pending` if the run is stopping, and an error in a spawned task.
     pub fn enter(&self, state: &mut RunState) -> Poll<Result<(), StepFailed>> {
         if !self.check_caller(state) {
             // A park cannot drop that task, so it must end by itself.

@@ -1,7 +1,8 @@
-//! Tracks the frames of forgotten steps, which a later attempt must [withdraw](super::retry_mark).
+//! Tracks the steps whose streamed output is outdated, so that a later attempt can [withdraw](super::retry_mark) it.
 //!
-//! Each frame of an output stream is labelled with the step that wrote it. When a retry or a replay forgets a step's
-//! outcome, a marker frame tells readers to discard that step's frames.
+//! An execution's output stream consists of *frames*, each labelled with the step that wrote it. A retry or a replay
+//! may *forget* a step's outcome, so that the step runs again. A marker frame then tells readers to discard the frames
+//! that the step wrote before.
 //!
 //! The other SDKs keep this in the worker's frame writer.
 
@@ -23,7 +24,8 @@ impl StaleOutput {
         self.labels.is_empty()
     }
 
-    /// Notes that a step writes frames again. A later mark would withdraw the new frames too.
+    /// Notes that a step writes frames again. Its label is removed, because a later marker would withdraw the new
+    /// frames too.
     pub fn note_rewritten(&mut self, label: &str) {
         self.labels.retain(|stale| stale != label);
     }

@@ -1,7 +1,8 @@
-//! Stores the outcome of a [`Wait`] as a step.
+//! Implements `Steps::wait`, which suspends the execution for a [`Wait`] and stores its outcome as a step.
 //!
-//! The engine keeps only the last suspension of an execution, so a later run needs the outcome from the journal. The
-//! suspension's continuation pointer identifies its step.
+//! The engine keeps only the last suspension of an execution, so a later run needs the outcome from the journal. A
+//! suspension carries a free text, its *pointer*. The SDK puts the step's key there, so that a later run can tell which
+//! step the suspension belongs to.
 
 use super::api::Steps;
 use super::bodies::BodyKind;
@@ -73,6 +74,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
         // A try consumes the `Wait`, so a second try needs another run, in which the handler builds it again.
         let Some(begin) = begin.take() else { return site.end(Stop::Leave).await };
 
+        // Get the execution's last suspension, from the claim or else from the engine.
         let last = match site.run.task.suspension.as_deref() {
             Some(last) => Ok(Some(last.clone())),
             None => site.as_body(BodyKind::Plain, calls().read_suspension()).await,
@@ -87,6 +89,8 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
         let known = match (saved, last) {
             (Some(Stored::Result { value, .. }), _) => Some(Ok(site.decode(value, RENAME).await?)),
             (_, Ok(Some(last))) => {
+                // The last suspension may be that of another step, which this run has not reached. Save its outcome
+                // before a new suspension replaces it.
                 let saved = saved_outcome(&site.run, &last);
                 site.run.state().writes.extend(saved);
                 resumed(Some(last), &step).map(Ok)
@@ -100,6 +104,7 @@ async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             site.until(|state| state.waiters.take_suspension().then_some(()).ok_or_else(not_alone_yet)).await?;
         }
 
+        // The try stores the known outcome, or else suspends, which normally ends the run.
         let tried = async {
             let outcome = match known {
                 Some(known) => known,

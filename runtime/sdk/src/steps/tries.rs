@@ -105,7 +105,7 @@ impl<'a, T> Run<'a, T> {
         }
     }
 
-    /// Lets its body end after a cancel or a timeout, so that its result is stored.
+    /// Marks the body as *shielded*: it may finish after a cancellation or a timeout, so that its result is stored.
     pub(super) const fn shielded(mut self) -> Self {
         self.options.kind = BodyKind::Shielded;
         self
@@ -378,12 +378,15 @@ impl Site {
                 Some(other) => return Err(Blocked::other(name, &other.stored)),
             };
 
-            // After a cancel, the engine waits only for the bodies of an execution that has a journal.
+            // Another try is due. After a cancellation, the engine waits for a running body only if the execution has a
+            // journal, so make sure of that before a body whose result must be stored.
             if kind == BodyKind::Shielded {
                 state.writes.require_journal();
             }
+
+            // If this step follows a failed or dropped one, record that it has started. See `fallbacks.rs`.
             state.fallbacks.mark(&state.journal, &mut state.writes);
-            // The tries before a park for a bug were forgotten with its error, but the body still sees them counted.
+            // A park for a bug has discarded the step's stored errors. `Step::retry_count` still includes those tries.
             let earlier_tries = state.journal.bugs.tries_before_park(name).unwrap_or(0);
             Ok(Next::Try(self.step(&state.journal, earlier_tries + retry_count)))
         });

@@ -1,6 +1,7 @@
 //! Tracks the branches of a handler that are blocked in a step, and what each of them needs.
 //!
-//! The driver uses the needs to wake only the branches that a new journal entry concerns, and to decide whether and
+//! A *branch* is one of the futures that a handler awaits at the same time. The [driver](super::driver), which polls
+//! the handler, uses the needs to wake only the branches that a new journal entry concerns, and to decide whether and
 //! until when the run can park.
 
 use super::Name;

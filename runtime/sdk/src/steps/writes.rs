@@ -1,4 +1,4 @@
-//! Queues the entries that a run has not stored yet, and cuts them into writes.
+//! Queues the journal entries that a run has not stored yet, and divides them into writes, each one call to the engine.
 //!
 //! The engine limits the entries, children and bytes of one write. Some entries must also be durable before another
 //! body starts, or a crash could leave that body's effect without the entries that explain it.
@@ -97,7 +97,8 @@ impl Writes {
         self.queue.push_front(error);
     }
 
-    /// Drops the entries that make no sense after a cancel. A message that the handler never gets must stay untaken.
+    /// Keeps only the results and the `gave_up` entries, for the writes after a cancellation. It also drops a result
+    /// that takes a message (`of`), because the handler will never get that message.
     pub fn keep_only_results(&mut self) {
         self.queue.retain(|new| matches!(new.kind, EntryKind::Result | EntryKind::GaveUp) && new.of.is_none());
     }

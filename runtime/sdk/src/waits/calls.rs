@@ -8,10 +8,10 @@ use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, SuspendError};
 use std::time::Duration;
 
-/// The time before a task is given back whose signals cannot be decoded.
+/// If a task's signals cannot be decoded, the worker waits this long before it gives the task back.
 const UNDECODED_PAUSE: Duration = Duration::from_secs(5);
 
-/// The time between two checks whether a wait has ended during its notification.
+/// The time between two checks whether a wait has ended while the function of `Wait::telling` is still running.
 const END_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The engine operations that a wait calls. Each is repeated during an outage, while the lease lasts.
@@ -60,7 +60,8 @@ impl WaitCalls {
         Ok(last)
     }
 
-    /// Suspends the execution, or reports a stage of its notification.
+    /// Suspends the execution, or reports that notifying the senders of signals has started, succeeded or failed. See
+    /// `suspend.rs`.
     pub async fn suspend(&self, args: SuspendArgs) -> Result<SuspendOutcome, Halt> {
         self.0.suspend_anew(args).await.map_err(|error| match error {
             SuspendError::Refused(error) => self.halt(&error),

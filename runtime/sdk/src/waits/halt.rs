@@ -12,7 +12,7 @@ pub(crate) enum Halt {
     LeaseLost(String),
     /// The engine refuses the wait, or could not be asked.
     Refused { message: String, retryable: bool },
-    /// The function of `Wait::telling` has failed, so the execution was not suspended.
+    /// The function given to `Wait::telling`, which notifies the approvers, has failed. The execution is not suspended.
     NotificationFailed(HandlerError),
     /// The handler waits in a way that cannot work.
     Misused(String),

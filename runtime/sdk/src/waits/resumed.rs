@@ -1,4 +1,7 @@
-//! Describes the outcome and signals that resumed a handler.
+//! Defines [`Resumed`], which `Steps::wait` returns: why the wait has ended, and which signals it has received.
+//!
+//! A signal *counts* if the wait has accepted it toward its condition. A *vote* is a signal with the name `approved` or
+//! `rejected`.
 
 use bytes::Bytes;
 use leasehold_contract::{KeyedSignal, SuspensionView};
@@ -68,7 +71,8 @@ impl Resumed {
             (CloseReason::Resumed, Some(_)) => How::Satisfied,
             // The worker resumed it because the notification failed, so the wait must start again.
             (CloseReason::Resumed, None) if closed.resume_trigger == Some(ResumeTrigger::AutoResume) => return None,
-            // No trigger overrode the condition, so rejections have ended a wait with `until_rejected`.
+            // The condition is not met, and no trigger, such as an operator, has overridden it. So rejections have
+            // ended a wait with `until_rejected`.
             (CloseReason::Resumed, None) if closed.resume_trigger.is_none() && has_rejection => How::Satisfied,
             (CloseReason::Resumed, None) => How::Overridden,
             (CloseReason::TimedOutAutoResume, _) => How::TimedOut,

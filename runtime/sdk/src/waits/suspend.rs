@@ -40,7 +40,8 @@ pub(crate) async fn suspend<T: Tell>(
     interrupted: Option<SuspensionId>,
     wait: Wait<T>,
 ) -> Result<Option<SuspensionView>, Halt> {
-    // The engine would postpone a dropped wait that is still open, as if a crash had interrupted it.
+    // First close any earlier wait that the handler has dropped during its notification. If that were still open, the
+    // engine would postpone it, as if a crash had interrupted it.
     calls.0.close_dropped_wait().await;
 
     let now = calls.now().await?;
@@ -48,7 +49,8 @@ pub(crate) async fn suspend<T: Tell>(
     let Wait { tell, subject, .. } = wait;
 
     let outcome = if T::TELLS || interrupted.is_some() {
-        // With a key, a retry gets the first call's response. Without one, it only learns that the lease has ended.
+        // With an idempotency key, a retry gets the first call's response. Without one, it only learns that the lease
+        // has ended.
         args.idempotency_key = Some(args.suspension_id.to_string());
         args.suspension_id = interrupted.unwrap_or(args.suspension_id);
         let notifying = NotifyingWait { calls, step, subject: subject.as_deref() };
@@ -101,7 +103,8 @@ fn with_subject(args: SuspendArgs, subject: Option<&str>) -> SuspendArgs {
     }
 }
 
-/// Turns a panic into a failed notification. As a failed step, it would let the run continue without its quota slot.
+/// Turns a panic into a failed notification. A wait with several waitpoints does not count toward its quota while it
+/// notifies. If the panic only failed the step, the run would continue outside the quota.
 fn failing_on_panic(notify: Notify<'_>, issued: Vec<Issued>) -> Notifying<'_> {
     let caught = AssertUnwindSafe(async move { notify(issued).await }).catch_unwind();
     caught.map(|caught| caught.unwrap_or_else(|_| Err(HandlerError::transient("the notification panicked")))).boxed()
@@ -117,6 +120,7 @@ struct NotifyingWait<'a> {
 impl NotifyingWait<'_> {
     /// Notifies the senders before it releases the lease, so that another worker takes over after a crash.
     async fn run(&self, mut args: SuspendArgs, notify: Notify<'_>) -> Result<SuspendOutcome, Halt> {
+        // Stage 1: open the suspension.
         let opening = with_subject(args.clone(), self.subject).with_notification(Notification::Started);
         let details = match self.calls.suspend(opening).await? {
             // This outcome means that the worker has kept its lease. The details hold the waitpoints and their tokens.
@@ -124,6 +128,7 @@ impl NotifyingWait<'_> {
             suspended @ SuspendOutcome::Suspended { .. } => return Ok(suspended),
         };
 
+        // Stage 2: run the user's function.
         let issued = Issued::all(self.calls.0.execution_id(), details);
         let has_one_waitpoint = issued.len() == 1;
         args.resume_policy.resume_delay_ms = None;
@@ -140,6 +145,7 @@ impl NotifyingWait<'_> {
             () = self.calls.wait_ended(), if !has_one_waitpoint => return self.release_early(args, notification).await,
         };
 
+        // Stage 3: report how the notification has ended.
         let Err(error) = notified else {
             return self.calls.suspend(args.with_notification(Notification::Sent)).await;
         };

@@ -45,12 +45,14 @@ impl Deref for Coded {
 }
 
 impl Coded {
-    /// Returns the token without marking it as visible to the user's code.
+    /// Returns the cancellation token, for the SDK's own use. `HandlerContext::token` would also record that the
+    /// handler watches it, and may therefore stop early.
     pub fn token(&self) -> &CancellationToken {
         self.plain.internal_token()
     }
 
-    /// Logs why the task is waiting for its codec, and stores the reason as its progress, where `explain` reads it.
+    /// Logs why the task is waiting for its codec, and stores the reason as its progress message, which
+    /// `leasehold explain` shows.
     pub async fn show(&self, reason: &str) {
         let execution = self.execution_id();
         tracing::warn!(%execution, reason, "a task is waiting for its codec to encode or decode a value");
@@ -122,6 +124,7 @@ impl Coded {
             if !std::mem::replace(&mut is_shown, true) {
                 Box::pin(self.show(&error.to_string())).await;
             }
+            // The pause does not count toward the attempt's timeout.
             self.losing_time(self.engine().clock().sleep(ENCODE_RETRY_PAUSE)).await;
         }
     }
@@ -137,6 +140,8 @@ impl Coded {
         self.retry_encoding(|| self.watched(encode)).await
     }
 
+    /// Encodes and writes journal entries, and decodes the response. `seen` is the journal's length as this run knows
+    /// it.
     pub async fn write_steps(
         &self,
         seen: u64,
@@ -166,6 +171,8 @@ impl Coded {
         Ok(page)
     }
 
+    /// Encodes and appends output to the execution's stream. Summaries cannot be encrypted, so they are emptied if the
+    /// codec hides them.
     pub async fn append_frames(&self, mut frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
         static WARNED: Once = Once::new();
         for frame in frames.iter_mut().filter(|frame| frame.mode == StreamMode::Summary && self.codec.hides_summaries())

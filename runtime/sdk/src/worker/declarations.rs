@@ -1,7 +1,8 @@
 //! Declares the schedules of a worker when it starts, and again each minute.
 //!
-//! Each declaration has the whole set of one owner's schedules. The repeated declarations show the engine which sets
-//! the running workers have. That is how it tells a rollback from an old worker that has not stopped yet.
+//! An *owner* is the name under which an application declares its schedules, such as that of a service. Each
+//! declaration has the whole *set* of one owner's schedules. The repeated declarations show the engine which sets the
+//! running workers have. That is how it tells a rollback from an old worker that has not stopped yet.
 
 use super::handler::Handlers;
 use crate::client::{Schedule, log_warnings};
@@ -27,7 +28,7 @@ impl Declarations {
         self.0.entry(owner).or_default().extend(schedules);
     }
 
-    /// Declares each set once. An outage is no error, since a repeat follows.
+    /// Declares each set for the first time. An outage is not an error here, because the declaration is repeated.
     pub async fn begin(self, host: &dyn Host, handlers: &Handlers) -> EngineResult<Declaring> {
         let has_no_handler = handlers.is_empty() && !self.0.is_empty();
 

@@ -19,6 +19,7 @@ pub(super) fn decode_input<I: Serialize + DeserializeOwned>(payload: &[u8], run:
         return Ok(input);
     }
 
+    // Add the defaults that an earlier run has stored.
     let mut given: Value = decode_payload(payload)?;
     let mut patch = known.map_or_else(|| Ok(Value::Object(Map::new())), |known| decode_payload(&known))?;
     if patch.as_object().is_some_and(|patch| !patch.is_empty()) {
@@ -26,7 +27,8 @@ pub(super) fn decode_input<I: Serialize + DeserializeOwned>(payload: &[u8], run:
         input = decode_payload(given.to_string().as_bytes())?;
     }
 
-    // Serde does not tell which defaults are generated, so the payload is decoded a second time.
+    // Serde does not tell which defaults are generated, so the payload is decoded a second time. A missing field whose
+    // value differs between the two reads is generated.
     let second: I = decode_payload(given.to_string().as_bytes())?;
     if let (Ok(first), Ok(second)) = (serde_json::to_value(&input), serde_json::to_value(&second))
         && let Some(new) = generated(Some(&given), &first, Some(&second))
@@ -45,7 +47,8 @@ fn part<'a>(value: Option<&'a Value>, key: &str) -> Option<&'a Value> {
     }
 }
 
-/// Returns the parts that `given` lacks and in which two reads differ. The items of an array are keyed by index.
+/// Returns a patch with the generated defaults: the parts that the payload `given` lacks, and in which its two decoded
+/// forms `first` and `second` differ. The items of an array are keyed by index.
 fn generated(given: Option<&Value>, first: &Value, second: Option<&Value>) -> Option<Value> {
     if second == Some(first) {
         return None;
@@ -68,7 +71,8 @@ fn generated(given: Option<&Value>, first: &Value, second: Option<&Value>) -> Op
     (!patch.is_empty()).then_some(Value::Object(patch))
 }
 
-/// Returns true if two reads differ in a plain value that was given, as when a hash set has changed its order.
+/// Returns true if `first` and `second` are not the same item, because they differ in a scalar field that the payload
+/// has given. That happens when a hash set lists its items in another order.
 fn is_another_item(given: &Value, first: &Value, second: Option<&Value>) -> bool {
     let mut members = given.as_object().into_iter().flatten();
     members.any(|(key, member)| !member.is_object() && !member.is_array() && first.get(key) != part(second, key))

@@ -1,11 +1,15 @@
 //! Converts between [`HandlerError`] and the error types of an application.
 //!
-//! The SDK's errors cannot implement [`Error`]: the blanket conversion would then cover them, and lose their class.
-//! So they enter `anyhow` or a box with an [`Original`] as their source, which the conversion back looks for.
-//! It has to be a source, because only the sources of an arbitrary error can be downcast.
+//! An error's *class* says whether it is retried. It must survive a round trip, as when `?` turns a `HandlerError` into
+//! an `anyhow::Error` and the worker converts that back.
 //!
-//! An error's class says whether it is retried, and must survive the round trip.
-//! They also dereference to `dyn Error`, as `anyhow::Error` does, which is all that thiserror's `#[from]` needs.
+//! `HandlerError` converts from every [`Error`], as a transient failure. So the SDK's own errors cannot implement that
+//! trait, or the same conversion would apply to them and lose their class. Instead, they enter `anyhow` or a box with
+//! an [`Original`] as their source, which the conversion back looks for. It has to be a source, because only the
+//! sources of an arbitrary error can be downcast.
+//!
+//! The SDK's errors also dereference to `dyn Error`, as `anyhow::Error` does, which is all that thiserror's `#[from]`
+//! needs.
 
 use super::{HandlerError, SpendError};
 use crate::StepFailed;
@@ -136,8 +140,8 @@ impl HandlerError {
     }
 }
 
-/// Returns true for the message of Tokio's `JoinError` after a panic, as from `spawn_blocking`. The outermost error of
-/// a chain cannot be downcast.
+/// Returns true for the message of Tokio's `JoinError` after a panic, as from `spawn_blocking`. It goes by the text,
+/// because the outermost error of a chain cannot be downcast.
 fn is_joined_panic(message: &str) -> bool {
     let id = message.strip_prefix("task ").and_then(|rest| rest.split_once(" panicked"));
     id.is_some_and(|(id, _)| id.parse::<u64>().is_ok())

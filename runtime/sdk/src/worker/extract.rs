@@ -1,7 +1,8 @@
-//! Extractors: what the arguments of a handler are made of.
+//! Defines the *extractors*: the types that a handler can take as arguments, and that the worker builds for each call.
 //!
-//! The handler of a `TaskDef` takes its input and up to six extractors. A handler of `on` takes up to four, such as
-//! `Payload<T>` or `PayloadBytes`. Implement [`FromCall`] to add an extractor.
+//! The handler of a `TaskDef` takes its input and up to six extractors. A handler that is registered with
+//! `WorkerBuilder::on` takes up to four, such as `Payload<T>` or `PayloadBytes`. Implement [`FromCall`] to add an
+//! extractor.
 
 use super::{Coded, category};
 use crate::codec::Codec;
@@ -301,9 +302,9 @@ impl FromCall for TaskInfo {
 
 /// The token that is cancelled when the lease is lost or the worker drains.
 ///
-/// A timeout cancels the token immediately. After a shutdown has cancelled a handler, its result or its step's result
-/// is stored only if the handler uses neither `Cancel` nor `context.token()`, because it might have stopped halfway. An
-/// interrupted `transact` step is rolled back.
+/// A timeout cancels the token immediately. A handler that uses `Cancel` or `context.token()` might stop halfway. So if
+/// a shutdown cancels such a handler, neither its result nor that of its running step is stored. An interrupted
+/// `transact` step is rolled back.
 ///
 /// ```
 /// # use leasehold_sdk::Cancel;

@@ -78,9 +78,10 @@ impl Handlers {
         }
 
         options.lanes = lanes.into_iter().collect();
+        // Each actor's name becomes a capability, so that its messages go only to workers that have the actor.
         options.capabilities =
             CapabilitySet::parse_offered(options.capabilities.iter().chain(actors.iter().map(String::as_str)))?;
-        // Any method parks in a journal if it cannot read its state.
+        // Even a method without steps needs a journal, because it parks if it cannot read its actor's state.
         options.offer_steps()?;
         if !self.by_kind.is_empty() {
             // Two fleets must not share an instance id.

@@ -1,8 +1,8 @@
 //! Converts the return values of handlers into outcomes.
 //!
-//! [`HandlerOutcome`] carries only the reason, the category and the class of a failure. The driver of steps also needs
-//! to know where an error came from, so the conversion leaves that in a task-local variable, which [`with_raised`]
-//! reads.
+//! [`HandlerOutcome`] carries only the reason, the category and the class of a failure. To tell a bug from an intended
+//! failure, a workflow's run (`steps/ending.rs`) also needs to know where an error came from, so the conversion leaves
+//! that in a task-local variable, which [`with_raised`] reads.
 //!
 //! The *class* of a failure says whether it can be retried, and its *category* is a name that retry policies can list.
 //! In a mailbox, a *rejection* is a failure that refuses one message and lets the next one run.

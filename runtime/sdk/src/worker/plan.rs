@@ -9,14 +9,15 @@ use std::sync::Arc;
 
 /// A worker that is ready to start.
 pub(crate) struct Plan {
-    /// One or two fleets.
+    /// A fleet for the worker's tasks, a fleet for the methods of its durable actors, or both.
     pub fleets: Vec<(FleetOptions, FleetProfile)>,
     pub handlers: Handlers,
     pub schedules: Declarations,
 }
 
 impl Plan {
-    /// Declares the schedules, and starts the fleets. `adapt` turns the handlers into the host's type of handler.
+    /// Declares the worker's schedules, and starts its fleets on `host`, an embedded node or the client of a server.
+    /// `adapt` turns the handlers into the host's type of handler.
     ///
     /// The caller must repeat the returned declarations for as long as the worker runs.
     pub async fn start<H: RunsHandlers + Clone>(

@@ -1,4 +1,6 @@
-//! The argument through which a handler draws on budgets.
+//! Defines [`Spend`], the argument through which a handler reports and reserves what it spends from a budget.
+//!
+//! A budget has one counter for each *dimension*, such as `tokens` or `cents`.
 
 use super::extract::{Call, FromCall, Rejection};
 use super::outcome::HandlerError;
@@ -33,7 +35,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct Spend(Coded);
 
-/// The reason why amounts did not count. `?` turns it into a [`HandlerError`].
+/// The reason why a call of [`Spend`] has failed. `?` turns it into a [`HandlerError`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SpendError {
@@ -80,7 +82,8 @@ impl From<SpendError> for HandlerError {
     }
 }
 
-/// Amounts that are set aside. They return when their time or the lease ends, unless [`Spend::settle`] comes first.
+/// Amounts that are set aside. They go back to the budget when the reservation or the lease expires, unless
+/// [`Spend::settle`] comes first.
 #[derive(Debug)]
 #[must_use = "the amounts stay reserved until they are settled or the lease ends"]
 pub struct Reserved {
@@ -142,8 +145,8 @@ impl Spend {
         self.report_once(budget_id, &self.new_key(), amounts).await
     }
 
-    /// Counts amounts, unless the budget has counted this key within a day.
-    /// Pass the step's key for a charge that a repeated body does not cause again.
+    /// Counts amounts, unless the budget has counted this key within a day. Pass the step's idempotency key if running
+    /// the step again does not cost you again.
     ///
     /// If you build the key yourself, include the execution id. Otherwise two executions could use the same key, and
     /// the budget would ignore the second amount. Without a key, a step that runs again after a crash is counted again,

@@ -1,4 +1,4 @@
-//! Encodes the tasks of an exchange response as rows.
+//! Encodes the tasks in a response of `POST /v1/exchange` as rows. [The parent module](super) describes the format.
 //!
 //! The tasks of one poll are mostly alike, so each row has only the JSON members that differ from the task before it.
 
@@ -41,6 +41,7 @@ macro_rules! members {
                 Self { $($name: $first,)* }
             }
 
+            /// Keeps only the members that differ from `last`.
             fn without(self, last: &Self) -> Self {
                 Self { $($name: self.$name.filter(|own| last.$name.as_ref() != Some(own)),)* }
             }
@@ -102,14 +103,16 @@ impl TryFrom<SuspensionAnswer> for Suspension {
     }
 }
 
-/// Returns the rows and the payloads. The flag beside each task is its `suspension_unread`.
+/// Returns the rows and the payloads. The flag beside each task is its `suspension_unread`, which tells the worker to
+/// fetch the task's suspension itself.
 pub fn pack(tasks: Vec<(Task, bool)>, tag: BackendTag) -> (Vec<Row>, Vec<Bytes>) {
     let mut last = Members::initial();
     let row = |(task, suspension_unread): (Task, bool)| {
         let lease = task.claimed;
         let handle = Handle::short(tag, lease.execution_id, lease.attempt_index, lease.fence(), lease.lease_ttl_ms);
 
-        // Workers change a journal and a state in place, so two tasks must not share one. Send these even if unchanged.
+        // Workers modify a task's journal (`steps`) and actor state (`actor`) in place, so two tasks must not share
+        // them. Clearing them in `last` sends them even if they are unchanged.
         if task.actor.is_some() || task.steps.as_ref().is_some_and(|steps| steps.length > 0) {
             last.steps = None;
             last.actor = None;

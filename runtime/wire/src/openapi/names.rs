@@ -1,7 +1,7 @@
-//! Gives a name to each object and each variant, because generators of clients need one for every class.
+//! Names the anonymous objects and variants in the OpenAPI document, because client generators need a name per class.
 //!
-//! A member's object is named after its parent and the member. A variant is named after its parent and its tag.
-//! Maps, such as tags, keep their place.
+//! The object in a field is named after its parent and the field. A variant is named after its parent and its tag.
+//! Maps, such as an execution's tags, stay inline.
 
 use super::{reference, referenced};
 use serde_json::{Map, Value, json};
@@ -19,6 +19,7 @@ pub(super) fn name_all(schemas: &mut Map<String, Value>) -> Result<(), String> {
         }
     }
 
+    // Replace each anonymous schema with a reference, and add the schema under its new name.
     let mut namer = Namer { found: Vec::new() };
     for (name, schema) in schemas.iter_mut() {
         namer.visit(name, schema);
@@ -29,6 +30,7 @@ pub(super) fn name_all(schemas: &mut Map<String, Value>) -> Result<(), String> {
         }
     }
 
+    // An `allOf` must not refer to a union; see `with_unions_inline`.
     let named = schemas.clone();
     for parts in schemas.values_mut().filter_map(|schema| schema.get_mut("allOf")?.as_array_mut()) {
         *parts = parts.iter().flat_map(|part| with_unions_inline(&named, part)).collect();
@@ -44,6 +46,8 @@ fn with_unions_inline(schemas: &Map<String, Value>, part: &Value) -> Vec<Value> 
     if let Some(variants) = target.get("oneOf") {
         return vec![json!({"oneOf": variants})];
     }
+
+    // The target may itself be an `allOf` that contains a union. Only in that case is it replaced with its parts.
     let parts = target["allOf"].as_array().into_iter().flatten();
     let parts: Vec<_> = parts.flat_map(|inner| with_unions_inline(schemas, inner)).collect();
     if parts.iter().any(|inner| inner.get("oneOf").is_some()) { parts } else { vec![part.clone()] }
@@ -65,7 +69,7 @@ impl Namer {
         }
         for (member, inner) in schema.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten() {
             let member = pascal_case(member);
-            // The variant `{"Created": …}` has already taken the member's name.
+            // A variant such as `{"Created": …}` is already named `…Created`, so its content is named `…CreatedValue`.
             let name = format!("{name}{}", if name.ends_with(&member) { "Value" } else { &member });
             self.lift_object(name, inner);
         }
@@ -87,6 +91,7 @@ impl Namer {
 
     /// *Lifts* a schema: moves it to the top level under `name`, and leaves a reference in its place.
     fn lift(&mut self, name: String, schema: &mut Value) {
+        // An `allOf` with one part is only a wrapper. It is replaced with that part, and gets no name.
         if let Some([only]) = schema.get_mut("allOf").and_then(Value::as_array_mut).map(Vec::as_mut_slice) {
             *schema = only.take();
             return;

@@ -1,4 +1,6 @@
-//! Arranges the document for people: a sentence for each route, and the everyday routes first.
+//! Makes the OpenAPI document readable: adds a summary, a description and tags to each route, and orders the routes.
+//!
+//! The texts come from the route's row in the table of operations. The row's [`Tier`] puts everyday routes first.
 
 use super::Endpoint;
 use leasehold_operations::{OF_READ_TOKEN, Operation, Scope, Subject, Tier, scopes_of_route};
@@ -8,7 +10,8 @@ use serde_json::{Value, json};
 const EVERYDAY: &str = "everyday";
 const MANUAL: &str = "manual_steps";
 
-/// The routes without a row in the table of operations, as name, scope and summary. A probe needs no key.
+/// The routes without a row in the table of operations, as name, scope and summary. The health probes have no scope,
+/// because they need no API key.
 const OTHERS: [(&str, Option<Scope>, &str); 14] = [
     ("batch", Some(Scope::Work), "Complete, fail, renew and poll in one request."),
     ("exchange", Some(Scope::Work), "Run a batch in compact form: a JSON header followed by raw results or payloads."),
@@ -37,7 +40,7 @@ const PARTLY_OF_SERVER: [(&str, &str); 3] = [
 ];
 
 impl Endpoint {
-    /// Returns the row that describes the route: the first of its lowest tier.
+    /// Returns the row that describes the route. If several rows share the route, it is the first of the lowest tier.
     pub(super) fn row(&self) -> Option<&'static Operation> {
         let rows = leasehold_operations::all().filter(|row| (row.method, row.path) == (self.method, self.path));
         rows.min_by_key(|row| row.tier)
@@ -90,7 +93,7 @@ impl Endpoint {
         spans_namespaces.then(|| "A namespace-scoped API key cannot call it.".to_owned())
     }
 
-    /// Returns its concern, and then its topic if that has another name.
+    /// Returns the groups under which the route is listed: its concern, and then its row's topic if that differs.
     fn headings(&self) -> impl Iterator<Item = &'static str> {
         let topic = self.row().filter(|row| row.topic_name() != row.concern).map(Operation::topic_name);
         [self.concern].into_iter().chain(topic)
@@ -103,7 +106,7 @@ impl Endpoint {
 
 /// Adds the summary, the description, the scopes, the tags, and whether a request other than `GET` is safe to retry.
 ///
-/// Generators take the first tag for the module, so the concern stays ahead of a topic and of `everyday`.
+/// Client generators name a route's module after its first tag, so the concern comes before a topic and `everyday`.
 pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
     let other = || endpoint.other().map(|(_, summary)| summary);
     if let Some(summary) = endpoint.row().map(|row| row.summary).or_else(other) {

@@ -1,11 +1,13 @@
-//! Describes what the server does to a request beyond its Rust type: second names, handles and unknown members.
+//! Adjusts the OpenAPI schemas of requests where the server accepts something other than the Rust type shows.
+//!
+//! The server accepts aliases of fields, and a lease's `handle` in place of its ids. It rejects unknown fields.
 
 use super::names::pascal_case;
 use super::{Endpoint, reference};
 use leasehold_operations::LeaseFields;
 use serde_json::{Map, Value, json};
 
-/// Second names of members, as types, member and alias. `utoipa` does not read `#[serde(alias)]`.
+/// The aliases of fields, each as (types, field, alias). `utoipa` does not read `#[serde(alias)]`.
 const ALIASES: [(&[&str], &str, &str); 13] = [
     (&["ScheduledExecution", "ScheduledMember"], "execution_kind", "kind"),
     (&["ScheduledExecution", "ScheduledMember"], "lane_id", "lane"),
@@ -22,7 +24,7 @@ const ALIASES: [(&[&str], &str, &str); 13] = [
     (&["PollTasksRequest", "ClaimOrPollRequest", "ClaimRequest"], "request_id", "idempotency_key"),
 ];
 
-/// Names of one parameter. A query that has either takes both.
+/// The two names of the lane parameter. A query that has either one accepts both.
 pub(super) const LANE: [&str; 2] = ["lane", "lane_id"];
 
 /// The only request in which `now` has an effect.
@@ -35,6 +37,8 @@ const APPROVAL: &str = "DeliverApprovalSignalRequest";
 pub(super) fn complete_body(schemas: &mut Map<String, Value>, name: &str, endpoint: &Endpoint) {
     let schema = &mut schemas[name];
     schema["additionalProperties"] = false.into();
+
+    // Other requests accept `now` but ignore it, so the document leaves it out.
     if name == PROMOTE {
         schema["properties"]["now"] =
             json!({"type": "boolean", "description": "True promotes the execution before its time."});
@@ -50,6 +54,7 @@ pub(super) fn complete_body(schemas: &mut Map<String, Value>, name: &str, endpoi
         make_optional(schema, "key");
     }
 
+    // A request under a lease may send its `handle` instead of the fields that identify the lease.
     if let Some(lease) = endpoint.row().and_then(|row| row.lease_fields) {
         let member = if lease == LeaseFields::Fence { "fence" } else { "lease_epoch" };
         schema["properties"]["handle"] = reference("Base64");
@@ -64,7 +69,7 @@ pub(super) fn complete_body(schemas: &mut Map<String, Value>, name: &str, endpoi
     }
 }
 
-/// Adds the second names.
+/// Adds the fields in [`ALIASES`] to their schemas.
 pub(super) fn add_aliases(schemas: &mut Map<String, Value>) {
     for (types, member, alias) in ALIASES {
         for name in types {
@@ -88,7 +93,8 @@ fn require_either(schemas: &mut Map<String, Value>, name: &str, member: &str, ot
         schemas.insert(variant.clone(), schema);
         reference(&variant)
     });
-    // In this form TypeScript's generator demands one of the two, and Python's keeps one class.
+    // With an `anyOf` inside an `allOf`, the TypeScript generator requires one of the two fields, and the Python
+    // generator still produces a single class.
     let mut rules = schemas[name]["allOf"].as_array().cloned().unwrap_or_default();
     rules.push(json!({"anyOf": variants}));
     schemas[name]["allOf"] = rules.into();

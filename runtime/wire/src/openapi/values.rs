@@ -1,4 +1,4 @@
-//! Describes the values that the Rust types hold as plain text or JSON: ids, words of a closed set, and the policy.
+//! Gives precise OpenAPI schemas to fields that the Rust types hold as plain text or JSON: ids, enums and the policy.
 
 use super::names::pascal_case;
 use super::reference;
@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 /// The schemas that no Rust type provides.
 const WRITTEN: &str = include_str!("schemas.json");
 
-/// Members with a named schema, as types, member and schema.
+/// The fields that get a named schema, each as (types, field, name of the schema).
 const TYPED: [(&[&str], &str, &str); 12] = [
     (
         &["CreateExecutionRequest", "MemberRequest", "ScheduledExecution", "ScheduledMember", "ActorMessage"],
@@ -29,7 +29,7 @@ const TYPED: [(&[&str], &str, &str); 12] = [
 
 const UUID: &str = "[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}";
 
-/// The ids that are a UUID. Each name ends in `Id`.
+/// The kinds of id that are a plain UUID. For example, `Flow` stands for `FlowId` and `flow_id`.
 const UUIDS: [&str; 12] = [
     "Attempt",
     "Budget",
@@ -45,7 +45,7 @@ const UUIDS: [&str; 12] = [
     "Waitpoint",
 ];
 
-/// Adds the schemas that no Rust type provides, and refers to them.
+/// Adds the schemas that no Rust type provides, and makes the fields in [`TYPED`] refer to them.
 pub(super) fn add_types(schemas: &mut Map<String, Value>) -> Result<(), String> {
     let written: Map<String, Value> = serde_json::from_str(WRITTEN).map_err(|error| format!("schemas: {error}"))?;
     for (name, schema) in written {
@@ -66,7 +66,7 @@ pub(super) fn add_types(schemas: &mut Map<String, Value>) -> Result<(), String> 
     Ok(())
 }
 
-/// Adds a pattern to every id at or below a schema, member or parameter of this name.
+/// Adds a pattern to every id in `schema`, at any depth. `name` is the name of the schema, field or parameter.
 ///
 /// Also moves each default into the description, because TypeScript's generator makes a member with a default required.
 pub(super) fn refine(name: &str, schema: &mut Value) {
@@ -88,9 +88,11 @@ pub(super) fn refine(name: &str, schema: &mut Value) {
     }
 }
 
+/// Returns the regular expression for an id, judging by its name, or `None` if the name is not that of a known id.
 fn pattern(name: &str) -> Option<String> {
     let name = pascal_case(name);
     let thing = name.strip_suffix("Id")?;
+    // A bare `id` is an execution's. An execution id has its partition before the UUID, in one of three spellings.
     if thing.is_empty() || thing.ends_with("Execution") {
         return Some(format!(r"^(\{{fp:[0-9]+\}}:|fp:[0-9]+:|fp[0-9]+-){UUID}$"));
     }

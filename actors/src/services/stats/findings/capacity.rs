@@ -29,7 +29,7 @@ const USED_MIN: u64 = 16 << 20;
 /// Nothing is reported if the store's memory lasts this long.
 const HORIZON_MS: f64 = 90.0 * 86_400_000.0;
 
-/// The share of the memory that the advised retention fills.
+/// The share of the store's memory that would be in use with the suggested retention period.
 const FILL: f64 = 0.8;
 
 /// About the bytes of the events of a plain execution. They have a rule of their own, and may outlive it.
@@ -67,8 +67,9 @@ fn kept(keep: Keep, rate: f64) -> f64 {
 struct Class<'a> {
     lane: Option<&'a LaneId>,
     keep: Keep,
-    /// Creates in a millisecond.
+    /// The number of executions that are created per millisecond.
     rate: f64,
+    /// The number that are stored now.
     stored: f64,
 }
 
@@ -116,6 +117,8 @@ fn forecast(server: &Capacity, servers: usize, stats: &EngineStats, rules: &Rete
     let bytes_each = used / stored(&stats.total) as f64;
     let mut classes = classes(stats, rules);
     classes.retain(|class| class.growth() > 0.0);
+
+    // The executions alone will outgrow the free memory.
     if classes.iter().map(Class::growth).sum::<f64>() * bytes_each > free {
         let open: u64 = stats.total.states.iter().filter(|(state, _)| !is_end(**state)).map(|(_, n)| n).sum();
         let largest = classes.iter().max_by(|one, other| one.growth().total_cmp(&other.growth()))?;

@@ -1,4 +1,7 @@
-//! Lists lost commits, lagging replicas, and work that a failover has stranded.
+//! Reports the findings about failovers of the store: lost commits, lagging replicas, and *stranded* workflows, which
+//! wait for a child that the store has lost.
+//!
+//! Other code detects these problems and stores them as `Incidents`. This check only reads that value.
 //!
 //! A node remembers its commits only in memory, so no loss is reported if all nodes are stopped for a restore. Each
 //! loss logs `the store has lost acknowledged commits` and raises a separate `LeaseholdCommitsLost` alert, unless it is

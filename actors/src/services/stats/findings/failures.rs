@@ -1,7 +1,11 @@
 //! Finds the kinds that fail too often, and the undos that have failed lately.
 //!
-//! The finding `kind_failing` has two rules: a surge of one error, and a high failure rate of one kind. The first rule
-//! ignores an error if every occurrence was retried and executions of that kind are still finishing.
+//! It examines the error groups of `list_errors`, each of which counts similar failures of one kind. Either of two
+//! rules raises the finding `kind_failing`:
+//!
+//! 1. A *surge*: one error group accounts for more than 5 % of a namespace's attempts in a lane. This rule ignores an
+//!    error if every occurrence was retried and executions of that kind are still finishing.
+//! 2. More than 20 % of a kind's attempts in a lane fail, whatever their errors.
 //!
 //! The severity is `warning` instead of `failure` if the error was always retried, or is a deadlock between actors.
 
@@ -57,21 +61,25 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     kinds.window_ms = Some(RECENT_MS);
     let (errors, kinds) = futures::try_join!(list_errors(scope.engine, errors), list_kinds(scope.engine, kinds))?;
 
+    // The number of executions that have finished in each namespace and lane.
     let mut ended = BTreeMap::<_, u64>::new();
     for row in &kinds.items {
         *ended.entry((&row.namespace, &row.lane_id)).or_default() += row.counts.ended;
     }
     let mut page = FindingPage::default();
+    // The kinds that already have a finding.
     let mut named = BTreeSet::new();
 
     // A misused step has its own finding for as long as its executions wait.
     let groups: Vec<_> = errors.items.iter().filter(|group| !group.is_misuse() || group.failed > 0).collect();
+    // `failing` has the kinds that meet the second rule, and `ending` those whose executions are still finishing.
     let failing = kinds.items.iter().filter(|row| fails_often(row, &groups));
     let failing: BTreeSet<_> = failing.map(|row| (&row.namespace, &row.kind, &row.lane_id)).collect();
     let ending = kinds.items.iter().filter(|row| row.counts.ended > 0);
     let ending: BTreeSet<_> = ending.map(|row| (&row.namespace, &row.kind, &row.lane_id)).collect();
 
     for &group in &groups {
+        // Applies both rules to the group's failures in one lane.
         let is_surge = |part: &&LaneErrors| {
             let attempts = ended.get(&(&group.namespace, &part.lane_id)).copied().unwrap_or(0) + part.retried;
             let failures = part.failed + part.retried;

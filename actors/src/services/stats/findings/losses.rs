@@ -18,7 +18,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     if losses.len() == PAGE_MAX {
         page.unchecked.push("There are too many kinds of lost work to check them all.".to_owned());
     }
-    // An unreadable create belongs to no namespace.
+    // The loss of a submit that could not be decoded has no namespace, so only a query for all namespaces shows it.
     let is_own = |loss: &Loss| loss.last.namespace.as_ref().map_or(scope.namespace.is_none(), |own| scope.covers(own));
     page.items.extend(losses.iter().filter(|loss| is_own(loss)).map(|loss| describe(loss, engine.env.time.now())));
     Ok(page)

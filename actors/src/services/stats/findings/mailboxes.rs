@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// The reason for which a mailbox stands still.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Trouble {
-    /// A message of this kind has failed.
+    /// A message of this kind has failed, and has paused the mailbox. Such a message is called its *poison*.
     Poison { kind: Option<String> },
     /// An operator has paused it.
     Paused,
@@ -29,7 +29,9 @@ enum Trouble {
 
 /// The mailboxes of one name with one trouble.
 struct Group {
+    /// The number of mailboxes.
     count: u64,
+    /// The number of messages in all of them.
     messages: u64,
     /// The one that has stood still for the longest time.
     oldest: Arc<Mailbox>,
@@ -48,6 +50,8 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
         let keys: Vec<_> = own.map(|one| one.address.record_key(RecordKind::Mailbox)).collect();
         let records = engine.read(OP, Partition::flow(index), &keys).await?;
         let mailboxes: Vec<_> = records.iter().flatten().filter_map(Record::named::<Mailbox>).collect();
+
+        // Read the message that blocks each mailbox. A mailbox without one has no entry in `records`.
         let keys: Vec<_> =
             mailboxes.iter().filter_map(|one| Some(RecordKey::Execution(culprit(one)?.uuid()))).collect();
         let mut records = engine.read(OP, Partition::flow(index), &keys).await?.into_iter();
@@ -106,6 +110,7 @@ fn describe(trouble: Trouble, group: &Group, now: TimestampMs) -> Finding {
     };
     let error = group.error.as_ref().map(|error| format!(" Last error: {error}")).unwrap_or_default();
 
+    // Builds the finding for paused mailboxes. `options` go into the command that resumes several at once.
     let paused = |severity, summary, options: &[&str]| {
         let mut found = Finding::new(Cause::MailboxPaused.as_str(), severity, summary);
         found.detail = format!("{held}{error}");

@@ -1,4 +1,5 @@
-//! Finds a slow store, and work that waits beside free slots. It reads only the nodes' memory, never the store.
+//! Finds a slow store (`store_slow`), and ready work that idle workers poll for but do not receive (`work_stalled`).
+//! It reads only the nodes' memory, never the store.
 //!
 //! `store_slow` uses the same one-minute medians as the metric `store_seconds`, so a single stall does not trigger it.
 //!
@@ -32,9 +33,10 @@ const STALLED_MS: u64 = 60_000;
 /// The report of one node.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Progress {
-    /// The usual time of its slowest kind of call, and the words for that call.
+    /// The median milliseconds of its commits or its heartbeats, whichever are slower, and a name for those calls, such
+    /// as "commit of node a".
     slowest: (u64, String),
-    /// The old work that needs nothing but a worker.
+    /// The work that has waited for at least `STALLED_MS` and needs nothing but a worker, grouped as in `waits.rs`.
     ready: Vec<(Class, Backlog)>,
     /// The series of polls that have received no task, by lane.
     polls: BTreeMap<LaneId, Vec<EmptyPolls>>,
@@ -47,6 +49,7 @@ pub(crate) fn store_times(engine: &EngineHandle) -> [(&'static str, u64); 2] {
     [("commit", totals.commit_times.median_ms(now)), ("heartbeat", totals.heartbeat_times.median_ms(now))]
 }
 
+/// Returns this node's report.
 pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Progress {
     let unserved = &engine.env.workers.unserved;
     let (call, ms) = store_times(engine).into_iter().max_by_key(|(_, ms)| *ms).unwrap_or_default();

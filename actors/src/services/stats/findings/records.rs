@@ -25,8 +25,9 @@ const READERS: usize = 8;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
-/// Reads the first records of a kind, with one list for each partition. The returned page has an `unchecked` note,
-/// which calls the records `things`, if some were left out.
+/// Reads the first records of a kind, and returns one list for each partition, with a page that has no findings.
+///
+/// If some records were left out, that page has an `unchecked` note. `things` is the plural noun for that note.
 pub(super) async fn scan<T: Kinded>(
     scope: Scope<'_>,
     kind: RecordKind,
@@ -47,11 +48,14 @@ pub(super) async fn scan<T: Kinded>(
     Ok((parts, page))
 }
 
+/// Reports the schedules that do not fire as planned, and those whose last run has failed.
 pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
     let (parts, mut page) = scan::<Schedule>(scope, RecordKind::Schedule, "schedules").await?;
     let now = scope.engine.env.time.now();
     for schedule in parts.iter().flatten().filter(|one| one.timer_at.is_some() && scope.covers(&one.address.namespace))
     {
+        // `ahead` is set if the schedule last acted at a time that is now in the future. `hold_up` describes how an
+        // unfinished run delays it. `refusal` says why the server rejected its last run.
         let (code, state, detail) = match (schedule.ahead(now), schedule.hold_up(now), &schedule.refusal) {
             (Some(at), ..) => (
                 "schedule_ahead",

@@ -1,4 +1,4 @@
-//! Finds the actors and tasks that keep failing.
+//! Reports the components of a node's supervision tree that keep failing and being restarted, as findings.
 
 use super::Scope;
 use super::wording::{finding, rough};

@@ -1,4 +1,6 @@
 //! Builds the text and the suggested command for each finding about waiting work.
+//!
+//! `waits.rs` decides which waiting executions need attention, and passes its conclusion here as a [`Verdict`].
 
 use super::wording::{counted, finding, rough};
 use crate::shared::meters::waits::Backlog;

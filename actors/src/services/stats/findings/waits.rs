@@ -75,7 +75,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
     }
 
     for (verdict, backlog) in sums {
-        // A confined key must not learn the name of a foreign limit.
+        // The caller may be restricted to one namespace, and must then not learn the name of another tenant's limit.
         let limit = verdict.limit.filter(|_| scope.namespace.is_none());
         let name = limit.and_then(|limit| facts.limits.get(&limit)?.1.as_deref());
         page.items.push(wait_messages::of_wait(verdict, backlog, name));

@@ -11,9 +11,10 @@ use leasehold_contract::{PREFETCH_LEASE_MS_MIN, TIMEOUTS_CAPABILITY};
 use leasehold_core::record::band;
 use leasehold_fleet::PREFETCH_BYTES_MAX;
 
-/// The last executions of a priority, about this many, go only to free slots if less urgent work follows them.
+/// Prefetching stops when about this many executions of a priority (its *tail*) are left, if less urgent work follows.
 ///
-/// That work could otherwise overtake them on their way to the worker, and take all of its slots.
+/// The tail then goes only to free slots. Otherwise the less urgent work could overtake it on its way to the worker,
+/// and take all of the worker's slots.
 const PRIORITY_TAIL: usize = 128;
 
 impl Worker {
@@ -31,7 +32,8 @@ impl Board {
         worker.prefetch = prefetch;
 
         let worker = &self.workers[&key];
-        // A poll's response is sorted by priority. So it may prefetch once its free slots have taken the urgent work.
+        // `best` is the band of the next work, and only a poll has `room`. A poll's response is sorted by priority, so
+        // it need not stay clear of the tail: it may prefetch once its free slots have taken the urgent work.
         let may_begin =
             |best| (worker.room.is_some() && worker.enforces_timeouts()) || self.is_clear_of_tail(worker, best);
         if is_wanted && prefetch > 0 && self.prefetch_band(worker).is_some_and(may_begin) {

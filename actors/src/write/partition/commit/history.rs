@@ -1,10 +1,11 @@
-//! Maintains the stored counts of a partition's ended executions, so that the census, the scan that counts stored
-//! executions for the metrics, need not read them all. The record is exact up to a cutoff time, which advances
-//! periodically.
-//! See `docs/design/observability.md#counts`.
+//! Maintains a record with the counts of a partition's ended executions. See `docs/design/observability.md#counts`.
 //!
-//! The counts come from the `inventory` in the partition's metrics. All partitions of a node store theirs together, in
-//! numbered rounds.
+//! After a restart, a scan (the *census*) counts the stored executions for the metrics. This record lets it skip those
+//! that ended up to a cutoff time. The record changes in two ways:
+//!
+//! * `follow` keeps it exact when an execution that it covers is changed or deleted.
+//! * `renew` advances the cutoff, with the in-memory counts (`inventory`) of the partition's metrics. All partitions of
+//!   a node do that once per *round*, and a new round begins whenever enough executions have ended on the node.
 
 use super::pending_metrics::PendingMetrics;
 use crate::env::Env;
@@ -34,7 +35,7 @@ impl History {
         Self { written_until, stored: None, round: 0 }
     }
 
-    /// Adds the record to changes that are about to be staged, if it covers one of their executions.
+    /// If these changes affect an execution that the record counts, adds the updated record to them.
     pub fn follow(&mut self, set: &mut ChangeSet) {
         let Some(stored) = &self.stored else { return };
         let mut next = None;

@@ -27,7 +27,8 @@ use std::sync::Arc;
 pub(super) struct Commit {
     committer: CommitterHandle,
     pub slot: Arc<Slot>,
-    /// The epoch at the latest load. It identifies the places in fair lanes that were assigned since that load.
+    /// The epoch at the latest load. Each position in a fair lane records it, which shows whether that position was
+    /// assigned since the load (`leases/fair.rs`).
     pub loaded_epoch: u64,
     /// The number of the latest durable commit.
     pub durable: u64,
@@ -59,9 +60,10 @@ impl Commit {
         }
     }
 
-    /// Discards the staged changes. Without an `epoch`, recovery resets the slot once it has taken one.
+    /// Discards the staged changes before a reload. `epoch` is the partition's new epoch, if it already has one.
+    /// Otherwise recovery takes one, and resets the slot then.
     ///
-    /// The slot and the metrics outlive a generation, because the committer and the node's meters share them.
+    /// The slot and the metrics are reset instead of replaced, because the committer and the node's meters share them.
     pub fn discard_staged(&mut self, epoch: Option<u64>) {
         self.metrics.discard();
         if let Some(epoch) = epoch {

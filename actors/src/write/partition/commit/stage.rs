@@ -18,8 +18,8 @@ use std::sync::Arc;
 impl State {
     /// Stages changes and updates all state that is derived from records. Returns the number of their commit.
     pub(crate) fn stage(&mut self, mut changes: ChangeSet, time: TimestampMs) -> u64 {
-        // These steps add to the changes, so they come before the copy. They add the places in fair lanes, the stored
-        // counts of ended executions, and the timers that delete generated idempotency keys.
+        // These three calls extend the changes, so they come before the copy below. They add the positions in fair
+        // lanes, the stored counts of ended executions, and the timers that delete generated idempotency keys.
         self.give_rounds(&mut changes, time);
         self.commit.history.follow(&mut changes);
         self.reconcilers.generated_keys.follow(&self.env, self.partition, &mut changes, time);

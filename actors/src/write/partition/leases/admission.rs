@@ -56,9 +56,10 @@ impl State {
         }
     }
 
-    /// Ends a candidate's *cooldown*, the time for which it stays reserved after a refusal or a failed request, so that
-    /// claims can choose it again. This must happen once it is held back, because its limit may then wake it at any
-    /// time.
+    /// Lets claims choose a candidate again, after it has stayed reserved because of a refusal or a failed request.
+    ///
+    /// Call this as soon as the command `HoldBack` has taken the candidate out of the ready queue, because its limit
+    /// may then wake it at any time.
     pub(crate) fn end_cooldown(&mut self, id: Uuid) {
         if self.generation.admissions.cooling_down.remove(&id) {
             self.generation.ready.unreserve(&[id], &self.generation.cache);
@@ -116,10 +117,12 @@ impl State {
         for (execution_id, admission) in admission_results {
             let id = execution_id.uuid();
             match admission {
+                // Admitted. There is a ticket only if the execution has a quota.
                 Ok(Ok(ticket)) => {
                     self.generation.admissions.cached.insert(id, (ticket, until));
                     continue;
                 }
+                // Refused. `HoldBack` takes the execution out of the ready queue until its limit wakes it.
                 Ok(Err(refusal)) => {
                     full_key = full_key.or_else(|| FullKey::of(self.generation.cache.execution(id)?, &refusal));
                     let parked = self.parked.len();
@@ -132,6 +135,7 @@ impl State {
                         self.generation.ready.unreserve(&[id], &self.generation.cache);
                     }
                 }
+                // The request to the limit has failed.
                 Err(error) => {
                     cooling_down.push(id);
                     failure = Some(error);

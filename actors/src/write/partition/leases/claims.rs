@@ -4,6 +4,13 @@
 //! memory. It may have to wait for their records, or for [admission](crate::write::limits) by their budgets and quotas.
 //! It is then [parked](crate::write::partition::parked), and its candidates are reserved so that no other claim chooses
 //! them. A claim's `sink` is the callback that receives its tasks.
+//!
+//! Most claims come from the [dispatcher](crate::write::dispatcher). The partition *offers* it a summary of its ready
+//! work, and the dispatcher sends a claim when it has a worker for that work. Both then deduct the claim from the
+//! summary, so a claim that succeeds needs no new offer.
+//!
+//! `self.generation` is the partition's state in memory since it was last loaded, including its ready queues and its
+//! record cache.
 
 use crate::write::partition::commit::release::Release;
 use crate::write::partition::parked::{Parked, Tried};
@@ -41,10 +48,12 @@ impl State {
 
     /// Chooses candidates and claims them. Parks the claim if the queues have not been read yet.
     fn claim(&mut self, mut request: Box<ClaimRequest>, sink: ClaimSink) {
+        // This node no longer owns the partition.
         if self.is_lost() {
             sink(Err(self.unavailable()));
             return;
         }
+        // The partition is loading or being handed over, or has not read the claim's lanes yet.
         if !self.serves() || self.awaits_scan(&request) {
             // This wait may be long, so it must not count toward the node's limit on claims in flight.
             request.in_flight = None;
@@ -52,6 +61,7 @@ impl State {
             return;
         }
 
+        // Choose the candidates, but only so many that their uncached payloads fit into one read of the store.
         let mut candidates = self.generation.ready.candidates(&request);
         self.fit_into_load(&mut candidates);
         if candidates.is_empty() {
@@ -93,7 +103,8 @@ impl State {
             return self.deliver(sink, Vec::new(), &request);
         }
 
-        // The claim also waits while the next commit is at its size limit.
+        // `missing` becomes true if the claim must wait: for the records of its lanes or its candidates, or because the
+        // next commit is at its size limit.
         let mut missing = self.want_lanes(&request) || self.generation.full_commit.is_some();
         // Each `want_` call starts the load of any missing records, so it must be made for every candidate.
         for id in &candidates {
@@ -109,6 +120,7 @@ impl State {
             self.fit_into_response(&room, &mut candidates);
         }
 
+        // Candidates with a budget or a quota need admission first.
         let unadmitted = self.unadmitted(&candidates);
         if !unadmitted.is_empty() {
             self.generation.ready.reserve(&candidates, &self.generation.cache);
@@ -118,6 +130,8 @@ impl State {
         // The claim needs no further quota, so leave the admission queue and let later claims ask.
         request.position = None;
         self.generation.ready.unreserve(&candidates, &self.generation.cache);
+
+        // Lease each candidate. `commit` becomes the last commit that must be durable before the tasks are delivered.
         let mut tasks = Vec::with_capacity(candidates.len());
         let mut commit = 0;
         let mut not_loaded = Vec::new();
@@ -199,6 +213,8 @@ impl State {
                         })
                         .ok()?;
 
+                    // `Fresh` is an ordinary new attempt. One that continues or reclaims earlier work gets its last
+                    // suspension.
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
                     let suspension =
                         if has_waited { last_suspension::cached(&self.generation.cache, execution) } else { None };

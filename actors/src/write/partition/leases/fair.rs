@@ -5,13 +5,11 @@
 //! command's rule cannot assign a round, because it may run several times and must not change that shared table.
 //!
 //! The round is part of an execution's [rank](leasehold_core::record::Execution::rank), and is counted separately for
-//! each [group](leasehold_backend::ReadyGroup) and priority [band](leasehold_core::record::band). An execution that has
-//! aged, by waiting so long that it was moved ahead of all priorities, says nothing about the queue's progress.
+//! each [group](leasehold_backend::ReadyGroup) and priority [band](leasehold_core::record::band). [`Rounds`] gives
+//! access to the table, and its module explains how the numbers are chosen.
 //!
-//! An execution's state is its `vector()`, and a lane's fairness settings are its `shares`.
-//!
-//! In the table of rounds, `take` reserves a position in a round, `enter` and `leave` count the waiting executions,
-//! `advance` moves the queue's current round forward, and `inherit` accounts for a stored backlog.
+//! An execution is *aged* if it has waited so long that it was moved ahead of all priorities. It runs out of turn, so
+//! its round does not show how far the queue has come.
 
 use crate::env::Env;
 use crate::write::dispatcher::{DispatcherHandle, Rounds};
@@ -77,7 +75,7 @@ fn is_unclaimed(execution: &Execution, events: &[LogEntry]) -> bool {
 }
 
 impl State {
-    /// Applies a lane's fairness settings.
+    /// Applies a lane's fairness settings, which are called its *shares*.
     pub(crate) fn note_shares(&mut self, shares: Arc<LaneShares>) {
         self.generation.ready.set_fair(&shares.lane_id, !shares.fairness.is_off);
         self.dispatcher.rounds(self.partition, |rounds| rounds.configure(shares));
@@ -98,7 +96,8 @@ impl State {
         known == Some(true)
     }
 
-    /// Writes the rounds into changes that are about to be staged, and counts them.
+    /// Gives a round to each execution that these changes make ready in a fair lane, and updates the dispatcher's
+    /// counts of waiting executions.
     pub(crate) fn give_rounds(&mut self, set: &mut ChangeSet, now: TimestampMs) {
         for change in &mut set.changes {
             let Some(Record::Execution(new)) = &mut change.new else { continue };
@@ -106,6 +105,7 @@ impl State {
             // This says whether the lane is fair now. `new.is_fair()` says whether it was when the execution last
             // became ready.
             let is_fair = self.is_fair(new);
+            // The old version and its round, if the execution was waiting in a fair queue.
             let before = old.zip(old.and_then(waiting_round));
             // Skip an execution that neither leaves a fair queue nor enters one, unless it has an old round to clear.
             if before.is_none() && !(new.vector().is_eligible() && (is_fair || new.is_fair())) {

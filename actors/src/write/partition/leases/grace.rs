@@ -1,8 +1,9 @@
-//! Grants a grace period to an overdue lease after a load or a stall, before any other decision about it.
+//! Grants a grace period to a lease that became overdue during an outage, before any other decision about it.
 //! See `docs/design/workers.md#grace-after-an-outage`.
 //!
-//! While the node or its store does not respond, workers cannot renew their leases, and they should not lose their work
-//! for it. The grace period is a stored extension of the lease.
+//! Workers cannot renew their leases while the partition is being loaded, or during a *stall*, in which the node or its
+//! store does not respond. They should not lose their work for that. The grace period is a stored extension of the
+//! lease.
 //!
 //! The grace period starts once a node has loaded the partition again. After a crash on PostgreSQL or Valkey, the new
 //! node first waits for the crashed node's lease to expire. With the default worker lease, the grace period is 35 s,

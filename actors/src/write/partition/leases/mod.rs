@@ -38,7 +38,9 @@ pub(super) struct Leases {
     could_issue_term: bool,
 }
 
-/// The admission requests of one generation, and their results.
+/// The admission requests since the partition was last loaded, and their results.
+///
+/// A *candidate* is an execution that a claim has chosen. A *ticket* proves that a quota has stored a slot for it.
 #[derive(Default)]
 pub(super) struct Admissions {
     /// The number of background requests that have not reported yet.

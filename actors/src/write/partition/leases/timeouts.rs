@@ -11,9 +11,11 @@ use leasehold_core::decision::Context;
 use leasehold_core::time::TimestampMs;
 
 impl State {
-    /// Stages the timeout that a command triggers. Returns false while records are missing.
+    /// Stages the timeout that a worker's command triggers, if any. Returns false if records must be loaded first, in
+    /// which case the command has to wait.
     ///
-    /// The timeout is a decision of its own, so the command gets the same response as after a timer.
+    /// The timeout is decided separately, before the command. So the command gets the same response as if a timer had
+    /// timed the attempt out.
     pub(crate) fn time_out_for(&mut self, command: &Command, now: TimestampMs) -> bool {
         let Some(timeout) = self.triggered_timeout(command, now) else { return true };
         let id = timeout.execution_id;

@@ -1,10 +1,10 @@
 //! Reads the state that a partition needs before it can serve: leases, each [group](leasehold_backend::ReadyGroup) of
 //! ready executions, first timers, intents and unfinished flows.
 //!
-//! If the store supports joint reads, many partitions share one call for their epochs and one for their first pages,
-//! which shortens the start of a node. The remaining pages of all lists are read concurrently, under the node's limit
-//! on scans. Pages are kept when another read fails. That is safe, because nothing writes to a partition between its
-//! new epoch and the end of its load.
+//! Some stores support *joint reads*, which cover many partitions in one round trip. The loading partitions then share
+//! one call for their epochs and one for their first pages, which shortens the start of a node. The remaining pages of
+//! all lists are read concurrently, under the node's limit on scans. Pages are kept when another read fails. That is
+//! safe, because nothing writes to a partition between its new epoch and the end of its load.
 //!
 //! [`KEPT`] names the kinds of record that are listed besides executions, and how many of each are read.
 
@@ -150,14 +150,17 @@ impl InitialLoad {
             self.read_jointly(env, prioritise).await?;
         }
 
+        // The joint calls may have done everything.
         let wanted = [self.active.wanted, self.groups.wanted, self.due.wanted];
         if self.taker.is_none() && wanted == [0; 3] && self.kept.iter().all(|list| list.wanted == 0) {
             return Ok(());
         }
 
+        // Do the rest for this partition alone.
         let alone = async {
             if let Some(taker) = self.taker {
-                // A joint call runs in the node's tasks, so this write is not cancelled if the actor stops.
+                // A `Joint` runs its call in the node's tasks. Use one even for this single partition, so that the
+                // write is not cancelled if the actor stops.
                 let own = joint::Joint::default();
                 let call = |partitions| take(env, taker, partitions);
                 self.record_epoch(own.ask(&env.tasks, &(), self.partition, prioritise, call).await?)?;

@@ -29,7 +29,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// The maximum time that a partition with a fair lane waits for other partitions to load. They may hold lower rounds.
+/// The maximum time that a partition with a fair lane waits for other partitions to load.
+///
+/// A fair lane runs its executions in numbered rounds (`leases/fair.rs`). The other partitions may hold lower rounds,
+/// which this one must know before it gives a round to new work.
 const FAIR_ROUNDS_WAIT: Duration = Duration::from_millis(500);
 
 /// Runs an initial load to its end, retrying transient errors.
@@ -129,7 +132,8 @@ impl State {
 
         // Read the lanes that workers asked for during the load.
         for ticket in std::mem::take(&mut self.scanners.tickets).into_values() {
-            // Hold a copy until the next offer, so that the worker also sees the leases that it can reclaim.
+            // A lane's first worker waits until all copies of its ticket are dropped. Hold one until the next offer to
+            // the dispatcher, so that the worker also sees the leases that it can reclaim.
             self.scanners.tickets_done.push(ticket.clone());
             self.read_lane(ticket);
         }
@@ -144,7 +148,8 @@ impl State {
             self.generation.cache.loaded(record.key(), Some(record));
         }
 
-        // The sweep starts from the restored leases and timers, and must exist before the first decision.
+        // If the clock has ever jumped, start adjusting the timers (`scanners/rebase.rs`). That needs the restored
+        // leases and timers, and must begin before the first decision.
         self.sweep_after_recovery();
         if self.env.options.automatic {
             // These workers stopped with the previous process, so there is no need to wait for their leases to expire.

@@ -24,7 +24,8 @@ impl State {
     pub(crate) fn moment(&mut self) -> Moment {
         let moment = self.env.time.moment();
         if moment.steps() != self.scanners.rebasing.seen {
-            // After a new step, no execution has changed since it yet. Otherwise the set of changed ones is unknown.
+            // If the clock has just stepped again, no execution has changed since, so the set of changed ones starts
+            // empty. Otherwise that set is unknown.
             let new_era = moment.steps().all != self.scanners.rebasing.seen.all;
             self.begin_sweep(moment.steps(), new_era.then(HashSet::new));
         }
@@ -45,6 +46,7 @@ impl State {
     ///
     /// `changed` is the set of executions that have changed since the step, or `None` if that is unknown.
     fn begin_sweep(&mut self, steps: StepCount, changed: Option<HashSet<Uuid>>) {
+        // True if the clock has stepped backward since the last sweep that finished.
         let back = steps.back != self.scanners.rebasing.swept_back;
         // A backward step would lengthen the grace periods of cancelled flows, so end them now.
         if back {

@@ -5,7 +5,8 @@
 //! A window holds every key up to its *edge*. A complete window holds the whole index. Inserts beyond the edge are left
 //! out. When an incomplete window has room, the caller scans the store beyond the edge.
 //!
-//! The first scan can be a short preview. The window then reads no further until it loses a key or is told to.
+//! The first scan can be a short *preview*, which reads fewer keys than the window could hold. The window then reads no
+//! further until it loses a key or [`Window::end_preview`] is called.
 //!
 //! A scan returns only committed state. The window therefore keeps changes that are not yet durable or are
 //! newer than the scan. It replays them over the result.

@@ -74,7 +74,7 @@ impl Mergeable for Creates {
         (self.executions.len(), self.executions.iter().map(bytes).sum())
     }
 
-    /// A request is repeated only if all its creates may be.
+    /// Keeps creates that are safe to retry apart from the others, because a request is retried only as a whole.
     fn goes_with(&self, other: &Self) -> bool {
         self.is_repeatable == other.is_repeatable
     }
@@ -92,7 +92,7 @@ impl Mergeable for Creates {
             let counts: Vec<_> = calls.iter().map(|call| call.executions.len()).collect();
             let mut results = match engine.create_bulk(&calls).await {
                 Ok(results) => results.into_iter(),
-                // One call may be the cause, so the others may succeed alone.
+                // The whole request was rejected. One call may be the cause, so each caller sends its own call alone.
                 Err((_, true)) => return vec![None; counts.len()],
                 Err((error, false)) => return vec![Some(Err(error)); counts.len()],
             };
@@ -139,7 +139,9 @@ impl HttpEngine {
         Box::pin(self.create_bulk(std::slice::from_ref(call))).await.map_err(|(error, _)| error)
     }
 
-    /// An error comes with true if the whole request was refused, and so has had no effect.
+    /// Sends the creates of several calls in one request, with all three levels of retries.
+    ///
+    /// The boolean beside an error is true if the whole request was rejected, and so has had no effect.
     async fn create_bulk(&self, calls: &[Creates]) -> Result<Results, (EngineError, bool)> {
         let items: Vec<_> = calls.iter().flat_map(Creates::items).collect();
         let (engine, failures) = self.recording_failures();
@@ -149,6 +151,7 @@ impl HttpEngine {
         let is_refused = failures.refused.get().is_some() && failures.unknown.get().is_none();
         let mut results = response.map_err(|error| (error, is_refused))?;
 
+        // Retry the items that failed: first together, and then one by one.
         let resend = |refused| engine.post_bulk(refused);
         let limit = self.times.overload_limit();
         resend_refused(&TokioTimer::default(), limit, &items, &mut results, is_busy, resend).await;

@@ -38,6 +38,7 @@ const SHORT_WAIT_MS_MAX: u64 = 100;
 pub(super) struct Merger {
     creates: Arc<Queue<Creates>>,
     sends: Arc<Queue<SendToActor>>,
+    /// The asks that may wait longer than [`SHORT_WAIT_MS_MAX`]. This queue has no window.
     long_sends: Arc<Queue<SendToActor>>,
 }
 
@@ -198,6 +199,8 @@ fn failure<T: Mergeable>(answers: &[Merged<T>]) -> Option<&EngineError> {
     if let Err(error) = answers.first()?.as_ref()? {
         return Some(error);
     }
+
+    // The three `flatten` calls skip the calls that have no answer or have failed as a whole.
     let mut errors = answers.iter().flatten().flatten().flat_map(T::errors);
     let first = errors.next()??;
     (is_busy(first) && errors.all(|error| error.is_some_and(is_busy))).then_some(first)
@@ -205,6 +208,7 @@ fn failure<T: Mergeable>(answers: &[Merged<T>]) -> Option<&EngineError> {
 
 /// Groups calls into requests, within the limits on items and bytes. Calls that may share a request keep their order.
 fn split<T: Mergeable>(calls: Vec<Pending<T>>) -> Vec<Vec<Pending<T>>> {
+    // Each entry has the calls of one request, their number of items, and their size in bytes.
     let mut requests: Vec<(Vec<Pending<T>>, usize, usize)> = Vec::new();
     for pending in calls {
         let (items, bytes) = pending.0.size();

@@ -1,8 +1,10 @@
 //! `block_execution_for_admission` and `unblock_execution`: take a claimable execution out of the queue for a reason
 //! other than time, such as an exhausted budget, and put it back.
 //!
-//! `block_route` is the same operation with the reason
+//! *Admission* is the check whether an execution may start. `block_route` is the same operation with the reason
 //! [`AdmissionBlock::WaitingForCapableWorker`].
+//!
+//! An execution cannot be blocked while a *grant* reserves it for a worker.
 
 use crate::command::leases::fencing;
 use crate::command::{ExecutionRule, text};
@@ -179,7 +181,8 @@ impl ExecutionRule for UnblockExecution {
         let mut next = (*execution).clone();
         next.blocked_at = None;
         next.blocking_detail = None;
-        // A hold keeps the wake time of a delayed execution.
+        // An execution that was delayed before an operator's hold still has its wake time. If that time is still ahead,
+        // the execution becomes delayed again.
         next.delay_until = next.delay_until.filter(|until| *until > context.now);
         let park = if next.delay_until.is_some() { Park::Until(DelayReason::Requested) } else { Park::Eligible };
         let vector = next.vector().parked(park);

@@ -54,6 +54,7 @@ impl PartitionRule for ActInBulk {
         }
         // The execution may have changed since the search found it.
         let has_moved_on = execution.replay_count != self.target.replay_count || !order.filter.matches(&execution);
+        // Also skip an execution that already has the requested priority.
         if has_moved_on || order.priority == Some(execution.priority) {
             return Ok(false);
         }
@@ -94,7 +95,8 @@ impl PartitionRule for ActInBulk {
             }
         }
 
-        // The mark prevents a retried batch from changing the execution twice.
+        // Store the job's id on the execution. `has_changed` finds it, so a retried batch does not change the execution
+        // twice.
         let mut marked = Arc::unwrap_or_clone(view.view.execution(execution_id)?);
         marked.extras.change(|extras| extras.bulk_id = Some(bulk_id));
         view.view.put_execution(Arc::new(marked));

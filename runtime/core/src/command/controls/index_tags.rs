@@ -49,7 +49,8 @@ fn may_change_entries(change: &Change) -> bool {
     match versions(change) {
         [Some(old), Some(new)] => match (is_marked(old), is_marked(new)) {
             (true, true) => !TagEntry::are_unchanged(old, new),
-            // It has no indexed tag, or the build will reach it.
+            // An unmarked execution has no indexed tag, or is so old that the index build has yet to reach it. Either
+            // way, it needs entries now only if its tags have changed.
             (false, false) => !Arc::ptr_eq(&old.tags, &new.tags),
             _ => true,
         },
@@ -78,9 +79,10 @@ pub struct IndexTags {
     pub partition: Partition,
     /// The executions. Those that are gone or already indexed are skipped.
     pub ids: Vec<ExecutionId>,
-    /// The progress from which the sender read them.
+    /// The build's stored progress at the time when the sender read these ids.
     pub from: Option<TagProgress>,
-    /// The progress that they complete. It is only saved on top of `from`, because a failover may have lost that.
+    /// The progress after these ids. It is saved only if the stored progress still equals `from`, because a failover
+    /// may have lost the earlier work.
     pub to: Option<TagProgress>,
 }
 
@@ -126,6 +128,7 @@ impl PartitionRule for RepairTagEntry {
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<bool, Halt> {
         let view = &mut view.view;
         let key = self.entry.key();
+        // `place.1` is the id of the entry's execution.
         let entries = view.find_execution(self.entry.place.1).as_deref().map(TagEntry::stored).unwrap_or_default();
         let expected = entries.iter().find(|entry| entry.key() == key).map(record);
 

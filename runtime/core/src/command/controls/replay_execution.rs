@@ -12,10 +12,11 @@
 //! 5. Refuse stored steps that were based on an earlier state of an actor. This depends on the message's position in
 //!    the mailbox, which stage 4 assigns.
 //!
-//! A replay also resets the reclaim count, and is rejected until the execution's undos have finished. If its
-//! idempotency key was taken only until it finished (a singleton), or is a replace or debounce key, the execution holds
-//! that key again, unless its `dedup_window_ms` is above 1. The replay is rejected while another execution with that
-//! key is open or is running its undos.
+//! A replay also resets the reclaim count, and is rejected until the execution's undos have finished.
+//!
+//! A *singleton* has its idempotency key only until it finishes. A replay gives it that key back. The same goes for the
+//! key of a replace or a debounce, unless its `dedup_window_ms` is above 1. The replay is rejected while another
+//! execution with that key is open or is running its undos.
 
 use super::replay_choice::{Selection, StepChoice};
 use super::saved_hold;
@@ -175,6 +176,7 @@ impl ReplayExecution {
         execution.check_replays(self.if_replays)?;
         execution.check_not_erased()?;
 
+        // Stage 1: check the mailbox, the parent and the replay limit.
         mailbox::check_replay(view, &execution, selection)?;
         steps::before_replay(view, context, &execution, selection)?;
         // The limit does not apply to a *poison* message, whose failure has paused its mailbox.
@@ -182,17 +184,20 @@ impl ReplayExecution {
             return Err(StateKind::MaxReplaysExhausted.into());
         }
 
+        // Stage 2: `ask_replay` returns true if it has forwarded the request to the parent.
         let request = Replay::new(self.requested_by.clone(), self.reason.clone(), choice);
         if steps::ask_replay(view, &execution, request, context.now)? {
             return Ok(Replayed { execution_id: self.execution_id, public_state: execution.vector().public_state() });
         }
 
+        // Stage 3: restore a singleton's idempotency key.
         duplicates::take_key_back(view, &execution, selection)?;
         let mut prepared = (*view.execution(self.execution_id)?).clone();
         // The old start deadline does not apply to the replay, and neither does an earlier cancel of its group.
         prepared.remove_extension::<StartDeadline>();
         groups::exempt(view, &mut prepared)?;
 
+        // Stage 4: reopen the execution, and forget the steps that must run again.
         let public_state = self.reopen(view, context, &prepared, selection)?;
         match choice {
             StepChoice::From(from) => steps::forget_from(view, self.execution_id, from, context.now)?,
@@ -203,6 +208,7 @@ impl ReplayExecution {
             StepChoice::Unchosen | StepChoice::Keep => {}
         }
 
+        // Stage 5: refuse stored steps that were based on an earlier state of an actor.
         mailbox::after_replay(view, self.execution_id, choice)?;
         Ok(Replayed { execution_id: self.execution_id, public_state })
     }
@@ -241,6 +247,7 @@ impl ReplayExecution {
             previous_attempt_index: next.attempt.as_ref().map(|attempt| attempt.index),
         });
 
+        // Restore the hold or start date that was saved when the execution finished.
         let skipped = execution.vector().terminal_outcome() == TerminalOutcome::Skipped;
         let kept = saved_hold::read(view, &next, now)?;
         saved_hold::write(view, &mut next, None)?;

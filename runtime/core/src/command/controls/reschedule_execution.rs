@@ -1,6 +1,6 @@
-//! `reschedule_execution`: give a waiting, delayed or rate-limited execution another time.
+//! `reschedule_execution`: changes the time at which a waiting, delayed or rate-limited execution may start.
 //!
-//! While a grant reserves the execution for a worker, its time cannot change.
+//! That time cannot change while a *grant* has reserved the execution for a worker that is about to claim it.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};
@@ -50,6 +50,7 @@ impl ExecutionRule for RescheduleExecution {
 
         let delay_until = self.delay_until.filter(|until| *until > now);
         let mut vector = *next.vector();
+        // Change nothing if the time stays the same. A time in the past counts as none.
         if delay_until != next.delay_until.filter(|until| *until > now) {
             if next.live_grant(now).is_some() {
                 return Err(StateKind::GrantAlreadyExists.into());

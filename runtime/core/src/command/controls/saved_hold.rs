@@ -46,6 +46,7 @@ pub(crate) fn apply(next: &mut Execution, beneath: Option<Beneath>, now: Timesta
 
 /// Saves the hold or start date of an execution that is about to finish.
 pub(crate) fn save(view: &mut View<'_>, next: &mut Execution, now: TimestampMs) -> Result<(), EngineError> {
+    // `standing` keeps a hold, or a requested start date that is still ahead. It drops other delays, such as a backoff.
     let standing = current(next).and_then(|hold| hold.standing(now));
     if standing.is_some() { write(view, next, standing) } else { Ok(()) }
 }

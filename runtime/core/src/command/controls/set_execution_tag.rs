@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub struct SetExecutionTag {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// The tag, in the tag grammar.
+    /// The tag's key, of the form `namespace.name`.
     pub key: String,
     /// The new value.
     pub value: String,

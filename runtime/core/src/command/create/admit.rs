@@ -117,13 +117,15 @@ fn create_or_hold(
     context: &Context,
     create: &CreateExecution,
 ) -> Result<CreateOutcome, Rejection> {
+    // Any outcome but a conflict over the key is final. `first` describes the execution that has the key.
     let first = match create.create(view, context, Writer::Committed) {
         Err(Rejection { error: EngineError::Conflict { kind: ConflictKind::IdempotencyConflict(first) }, .. }) => first,
         outcome => return outcome,
     };
     view.take_back();
 
-    // Repeats of this entry get the same new key, so they are still duplicates of each other.
+    // Create it under a new key, derived from its kind and its old key. Repeats of this entry get the same new key, so
+    // they are still duplicates of each other.
     let parts = [&*create.execution_kind, create.idempotency_key.as_deref().unwrap_or_default()];
     let idempotency_key = Some(format!("conflict:{}", digest(&parts.map(str::as_bytes))).into());
     let outcome = CreateExecution { idempotency_key, ..create.clone() }.create(view, context, Writer::Committed)?;

@@ -1,8 +1,15 @@
 //! `create_execution`: creates an execution, or returns the existing one with the same idempotency key or id.
 //!
-//! By default, the execution that holds the key is returned unchanged. `duplicates.rs` implements the other two modes,
-//! `replace` and `debounce`, and the submit tokens that tell a retried call from a new one. If the key's holder is of
-//! another kind, the create is a conflict.
+//! The execution that has an idempotency key is the key's *holder*. A create with the same key does one of three
+//! things:
+//!
+//! * By default, it returns the holder unchanged.
+//! * With `replace`, it cancels an unfinished holder and creates a new execution.
+//! * With `debounce`, it updates the payload and start date of a holder that has not started and has the same options.
+//!   Otherwise it creates a new execution, and cancels the holder only if that has not started.
+//!
+//! If the holder is of another kind, the create is a conflict. `duplicates.rs` implements `replace` and `debounce`, and
+//! the submit tokens that tell a retried call from a new one.
 
 use super::duplicates::{DebouncedSince, check_kind, holder_of, keep_hold, store_submit_token};
 use super::earlier_holders::note_earlier_holders;
@@ -111,6 +118,7 @@ impl CreateExecution {
         KeyFields { members, mailbox, key }
     }
 
+    /// Splits the policy's JSON into its top-level fields, without parsing their values.
     fn members(&self) -> Members<'_> {
         Members::of(self.policy_json.as_deref().unwrap_or_default())
     }
@@ -220,6 +228,7 @@ impl ExecutionRule for CreateExecution {
         keys
     }
 
+    // If the execution's id was just generated, its record cannot exist yet and needs no lookup.
     fn minted(&self) -> Vec<RecordKey> {
         vec![RecordKey::Execution(self.execution_id.uuid())]
     }
@@ -305,6 +314,8 @@ impl CreateExecution {
     }
 
     /// Resolves the idempotency key, then stores a new execution unless an existing one takes its place.
+    ///
+    /// It runs only once for each submit token, because `create` has already recognised a retry.
     fn create_once(
         &self,
         view: &mut View<'_>,
@@ -315,24 +326,29 @@ impl CreateExecution {
     ) -> Result<CreateOutcome, Rejection> {
         let KeyFields { members, mailbox, key } = fields;
         let now = context.now;
+        // The stored record of the idempotency key names the last holder, even if the key has expired since.
         let key_record = key.as_ref().and_then(|key| view.idempotency(key));
 
         // The group's cancellation may not have reached the holder yet. Apply it now, or the new request would be
         // merged into an execution that is about to be cancelled.
         if let Some(record) = key_record.as_ref().filter(|_| members.texts("group").next().is_some())
-            && let Some(holder) = holder_of(view, record).filter(|holder| holder.flow_id.is_none())
+            && let Some(found) = holder_of(view, record).filter(|found| found.flow_id.is_none())
         {
-            groups::cancel_if_covered(view, context, &holder, None)?;
+            groups::cancel_if_covered(view, context, &found, None)?;
         }
 
-        // A key stays live after its window while its holder is unfinished or has `keep_key`.
+        // Find out whether the key is still taken. It is taken during its deduplication window, and after that while
+        // its holder is unfinished or has `keep_key`.
         let retains_key = |first: Arc<Execution>| !first.vector().is_terminal() || first.has_extension::<KeepsKey>();
         let live_key = key_record
             .clone()
             .filter(|record| now < record.expires_at || holder_of(view, record).is_some_and(retains_key));
-        // The key of a message already includes its kind.
+        // `holder` is the execution that has the key now. A message needs no such lookup, because its key already
+        // includes its kind, and it can neither replace nor debounce.
         let holder = live_key.as_ref().filter(|_| mailbox.is_none()).and_then(|record| holder_of(view, record));
         holder.as_ref().map_or(Ok(()), |holder| check_kind(holder, &self.execution_kind))?;
+
+        // The create is a duplicate if the key is taken and the mode is the default one, or if the id exists.
         if let Some(record) = &live_key
             && !duplicates.changes_holder()
         {
@@ -366,20 +382,25 @@ impl CreateExecution {
         if duplicates.keeps_key() {
             extras.extensions.set(&KeepsKey)?;
         }
-        // A debounce that replaces its holder continues the holder's burst.
-        let debounced = holder.as_deref().filter(|holder| duplicates.debounces() && holder.is_unstarted(now));
-        let since = debounced.map(Execution::debounced_since).transpose()?;
+
+        // Submits that debounce one another form a series, and `debounce_max_ms` counts from the first of them. So if
+        // the holder has not started, the new execution takes over the time of the holder's first submit.
+        let unstarted_holder = holder.as_deref().filter(|holder| duplicates.debounces() && holder.is_unstarted(now));
+        let since = unstarted_holder.map(Execution::debounced_since).transpose()?;
         since.map_or(Ok(()), |since| extras.extensions.set(&DebouncedSince(since)))?;
         let mut execution = self.execution(policy.base, extras, duplicates.latest(since.unwrap_or(now)), now)?;
         // Compute the time by which the execution must start, if its policy limits that.
         execution.date_start_deadline()?;
+
+        // With `keep_key` the key does not expire, which `NEVER`, a date in the year 9999, stands for.
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
         self.apply_mailbox(&mut execution, policy.mailbox, duplicates, key.as_ref().map(|_| key_until))?;
         // New work must survive an earlier cancellation of its group.
         groups::exempt_root(view, &mut execution)?;
         mailbox::check_room(view, &execution, writer == Writer::Waits)?;
 
-        // A holder at this point means `replace` or `debounce`.
+        // A holder at this point means `replace` or `debounce`. The call returns true if a debounce has updated the
+        // holder, so that no new execution is needed. Otherwise it has cancelled the holder or left it alone.
         if let Some(holder) = &holder
             && duplicates.replace_or_debounce(
                 view,
@@ -393,6 +414,7 @@ impl CreateExecution {
             return Ok(CreateOutcome::Duplicate { execution_id: holder.id });
         }
 
+        // Store the lane, the key, the execution and its payload.
         if lane.is_none() {
             // The first submit to a lane creates that lane.
             view.put(Record::Lane(Arc::new(Lane {
@@ -410,7 +432,7 @@ impl CreateExecution {
         }
 
         // A message does not wait for the key's previous holder, because its mailbox already orders it.
-        let previous_key = key_record.filter(|_| !execution.is_message());
+        let old_key_record = key_record.filter(|_| !execution.is_message());
         // `join` stores the execution, whether or not it is a message.
         let mut public_state = mailbox::join(view, execution, now)?;
         view.put_blob(
@@ -418,17 +440,24 @@ impl CreateExecution {
             Some(self.input_payload.clone()),
         );
 
+        // The rest concerns the execution that had the key before, whether the key had expired or was just taken over.
         // If the previous holder was deleted and its id is reused, the old key record points at the new execution.
-        let earlier =
-            previous_key.and_then(|record| holder_of(view, &record)).filter(|found| found.id != self.execution_id);
-        note_earlier_holders(view, earlier.as_deref(), self.execution_id)?;
+        let previous_holder =
+            old_key_record.and_then(|record| holder_of(view, &record)).filter(|found| found.id != self.execution_id);
+        // Store which earlier holders are still unfinished, so that `find_execution` can list them.
+        note_earlier_holders(view, previous_holder.as_deref(), self.execution_id)?;
+
         // Even a finished holder may still be running its undos, and the new execution must not overlap with those.
-        if let Some(holder) = earlier.filter(|holder| holder.vector().is_terminal() || duplicates.waits()) {
-            steps::succession::start_after(view, holder.id, self.execution_id)?;
+        // With `debounce_waits`, it also waits for a holder that is still running.
+        if let Some(previous) = previous_holder.filter(|found| found.vector().is_terminal() || duplicates.waits()) {
+            steps::succession::start_after(view, previous.id, self.execution_id)?;
+            // That wait is normally applied after this rule. Apply it now, so that the response has the final state.
             steps::settle_all(view, context)?;
             public_state = view.execution(self.execution_id)?.vector().public_state();
         }
-        if let Some(replaced) = debounced {
+
+        // If a debounce has replaced an execution that an operator had put on hold, the new one is on hold too.
+        if let Some(replaced) = unstarted_holder {
             keep_hold(view, context, replaced, self.execution_id)?;
             public_state = view.execution(self.execution_id)?.vector().public_state();
         }

@@ -38,8 +38,9 @@ const REPLACED_BY: &str = "replacement";
 /// The lifetime of a stored submit token.
 const TOKEN_MS: u64 = 600_000;
 
-/// The time of the first submit of a burst, on an execution that has replaced the burst's earlier one.
-/// `debounce_max_ms` counts from it.
+/// The time of the first in a series of submits that debounce one another. `debounce_max_ms` counts from it.
+///
+/// It is stored only on an execution that has replaced an earlier one of the series.
 #[derive(bincode::Encode, bincode::Decode)]
 pub(super) struct DebouncedSince(pub TimestampMs);
 
@@ -54,7 +55,7 @@ impl Execution {
         !self.vector().is_terminal() && self.total_attempt_count == 0 && self.live_grant(now).is_none()
     }
 
-    /// Returns the time of the first submit that it stands for.
+    /// Returns the time of the first submit that was debounced into this execution, which by default is its creation.
     pub(super) fn debounced_since(&self) -> Result<TimestampMs, EngineError> {
         Ok(self.extension()?.map_or(self.spec.created_at, |DebouncedSince(since)| since))
     }
@@ -76,11 +77,13 @@ impl Duplicates {
         refuse_flow_member(holder)?;
         check_caller_scope(holder, confined)?;
 
+        // Leave a finished holder alone. A debounce also leaves a holder alone once that has started.
         let debounces = self.debounces();
         if holder.vector().is_terminal() || (debounces && !holder.is_unstarted(context.now)) {
             return Ok(false);
         }
 
+        // A debounce with the same options updates the holder in place.
         if debounces && has_same_options(holder, requested)? {
             postpone(view, context, holder, requested)?;
             let key = BlobKey { execution: holder.id.uuid(), kind: BlobKind::Payload };
@@ -88,6 +91,7 @@ impl Duplicates {
             return Ok(true);
         }
 
+        // In all other cases the holder is cancelled, and the caller stores the new execution.
         let reason = format!("replaced by {}", requested.id);
         let source = Source::Custom(REPLACED_BY.to_owned());
         let notice = Notice::CancelRequested { reason: reason.clone(), source: REPLACED_BY.to_owned() };

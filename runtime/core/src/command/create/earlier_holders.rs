@@ -31,7 +31,8 @@ impl Execution {
     }
 }
 
-/// Stores on a new execution which earlier holders of its key are unfinished.
+/// Stores on the new execution `successor_id` which earlier holders of its key are unfinished. `holder` is the
+/// execution that had the key until now.
 pub(crate) fn note_earlier_holders(
     view: &mut View<'_>,
     holder: Option<&Execution>,

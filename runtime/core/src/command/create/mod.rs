@@ -1,4 +1,7 @@
-//! Creates executions: submits, inbox entries, duplicates of a key, and the seeds of idempotency keys.
+//! The rules that create executions, from a submit or from an inbox entry.
+//!
+//! They also handle a submit whose idempotency key is already in use (`duplicates.rs`), and compute the hash from which
+//! the idempotency keys of an execution's steps derive (`seeds.rs`).
 
 pub(super) mod admit;
 pub(super) mod create_execution;

@@ -13,6 +13,7 @@ struct Options {
     after_failure: Option<Hook>,
 }
 
+/// The execution that `after_failure` starts. Its own policy can name further limits.
 #[derive(Deserialize)]
 struct Hook {
     policy: Option<Box<Options>>,

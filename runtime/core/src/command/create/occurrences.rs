@@ -11,11 +11,14 @@
 //!
 //! A name is tracked only once it can be used again, so an execution without failures stores nothing.
 //!
-//! Keys still change after a restore if the payload differs, which includes turning a codec on or off, or if a
-//! different caller is now the first to send an actor's message with a shared idempotency key. They also change if a
-//! replay happened on only one side of the restore and replaced this child, concerned over 1,024 failed, cancelled or
-//! undone steps, or discarded over 256 entries. The `transact` steps of an execution that is created again also run
-//! again.
+//! Keys still change after a restore in these cases:
+//!
+//! * The payload differs, which includes turning a codec on or off.
+//! * A different caller is now the first to send an actor's message with a shared idempotency key.
+//! * A replay happened on only one side of the restore, and it replaced this child, concerned over 1,024 failed,
+//!   cancelled or undone steps, or discarded over 256 entries.
+//!
+//! The `transact` steps of an execution that is created again also run again.
 
 use crate::error::EngineError;
 use crate::partition::fnv1a64;
@@ -116,7 +119,8 @@ impl Occurrences {
         }
     }
 
-    /// Numbers a new child. `replaces` is true if the worker has named an earlier one, which could not be adopted.
+    /// Numbers a new child. `replaces` is true if the worker asked to reuse an earlier child, and that was not
+    /// possible.
     pub fn next_child(&mut self, name: &str, replaces: bool, replays: u32) -> Occurrence {
         if replaces {
             self.track(name);
@@ -162,7 +166,10 @@ impl Occurrences {
     }
 }
 
-/// Notes the end of a child that was cancelled with its parent. A worker may replace it without naming it.
+/// Starts counting the name of a child that was cancelled with its parent, because a worker may create a new child
+/// under that name without referring to the old one.
+///
+/// `spawn` is the number of the journal entry that created the child.
 pub(crate) fn note_cancelled_child(view: &mut View<'_>, parent: &mut Execution, spawn: u64) -> Result<(), EngineError> {
     if let Some(spawn) = view.named::<StoredStep>(&StoredStep::key_of(parent.id, spawn))
         && let Some(name) = &spawn.entry.name

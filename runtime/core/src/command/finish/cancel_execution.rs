@@ -111,6 +111,7 @@ impl ExecutionRule for CancelExecution {
         });
 
         leasing::release(view, &mut next, "cancelled", now);
+        // The boolean tells the completion event whether the execution's flow has caused the cancellation.
         leasing::terminate(view, &mut next, TerminalOutcome::Cancelled, self.source == Source::FlowCascade, now);
         view.put_execution(Arc::new(next));
         Ok(done)

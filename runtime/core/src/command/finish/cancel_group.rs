@@ -1,7 +1,8 @@
-//! The commands of `cancel_group`: they store its cut-off, end one member, and remove the cut-off a day later.
+//! The commands behind `cancel_group`, which cancels all executions that were submitted with one group name.
 //!
 //! The members of a [group](crate::record::group) can be in any partition, so each partition stores the time of the
-//! cancellation as the cut-off. Executions that join the group later are not affected.
+//! cancellation, the *cut-off*. Executions that join the group later are not affected. `StoreCutOff` stores that time,
+//! `CancelInGroup` cancels one member, and `ForgetCutOff` removes the cut-off a day later.
 
 use super::groups;
 use crate::command::flow::{FlowView, Halt, On, member_rule};

@@ -115,7 +115,8 @@ impl ExecutionRule for ExpireExecution {
     }
 }
 
-/// Ends the attempt that timed out. The execution also finishes, unless a retry is scheduled.
+/// Ends the attempt after its timeout or the execution's deadline. The execution also finishes, unless a retry is
+/// scheduled.
 pub(crate) fn expire(
     view: &mut View<'_>,
     execution: &Execution,

@@ -1,7 +1,7 @@
 //! Applies the stored cancel of a [group](crate::record::group) to its members.
 //!
-//! Each partition stores the time of the cancellation. That cut-off covers the executions that joined the group up to
-//! that time.
+//! A group is a name that executions are submitted with, so that they can be cancelled together. Each partition stores
+//! the time of the cancellation, the *cut-off*. It *covers* the executions that joined the group up to that time.
 
 use super::cancel_execution::CancelExecution;
 use crate::command::execution_rule::ExecutionRule;
@@ -35,14 +35,16 @@ pub(crate) fn exempt(view: &mut View<'_>, next: &mut Execution) -> Result<(), En
 
 /// Calls [`exempt`] for a new execution, unless it inherited its group from a parent.
 pub(crate) fn exempt_root(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
-    // A membership that was inherited carries the time at which the parent joined. A root's has none.
+    // An inherited membership carries the time at which the parent joined. A *root*, which names its group itself, has
+    // no such time.
     let is_root = next.extension::<Membership>()?.is_some_and(|own| own.since.is_none());
     if is_root { exempt(view, next) } else { Ok(()) }
 }
 
 /// Cancels an unfinished execution if its group's cancellation covers it. Returns true if it did.
 ///
-/// `reporter` is the fence of a worker whose handler has returned, so that nothing needs to wait for it to stop.
+/// Pass `reporter`, the worker's fence, if the handler has already returned. The cancellation then counts as the
+/// worker's own, so nothing waits for the handler to stop.
 pub(crate) fn cancel_if_covered(
     view: &mut View<'_>,
     context: &Context,

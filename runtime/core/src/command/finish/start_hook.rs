@@ -32,12 +32,13 @@ pub struct StartHook {
     pub create: CreateExecution,
     /// The payload. With the escapes of JSON it might not fit into a timer.
     pub failure: Failure,
-    /// The seed of the hook's idempotency keys.
+    /// The hash from which the idempotency keys of the hook's steps derive (see `seeds.rs`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
 }
 
-/// Reports an error as corruption, so that the timer is kept. The hook was validated when it was stored.
+/// Wraps an error as corruption, so that the timer is kept. The hook was validated when it was stored, so an error at
+/// this point means damaged data.
 fn fault(error: &EngineError) -> EngineError {
     EngineError::corruption("execution", "after_failure", &error.to_string())
 }

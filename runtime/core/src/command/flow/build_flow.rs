@@ -175,6 +175,8 @@ impl BuildFlow {
                 return Err(taken.error(format!("execution_id: {execution_id} is taken")).into());
             }
 
+            // Make the execution a member, and block it until the seal. Its *ordinal* is its position in the list of
+            // members.
             let ordinal = flow.node_count;
             flow.node_count += 1;
             let mut stamped = (*view.execution(execution_id)?).clone();
@@ -187,6 +189,7 @@ impl BuildFlow {
                 ..Member::new(flow_id, execution_id, ordinal, on.context.now)
             });
 
+            // That list is stored in pages. Start a new page, or continue the last one of an earlier part.
             let page = match pages.entry(ordinal / PAGE_MEMBERS) {
                 Entry::Occupied(page) => page.into_mut(),
                 Entry::Vacant(vacant) => {
@@ -276,6 +279,7 @@ impl DecideFlow for BuildFlow {
             if self.part > 0 {
                 view.delete(FlowKey::Build(self.flow_id));
             }
+            // Unblock the members that have no dependencies, starting with the first.
             let release = vec![Work::Release { next: 0 }];
             Cascade::open(view, on.context, on.limits, self.flow_id, release)?.run()?;
         } else {

@@ -4,6 +4,8 @@
 //! The selection is fixed when the flow is cancelled, and stored as `PendingCancels`. `cancel_flow` starts on that list
 //! at once, in bounded steps. `cancel_flow_header` first gives the caller a grace period to cancel and acknowledge the
 //! members itself. If any command reaches a selected member earlier, `member_rule` cancels the member first.
+//!
+//! A flow's *header* is its main record. A flow is *unsealed* while `build_flow` is still storing its parts.
 
 use super::cascade::{Cascade, members_at};
 use super::view::{FlowView, Halt};
@@ -129,6 +131,7 @@ fn cancel(
         }
     }
 
+    // Mark the flow as cancelled, and drop the progress of an unfinished build.
     let mut next = (*flow).clone();
     next.cancelled = Some(FlowCancellation { at: now, reason: reason.to_owned(), policy });
     next.last_mutation_at = now;
@@ -191,6 +194,7 @@ impl DecideFlow for CancelFlow {
 
         let now = on.context.now;
         let outcome = cancel(view, self.flow_id, &self.reason, self.cancellation_policy, now, now)?;
+        // Cancel as many of the selected members as fit in this commit.
         Cascade::open(view, on.context, on.limits, self.flow_id, Vec::new())?.run()?;
         Ok(outcome)
     }
@@ -214,8 +218,8 @@ impl DecideFlow for AckCancelMember {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
         if view.find_flow(FlowKey::Flow(self.flow_id))?.is_some()
             && let Some(member) = view.find_member(self.flow_id, self.execution_id)?
-            // Dependencies are not resolved for members on the list. One that left it unfinished would wait forever, or
-            // continue in a cancelled flow.
+            // Only a finished member may leave the list. Dependencies are not resolved for members on it, so an
+            // unfinished one would afterwards wait forever, or continue in a cancelled flow.
             && view.find_execution(self.execution_id)?.is_none_or(|execution| execution.vector().is_terminal())
         {
             let mut cascade = Cascade::open(view, on.context, on.limits, self.flow_id, Vec::new())?;

@@ -170,7 +170,9 @@ impl<'v, 'a> Cascade<'v, 'a> {
         }
     }
 
-    /// After the seal, handles the first member from ordinal `next` on that needs it: unblocks one without
+    /// Starts the members of a flow whose last part `build_flow` has just stored, which *seals* it.
+    ///
+    /// Each call handles one member, the first from position `next` on that needs it. It unblocks a member without
     /// dependencies, or resolves the dependents of one that finished before the seal.
     fn release(&mut self, next: u32) -> Result<(), Halt> {
         let count = self.view.flow(self.flow_id)?.node_count;
@@ -182,6 +184,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
             let mut member = (*self.view.member(self.flow_id, *id)?).clone();
             let execution = self.view.execution(*id)?;
             let ended = execution.vector().is_terminal();
+            // An unfinished member with dependencies stays blocked until its join fires.
             if member.inbound.applied > 0 && !ended {
                 continue;
             }
@@ -198,6 +201,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
             return Ok(());
         }
 
+        // None of the loaded members needed anything, so continue after them.
         if let Some(last) = ahead.last().filter(|last| *last + 1 < count) {
             self.work.push(Work::Release { next: last + 1 });
         }
@@ -244,6 +248,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         bucket: Bucket,
     ) -> Result<Resolution, Halt> {
         let mut child = (*self.view.member(self.flow_id, edge.downstream)?).clone();
+        // A *slot* is one dependency's entry in the join.
         let is_open = child.inbound.slot(edge.slot) == Some(SlotState::Unsatisfied);
         if !is_open || self.is_cancel_pending(child.ordinal) {
             return Ok(Resolution::AlreadyResolved);
@@ -425,6 +430,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
             self.work.push(Work::CancelSiblings { downstream });
         }
 
+        // Queue the dependents of the cancelled members. The work is a stack, so push them in reverse order.
         for id in ended.into_iter().rev() {
             let out_edges = self.view.member(self.flow_id, id)?.out_edges;
             self.ended(id, out_edges, TerminalOutcome::Cancelled);
@@ -508,7 +514,7 @@ fn unlisted(member: &Member, field: &'static str, place: u32) -> Halt {
     EngineError::corruption("flow_member", field, &format!("dependency {place} of {id} is missing")).into()
 }
 
-/// The members with these ordinals.
+/// Returns the members with these *ordinals*, which are positions in the flow's list of members.
 pub(super) fn members_at(view: &mut FlowView<'_>, flow_id: FlowId, ordinals: &[u32]) -> Result<Vec<ExecutionId>, Halt> {
     let key = |ordinal: &u32| FlowKey::MemberPage(flow_id, ordinal / PAGE_MEMBERS);
     view.need(ordinals.iter().map(|ordinal| Need::flow(key(ordinal))))?;

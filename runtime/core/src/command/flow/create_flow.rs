@@ -6,28 +6,28 @@ use crate::ids::{FlowId, Namespace};
 use crate::record::flow::{Flow, FlowKey, FlowSummary};
 use crate::text;
 
-/// Arguments of `create_flow`. Refused with `invalid_input` (texts).
+/// Arguments of `create_flow`. Fails with `invalid_input` if `flow_kind` is not a valid label.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CreateFlow {
     /// The id of the flow.
     pub flow_id: FlowId,
-    /// The partition it hashes to.
+    /// The partition that `flow_id` hashes to.
     pub partition: u16,
     /// The kind of flow, a label chosen by the caller; at most [`text::KIND_BYTES_MAX`] bytes.
     pub flow_kind: String,
-    /// Keeps tenants apart.
+    /// The flow's namespace.
     pub namespace: Namespace,
 }
 
 /// Answer of `create_flow`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum CreateFlowOutcome {
-    /// It exists now.
+    /// The flow was created.
     Created {
         /// The flow.
         flow_id: FlowId,
     },
-    /// It existed before; what it was created with is not compared.
+    /// A flow with this id already exists. Its kind and namespace are not compared with the arguments.
     AlreadySatisfied {
         /// The flow.
         flow_id: FlowId,

@@ -29,9 +29,9 @@ pub struct NewEdge {
 /// When a new dependency starts to block its downstream.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Applies {
-    /// At once.
+    /// Immediately, as in a flow that is declared as a whole.
     Now,
-    /// Once it is applied.
+    /// Only after `apply_dependency_to_child` is called for it.
     Later,
 }
 
@@ -58,6 +58,7 @@ pub(super) fn connect(
     let data_passing_ref = data_ref(edge.data_passing_ref.as_deref());
     let passes_data = data_passing_ref.is_some();
 
+    // List the dependency at its downstream, where `stage` gives it the next slot.
     let mut to = (*view.find_member(flow_id, downstream)?.ok_or(StateKind::ExecutionNotInFlow)?).clone();
     let slot = to.inbound.stage();
     if applies == Applies::Now {
@@ -78,6 +79,7 @@ pub(super) fn connect(
     }
     view.put(to);
 
+    // List it at its upstream too, and store its own record.
     let mut from = (*view.find_member(flow_id, upstream)?.ok_or(StateKind::ExecutionNotInFlow)?).clone();
     let entry = OutEdge { edge_id, downstream, slot, passes_data };
     match Listed::at(from.out_edges) {

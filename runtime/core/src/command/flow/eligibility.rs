@@ -1,4 +1,6 @@
 //! `evaluate_flow_eligibility` and `project_flow_summary`: read the state of a member and of its flow. Neither writes.
+//!
+//! A member of a [flow](crate::flow) is *eligible* if its dependencies do not keep it from running.
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
@@ -73,6 +75,8 @@ impl DecideFlow for EvaluateFlowEligibility {
             Some(flow_id) => view.find_member(flow_id, self.execution_id)?,
             None => None,
         };
+        // `inbound` tracks the member's dependencies, and `applied` is the number of those that are in force. An
+        // execution without a flow or without such dependencies is eligible.
         Ok(match member.map(|member| (member.inbound.applied, member.inbound.state)) {
             None | Some((0, _) | (_, GroupState::Satisfied | GroupState::Cancelled)) => FlowEligibility::Eligible,
             Some((_, GroupState::Impossible)) => FlowEligibility::Impossible,

@@ -4,7 +4,8 @@
 //! Before the command, a pending cancellation of the member is applied. After it, the member is blocked again if it
 //! must wait for dependencies, and the dependents of every member that finished are resolved.
 //!
-//! While dependencies block a member, its hold or start date is saved in `beneath`.
+//! While dependencies block a member, its hold or start date is saved in `beneath`. A member's `inbound` is its join,
+//! which has one *slot* for each dependency. A flow is *sealed* once `build_flow` has stored its last part.
 
 use super::build_flow::NOT_SEALED;
 use super::cascade::{self, Cascade};
@@ -38,6 +39,8 @@ pub(in crate::command) fn decide<C: ExecutionRule>(
     }
 
     let mut result = command.decide(&mut view.view, on.context);
+    // Some commands need more work on a member, as their `IN_FLOW` says. `state` returns the reply's state field, so
+    // that the reply shows a member that is blocked again.
     if let (Ok(reply), Some(execution), Some(flow_id)) = (&mut result, &before, member_of) {
         match C::IN_FLOW {
             Some(InFlow::AwaitDependencies(state)) => wait_for_dependencies(view, on, flow_id, id, state(reply))?,
@@ -131,6 +134,7 @@ fn replay(
         return Ok(());
     }
 
+    // Reopen the join, and block the member while any of its dependencies is unresolved.
     check_upstreams(view, &member)?;
     let mut member = (*view.member(flow_id, before.id)?).clone();
     let reopened = member.inbound.reopen(on.context.now);
@@ -169,12 +173,14 @@ pub(in crate::command) fn follow_upstreams(
         return Ok(());
     }
 
+    // Load the upstreams whose outcomes the join has already counted.
     let is_counted = |slot| matches!(member.inbound.slot(slot), Some(SlotState::Satisfied | SlotState::Impossible));
     let counted = (0..).zip(in_edges(view, &member)?).filter(|(slot, _)| is_counted(*slot));
     let counted: Vec<_> = counted.map(|(_, edge)| edge.upstream).collect();
     view.need(counted.iter().copied().map(Need::execution))?;
     let counted = counted.into_iter().map(|id| view.execution(id)).collect::<Result<Vec<_>, _>>()?;
 
+    // If one of them runs again, start the join over. Those that are still finished must then be counted again.
     if counted.iter().any(|upstream| runs_again(upstream)) {
         replay_step::reset_join(view, on.context, &member)?;
         if counted.iter().any(|upstream| upstream.vector().is_terminal()) {
@@ -211,9 +217,11 @@ fn check_upstreams(view: &mut FlowView<'_>, member: &Member) -> Result<(), Halt>
     Err(replay_first(member, &name_list(names, lost.len())).into())
 }
 
-/// Returns true if a member's end must not be resolved before the seal. The joins of an unsealed flow may still grow,
-/// so judging them now could give them up too early. The seal resolves such ends. A member that has run belongs to a
-/// sealed flow.
+/// Returns true if a finished member's dependents must not be resolved until the flow is sealed.
+///
+/// The joins of an unsealed flow may still get more dependencies, so a join could be found impossible too early.
+/// Sealing the flow resolves these members instead. A member that has succeeded or failed has run, which shows that its
+/// flow is sealed.
 fn waits_for_seal(view: &mut FlowView<'_>, flow_id: FlowId, outcome: TerminalOutcome) -> Result<bool, Halt> {
     if matches!(outcome, TerminalOutcome::Success | TerminalOutcome::Failed) {
         return Ok(false);

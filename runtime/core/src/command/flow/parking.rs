@@ -23,6 +23,8 @@ pub(super) fn block(
     let beneath = saved_hold::current(execution);
 
     let mut next = execution.clone();
+
+    // Drop any reservation for a worker's later claim. The delay is saved in `beneath`.
     next.grant = None;
     next.delay_until = None;
     // The time allowed for starting counts only from the moment at which the execution could start.

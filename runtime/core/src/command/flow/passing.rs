@@ -59,6 +59,8 @@ pub(super) fn pass_all(view: &mut FlowView<'_>, flow_id: FlowId, downstream: &Ex
     // Keep the member's own payload, but drop any results from before a replay.
     let mut results = Results::emptied(&view.blob(payload)?.unwrap_or_default());
 
+    // Note the upstreams that have no result to pass on. Collect the others in `sized`, each as its result's size, its
+    // name, its id, and whether the result is a separate blob.
     let mut sized = Vec::new();
     let mut stored = Vec::new();
     for id in upstreams {
@@ -88,6 +90,7 @@ pub(super) fn pass_all(view: &mut FlowView<'_>, flow_id: FlowId, downstream: &Ex
         }
     }
 
+    // Load all those blobs at once, and then build the payload.
     view.need(stored)?;
     for (name, id) in fitting {
         results.insert(name, &result(view, id)?.unwrap_or_default());

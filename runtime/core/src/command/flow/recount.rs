@@ -17,7 +17,7 @@ use crate::view::Need;
 pub struct RecountFlow {
     /// The flow.
     pub flow_id: FlowId,
-    /// True to store the counts.
+    /// True to replace wrong counts with the correct ones. False only reports them.
     pub mends: bool,
 }
 
@@ -33,6 +33,8 @@ impl PartitionRule for RecountFlow {
     fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<bool, Halt> {
         let flow_id = self.flow_id;
         let Some(flow) = view.find_flow(FlowKey::Flow(flow_id))? else { return Ok(false) };
+
+        // Load the pages that list the members.
         let pages = (0..flow.node_count.div_ceil(PAGE_MEMBERS)).map(|page| FlowKey::MemberPage(flow_id, page));
         view.need(pages.clone().map(Need::flow))?;
         let mut members = Vec::new();
@@ -40,6 +42,7 @@ impl PartitionRule for RecountFlow {
             members.extend_from_slice(&view.find_member_page(key)?.ok_or_else(|| missing(key, flow_id))?.members);
         }
 
+        // Count the members by their current state.
         view.need(members.iter().copied().map(Need::execution))?;
         let mut counts = StateCounts::default();
         for id in members {
@@ -51,7 +54,7 @@ impl PartitionRule for RecountFlow {
         if is_wrong && self.mends {
             let summary = FlowSummary { counts, ..(*stored).clone() };
             if summary.ended_at().is_some() {
-                // Retention may have skipped the flow because of its wrong counts.
+                // Retention may have skipped the flow because of its wrong counts, so ask it to check the flow again.
                 retention::set_marker(&mut view.view, CleanupMarker::at_once(Reminded::FlowAgain(flow_id)));
             }
             view.put(summary);

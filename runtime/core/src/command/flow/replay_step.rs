@@ -12,7 +12,7 @@ use crate::ids::FlowId;
 use crate::record::flow::{Member, ReplayStep, Replays, Work};
 use crate::state::AttemptState;
 
-/// Applies one item to its member, and returns any follow-up work for the cascade.
+/// Applies one item to its member. Returns follow-up work if the member's dependencies must be checked again.
 pub(super) fn step(
     view: &mut FlowView<'_>,
     context: &Context,
@@ -33,11 +33,12 @@ pub(super) fn step(
         ReplayAmongMany(ReplayExecution { requested_by, reason, ..ReplayExecution::new(execution_id) })
             .decide(&mut view.view, context)?;
     } else if !before.vector().is_runnable() && !view.member(flow_id, execution_id)?.inbound.is_waiting() {
-        // The member is running or suspended, and is past its join. If it still had unresolved dependencies, it could
-        // wait for them later, so its join would need the reset below.
+        // The member is running or suspended, and its dependencies are resolved, so leave it alone. With unresolved
+        // dependencies it could still wait for them later, and would need the reset below.
         return Ok(None);
     }
 
+    // A member's *join* tracks which of its dependencies are met.
     if step.resets_join {
         let member = view.member(flow_id, execution_id)?;
         reset_join(view, context, &member)?;
@@ -56,7 +57,8 @@ pub(super) fn reset_join(view: &mut FlowView<'_>, context: &Context, member: &Me
     let execution = view.execution(member.execution_id)?;
     if execution.vector().is_runnable() {
         let detail = "waits for its dependencies after a replay".to_owned();
-        // Save the hold or delay that the block replaces. If there is none, keep the one that was saved earlier.
+        // Blocking the member replaces its hold or delay, so save that in `beneath`. If it has neither, keep the one
+        // that was saved earlier.
         member.beneath = parking::block(view, &execution, detail, context)?.or(member.beneath);
     }
     if execution.vector().attempt_state() == AttemptState::PendingReplayAttempt {

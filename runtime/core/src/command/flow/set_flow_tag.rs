@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub struct SetFlowTag {
     /// The id of the flow.
     pub flow_id: FlowId,
-    /// The tag, in the tag grammar.
+    /// The tag's key, such as `team.cost_center`. `tags.rs` defines which keys are valid.
     pub key: String,
     /// The new value.
     pub value: String,

@@ -104,6 +104,7 @@ impl DecideFlow for ReconcileSiblingCancelGroup {
         let Some(group) = view.find_sibling_cancels(key)? else { return Ok(ReconcileOutcome::NoOp) };
         if view.find_member(self.flow_id, self.downstream_execution_id)?.is_none() {
             view.delete(key);
+            // "Sremmed" means removed, after the Redis command `SREM`.
             return Ok(ReconcileOutcome::SremmedStale);
         }
 

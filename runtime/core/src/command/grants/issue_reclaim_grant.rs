@@ -1,5 +1,5 @@
-//! `issue_reclaim_grant`: promise an execution whose lease was lost to one
-//! worker for a short time.
+//! `issue_reclaim_grant`: reserves an execution whose lease was lost for one worker, for a short time. That reservation
+//! is called a *grant*.
 //!
 //! The worker then calls `reclaim_execution` to start a new attempt. An execution that has reached its maximum number
 //! of reclaims fails here instead.

@@ -1,7 +1,8 @@
 //! `append_frame`: a worker adds frames to the stream of its attempt.
 //!
-//! The [stream](crate::stream) carries live output, such as a model's tokens. Each frame is durable, is best-effort, or
-//! patches a JSON summary of the stream. The stream's counters are in its head record.
+//! The [stream](crate::stream) carries live output, such as a model's tokens, in pieces called *frames*. A frame's
+//! *mode* says whether it is stored durably, is kept only briefly (best effort), or patches a JSON summary of the
+//! stream. The stream's counters are in its head record.
 
 use super::fencing::{self, OnExpiry, Source};
 use crate::command::{ExecutionRule, text};
@@ -178,6 +179,7 @@ impl ExecutionRule for AppendFrame {
         let payloads = self.payloads()?;
         let execution = self.held(view, context)?;
 
+        // Load the stream's head, or start a new one.
         let stream = StreamId { execution_id: execution.id, attempt_index: execution.current_attempt_index() };
         let head = if execution.has_stream() {
             view.named::<StreamHead>(&stream.key(RecordKind::StreamHead))
@@ -216,6 +218,7 @@ impl ExecutionRule for AppendFrame {
             }
         }
 
+        // Apply the patches to the summary, and store the frames.
         let version = self.summarize(view, stream, &payloads, context.now)?;
         let policy = execution.spec.policy.as_ref().and_then(|policy| policy.stream_policy.as_ref());
         let maxlen = policy.map(|policy| policy.retention_maxlen).filter(|maxlen| *maxlen > 0);
@@ -223,7 +226,8 @@ impl ExecutionRule for AppendFrame {
             view.put_new(Arc::new(head.push(frame, payload, maxlen, context.now)?).into_record());
         }
 
-        // Each mode has its own track of frames. Those from `stored` up to `first` are trimmed but not yet deleted.
+        // Delete old frames. Each mode has its own *track*, which numbers its frames. Those from `stored` up to `first`
+        // are trimmed but not yet deleted.
         for (mode, track) in StreamMode::ALL.iter().zip(&mut head.tracks) {
             let until = track.first.min(track.stored + DELETES_MAX);
             for position in std::mem::replace(&mut track.stored, until)..until {
@@ -231,6 +235,7 @@ impl ExecutionRule for AppendFrame {
             }
         }
 
+        // Remember this append, so that a retry is recognised.
         let id = head.last_id();
         if let Some(sequence) = self.sequence {
             head.numbered = Some((self.fence.lease_epoch, sequence, id, version));

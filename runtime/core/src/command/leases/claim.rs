@@ -114,11 +114,13 @@ impl ExecutionRule for Claim {
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
 
-        // The cap comes first, because a resume delay turns the reclaim into an ordinary claim.
+        // Fail an execution that was reclaimed too often. This must come before the resume delay below, which would
+        // turn the reclaim into an ordinary claim.
         if reclaim && reclaim_execution::end_if_capped(view, &execution, None, now).is_some() {
             return Ok(ClaimOutcome::Skipped(Skip::ReclaimCapExceeded));
         }
-        // An attempt that was interrupted on its way into a wait may have a delay to serve before it runs again.
+        // An attempt that was interrupted on its way into a wait may have to be delayed before it runs again. The call
+        // returns true if it has delayed the execution.
         if interrupted_wait::apply_resume_delay(view, &execution, now)? {
             return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
@@ -150,7 +152,8 @@ impl ExecutionRule for Claim {
         self.opt_in_to_timeout_on_call(view, context)?;
 
         if execution.is_message() {
-            // Reading the actor's state and the followers makes the partition load them, as the task needs both.
+            // The task will include the actor's state and the messages queued after this one. Reading them here makes
+            // the partition load them.
             let leased = view.execution(self.execution_id)?;
             crate::mailbox::read_task(view, &leased)?;
         }

@@ -1,8 +1,13 @@
 //! `decline_task`: takes a task back from a worker that has no handler for it.
 //!
 //! This is normal during a deploy, so the task is offered again with exponential backoff. It fails after a time limit
-//! only if no live worker has a handler for its kind, none has listed the kind in the catalogue of tasks, and a failure
-//! would undo no work. See `is_skipped` for the one case that fails at once.
+//! only if all of these hold:
+//!
+//! * No live worker has a handler for its kind.
+//! * No worker has declared the kind in the catalogue of tasks.
+//! * A failure would undo no work.
+//!
+//! See `is_skipped` for the one case that fails at once.
 //!
 //! The time limit is ten minutes from the first decline, and the failure is the transient error `runtime_no_handler`.
 //! The execution's deadline applies throughout.
@@ -54,6 +59,7 @@ impl ExecutionRule for AwaitHandler {
         let now = context.now;
         let mut next = Arc::unwrap_or_clone(give_back::held(view, context, execution_id, self.call.fence)?.execution);
 
+        // Update the wait. If no live worker has the handler, report that once in the event log.
         let mut wait = self.wait(view, &next, now)?;
         if !self.handlers.is_served && !wait.is_reported {
             wait.is_reported = true;
@@ -91,7 +97,8 @@ impl AwaitHandler {
             last.map_or((now, 0, false), |last| (last.since, last.count, last.is_reported));
 
         let link = execution.parent()?;
-        // A failure would lose an undo, or unwind steps that have succeeded.
+        // An undo or a workflow must not fail here. The undo would be lost, and the workflow would undo steps that have
+        // succeeded.
         let has_effects = execution.has_journal() || link.as_ref().is_some_and(|link| link.role == ChildRole::Undo);
         let may_fail = !(has_effects || self.handlers.is_declared || self.handlers.is_served);
         let patience_ms = self.call.patience_ms.unwrap_or(PATIENCE_MS);

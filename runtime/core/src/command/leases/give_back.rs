@@ -58,8 +58,9 @@ impl ExecutionRule for GiveBack {
         }
 
         let held = held(view, context, self.execution_id, self.fence)?;
-        // If only a grace period has postponed the timeout, apply it now. Otherwise the handler would get its full
-        // time again.
+
+        // After an outage, a grace period postpones the attempt timeout (see `grant_grace.rs`). If the handler has
+        // already run past that timeout, apply it now. Otherwise the handler would get its full time again.
         let ran_until = context.now.min(held.lease.expires_at);
         let has_overrun = held.execution.attempt_timeout_at().is_some_and(|at| at <= ran_until);
         // A lease whose worker enforces the timeout by its own calls is exempt, because its handler may only have
@@ -183,7 +184,7 @@ fn has_written_journal(execution: &Execution) -> Result<bool, EngineError> {
     Ok(last.is_some_and(|last| last.lease_epoch == execution.lease_epoch))
 }
 
-/// Returns true if frames or a suspension refer to the current attempt, which then must not be removed.
+/// Returns true if streamed output or a suspension refers to the current attempt, which then must not be removed.
 fn is_attempt_referenced(view: &mut View<'_>, execution: &Execution) -> bool {
     let execution_id = execution.id;
     let attempt_index = execution.current_attempt_index();
@@ -212,9 +213,11 @@ fn unclaim(view: &mut View<'_>, next: &mut Execution, lease: &Lease, now: Timest
         if extras.aged_in.is_some_and(|aged| aged.next() == lease.lease_epoch) {
             extras.aged_in = Some(lease.lease_epoch);
         }
-        // If the lease held a quota slot (`seated`), clear that flag and lower `turn` by one, which makes its ticket
-        // valid again. The next claim reuses the ticket, or the quota's audit frees its slot and rate.
-        // A *ticket* is the number with which a quota admits one claim. It is valid while it is above `turn`.
+
+        // A quota admits each claim with a numbered *ticket*, which is valid while it is above the execution's counter
+        // `turn`. If the lease held a quota slot (`seated`), clear that flag and lower `turn` by one, so that the
+        // ticket is valid again. Then either the next claim reuses it, or the quota's periodic check frees the slot and
+        // takes the claim out of its rate window.
         extras.gate.turn -= u64::from(std::mem::take(&mut extras.gate.seated));
     });
     Ok(())
@@ -232,7 +235,8 @@ fn reopen(next: &mut Execution, cause: &str, now: TimestampMs) -> StateVector {
     next.vector().interrupted(Park::Eligible)
 }
 
-/// Removes the current attempt, and restores the state before the claim. The attempt's lineage says what that was.
+/// Removes the current attempt, and restores the state before the claim. The attempt's `lineage` says what that was: a
+/// new execution, or one that waited for a replay, a retry or a reclaim.
 fn withdraw_attempt(
     view: &mut View<'_>,
     next: &mut Execution,
@@ -272,6 +276,7 @@ fn withdraw_attempt(
             next.attempt_timeout = timeout;
             reopen(next, Attempt::GIVEN_BACK, now)
         }
+        // Put the lost lease back, so that the execution can be reclaimed again, and take back the reclaim's count.
         Lineage::Reclaim { reclaim_reason, .. } => {
             let attempt = next.attempt.as_mut().ok_or_else(missing)?;
             let lost_at = attempt.ended_at.take().map_or(now, |at| at.min(now));

@@ -34,7 +34,8 @@ pub struct GrantGrace {
     pub execution_id: ExecutionId,
     /// The last time at which the partition could not commit.
     pub outage_until: TimestampMs,
-    /// True if the outage is delaying the execution's last commit, so the worker cannot have used an earlier grace.
+    /// True if the outage is delaying the execution's last commit. The worker then cannot have used an earlier grace
+    /// period, so this one does not count toward the maximum.
     pub is_held_up: bool,
     /// True if the worker may have died together with a node, in which case its task may have caused the crash.
     pub is_suspect: bool,
@@ -91,7 +92,8 @@ impl GrantGrace {
         }
 
         let until = self.grace_starts_at(execution, now).plus(length_ms);
-        // An excused expiry does not count toward the reclaim limit.
+        // If the lease ran out before the outage ended, that expiry is *excused*: it does not count toward the reclaim
+        // limit. There is no excuse if the task may have caused the crash.
         let excuses_expiry = !self.is_suspect && lease.is_some_and(|lease| lease.expires_at <= self.outage_until);
         // A long lease may expire after its grace period is over. Store the grace once anyway, to excuse that expiry.
         let has_effect = until > now || (excuses_expiry && previous.is_none());

@@ -143,11 +143,13 @@ pub(crate) fn start_attempt(
     now: TimestampMs,
 ) -> ClaimedExecution {
     let mut next = execution.clone();
+    // An actor's method may have to see the same `now` in its next attempt, which `keep_time` arranges.
     // A corrupt extension must not fail the claim here. It is reported when the task is read.
     if keep_time(&mut next).is_err() {
         next.clone_from(execution);
     }
 
+    // Move the previous attempt out of the execution, into a record of its own.
     let index = AttemptIndex(execution.total_attempt_count);
     if let Some(mut previous) = next.attempt.take() {
         if !previous.lifecycle.is_terminal() {
@@ -185,12 +187,14 @@ pub(crate) fn start_attempt(
         next.started_at = Some(now);
     }
 
+    // Start the attempt's timeout.
     let timeout_ms = fresh.attempt_timeout_ms.filter(|ms| *ms != 0).or_else(|| policy_attempt_timeout_ms(execution));
     next.attempt_timeout = timeout_ms.map(|ms| AttemptTimeout::At(now.plus(ms)));
     if let Some(deadline) = fresh.execution_deadline_at.filter(|at| at.0 != 0) {
         next.deadline_at = Some(deadline);
     }
 
+    // `fact` goes into the lease's event. An execution that still has a lease at this point has lost it.
     let fact = match &execution.lease {
         Some(lost) => LeaseFact::Reclaimed { old_lease_epoch: lost.lease_epoch },
         None => LeaseFact::Acquired { reason: reason.map(str::to_owned) },
@@ -261,6 +265,7 @@ pub(crate) fn policy_attempt_timeout_ms(execution: &Execution) -> Option<u64> {
 /// Returns why the next attempt exists: as the first one, a reclaim, a retry or a replay.
 fn lineage(execution: &Execution, kind: HandleKind) -> Lineage {
     if kind == HandleKind::Reclaimed {
+        // If the previous attempt was interrupted, its `suspension_id` holds the cause.
         let cause = execution.attempt.as_ref().and_then(|attempt| attempt.suspension_id.as_deref());
         return Lineage::Reclaim {
             reclaim_reason: cause.unwrap_or(execution.vector().ownership_state().as_str()).to_owned(),

@@ -39,7 +39,7 @@ impl ExecutionRule for MarkLeaseExpired {
             return satisfied("execution_not_found");
         };
         match execution.vector().ownership_state() {
-            // Only an active execution is owned.
+            // Only an active execution has a lease.
             OwnershipState::Unowned => satisfied("not_active"),
             OwnershipState::LeaseExpiredReclaimable => satisfied("already_expired"),
             OwnershipState::LeaseRevoked => satisfied("already_revoked"),

@@ -39,8 +39,10 @@ pub struct ProgressUpdated {
 }
 
 impl UpdateProgress {
-    /// Extracts the error from a message with which an SDK reports that it is waiting for its codec. An empty result
-    /// means that the wait is over. The report of a bug is kept in the same place, with its prefix.
+    /// Returns the text to store separately if the message is an SDK's report, and `None` for a handler's own message.
+    ///
+    /// * After the prefix `WAITS` comes the error for which the task waits for its codec. An empty text ends that wait.
+    /// * `BUG_PREFIX` starts the report of a programming error. It is stored in the same place, with its prefix.
     fn codec_report(&self) -> Option<&str> {
         let message = self.message.as_deref()?;
         if message.starts_with(BUG_PREFIX) { Some(message) } else { message.strip_prefix(WAITS) }

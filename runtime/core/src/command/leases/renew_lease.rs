@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub struct RenewLease {
     /// The id of the execution.
     pub execution_id: ExecutionId,
-    /// The attempt the lease drives.
+    /// The attempt that the lease belongs to.
     pub attempt_index: AttemptIndex,
     /// Proof of the lease; always required.
     pub fence: FenceTriple,
@@ -42,6 +42,8 @@ impl ExecutionRule for RenewLease {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Renewed, Rejection> {
         leasing::check_ttl(self.lease_ttl_ms)?;
+
+        // Check the fence and the attempt. If the lease has run out, refuse the call and mark the lease as expired.
         let held = fencing::validate_indexed(
             view,
             context,

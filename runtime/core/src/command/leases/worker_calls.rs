@@ -1,8 +1,11 @@
 //! Recognises the commands that a worker sends under a lease, and the timeout that such a call triggers.
 //!
-//! With an SDK's worker, no timer ends an attempt, because a timer cannot tell a hung handler from a dead worker. The
-//! attempt times out when its worker calls after the limit instead. Each attempt gets a fixed allowance of extra time,
-//! which covers requests that a proxy has held up.
+//! With an SDK's worker, no timer ends an attempt, because a timer cannot tell a hung handler from a dead worker.
+//! Instead, the attempt times out when its worker sends one of these commands after the time limit:
+//!
+//! - a lease renewal;
+//! - a command that starts a wait. A proxy may have held up that request, so each attempt has a fixed allowance of
+//!   extra time, which must have run out too.
 
 use crate::command::{Command, ExpireExecution, ExpirePhase, Subject};
 use crate::decision::Context;
@@ -10,7 +13,8 @@ use crate::ids::{ExecutionId, LeaseEpoch};
 use crate::record::Execution;
 use crate::time::TimestampMs;
 
-/// Returns the lease of the worker that receives this command's response, if any.
+/// Returns the execution and the lease epoch under which a worker has sent this command. Returns `None` for a command
+/// that does not come from a lease's holder.
 pub(crate) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
     let epoch = match command {
         Command::RenewLease(args) => args.fence.lease_epoch,
@@ -28,7 +32,8 @@ pub(crate) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
         Command::GiveBack(args) => Some(args.fence.lease_epoch),
         Command::AwaitHandler(args) => Some(args.call.fence.lease_epoch),
         Command::SettleDelivery(args) if !args.is_delivered => Some(args.fence.lease_epoch),
-        // The worker has learned of the exceeded budget from the response to its own usage report.
+        // A budget stops the lease after the worker's usage report has exceeded it. This counts as the worker's call,
+        // because the response to that report has told the worker.
         Command::StopLease(stop) => stop.0.lease_epoch,
         _ => None,
     }?;
@@ -37,11 +42,13 @@ pub(crate) fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
 
 /// Returns true if a call that arrives after the time limit shows that the handler has run for too long.
 ///
-/// A late report shows nothing, because a proxy may have held it up. The worker checks that its handler was in time.
+/// A late result or failure does not show that, because a proxy may have held it up. The worker itself checks that its
+/// handler finished in time.
 fn shows_overrun(command: &Command, execution: &Execution, now: TimestampMs) -> bool {
     match command {
         Command::RenewLease(_) => true,
-        // Otherwise an endless series of short runs, which never need a renewal, would never time out.
+        // These commands start a wait. They count because a handler that alternates short runs and waits never renews
+        // its lease, and would otherwise never time out.
         Command::Delay(_) | Command::Suspend(_) | Command::WaitChildren(_) => {
             execution.attempt_timeout_at().is_some_and(|at| at.plus(execution.allowance_ms()) <= now)
         }

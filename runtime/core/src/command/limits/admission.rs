@@ -41,11 +41,14 @@ pub(super) fn follow(view: &mut View<'_>) -> Result<(), EngineError> {
             return Err(NEEDS_ADMISSION);
         }
 
+        // An execution holds its slot only while it is taken, and is a waiter only while it is rate-limited or has lost
+        // its lease.
         admission.seated &= new.is_taken();
         if admission.waits_for.is_some() {
             let waits = new.vector().public_state() == PublicState::RateLimited || new.vector().is_reclaimable();
             admission.waits_for = admission.waits_for.filter(|_| waits);
-            // The rank is part of a waiter's key. Advance the turn, so the new entry never reuses an earlier key.
+            // The rank, the execution's position in the queue, is part of a waiter's key. If it has changed, advance
+            // the turn, so that the new entry never reuses an earlier key.
             admission.turn += u64::from(old.rank() != new.rank());
         }
         if admission != new.admission() {
@@ -244,6 +247,7 @@ impl PartitionRule for AuditSlots {
             // A slot *lingers* when its lease has ended but the handler may still be running.
             // Only its own timer frees a lingering slot, because after an outage the slot first gets a grace period.
             if !seated && lingering.is_none() {
+                // The last value is true if no claim has used the ticket. The start then leaves the rate window too.
                 effects.push(Effect::Revoke(self.id, id, slot, unused.is_some()));
             }
         }

@@ -31,8 +31,11 @@ fn amount_in(amounts: &Amounts, dimension: &str) -> u64 {
 }
 
 impl SpendBudget {
-    /// Returns the amount that this call adds to. A settlement ignores reservations, because money already spent takes
-    /// precedence over money that others may spend.
+    /// Returns how much of a dimension's limit is already taken for this call: normally the usage plus the
+    /// reservations.
+    ///
+    /// A *settlement*, which replaces a reservation with the amount really spent, counts only the usage. Money already
+    /// spent takes precedence over money that others may spend.
     pub(super) fn base(&self, budget: &Budget, dimension: &str) -> u64 {
         if self.spending == Spending::Settle { budget.used(dimension) } else { budget.taken(dimension) }
     }
@@ -90,14 +93,16 @@ impl SpendBudget {
         let suspends = found.stop.as_ref().is_some_and(|stop| !stop.fails);
 
         match self.spending {
+            // A refused reservation does not close the budget. Only note how much room its execution will wait for.
             Spending::Reserve(_) if suspends && !budget.is_stopped() => {
                 budget.expect_waiter(&dimension, amount_in(&found.needs, &dimension))?;
             }
-            // Suspending frees the execution's reservations, but its next run needs that capacity again.
+            // A refused report closes the budget until its amounts fit. Suspending frees the execution's reservations,
+            // but its next run needs that capacity again, so then `needs` must fit.
             Spending::Report | Spending::Record => {
                 budget.close(if suspends { &found.needs } else { &self.amounts })?;
             }
-            // For a settlement, `count` closes the budget with the excess amount.
+            // For a settlement, `count` in `spend.rs` closes the budget with the excess amount.
             _ => {}
         }
 

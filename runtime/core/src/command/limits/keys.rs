@@ -32,6 +32,7 @@ impl TakeKeySlots {
             return self.rule_by_rank(records);
         }
 
+        // Admit each key's executions through the pool as far as possible, and the rest through the key's own record.
         let mut results = Vec::new();
         for take in &self.takes {
             let mut of_key = take_pooled(records, take)?;
@@ -45,6 +46,8 @@ impl TakeKeySlots {
 
     /// Admits executions in rank order across all keys, because they compete for one total. No slot is pooled.
     fn rule_by_rank(&self, records: &mut LimitRecords<'_, '_>) -> Result<Vec<AdmissionResult>, EngineError> {
+        // Each item has an execution's rank (its position in the queue), the position of its result, the request of its
+        // key, and its index in that request.
         let mut order = Vec::new();
         for take in &self.takes {
             for at in 0..take.asks.len() {
@@ -61,7 +64,7 @@ impl TakeKeySlots {
     }
 }
 
-/// Admits a key's executions into the pool while a count of slots is enough to decide.
+/// Admits a key's executions with pooled slots, for as long as the key is below its concurrency limit.
 ///
 /// Returns results for a prefix of `take.asks`. The rest needs the key's own record, as any rate limit or refusal does.
 fn take_pooled(records: &mut LimitRecords<'_, '_>, take: &TakeSlots) -> Result<Vec<AdmissionResult>, EngineError> {

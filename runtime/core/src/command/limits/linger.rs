@@ -1,9 +1,12 @@
 //! Keeps a quota slot occupied after someone other than the worker ends the lease, because the handler may still run.
 //!
-//! The slot is freed when a response tells the worker that its lease is over, or when the lease would have expired. If
-//! the lease itself is kept until the handler stops (see `steps::linger`), the slot stays until that lease ends. A task
-//! that has no steps and is not a message also frees it with its final report. A revoked lease keeps no slot, because
-//! the operator has declared its worker gone.
+//! How long the slot is kept depends on the case:
+//!
+//! * Normally it is freed when a response tells the worker that its lease is over, or when the lease would have
+//!   expired.
+//! * If the lease itself is kept until the handler stops (see `steps::linger`), the slot stays until that lease ends. A
+//!   task that has no steps and is not a message also frees it with its final report.
+//! * A revoked lease keeps no slot, because the operator has declared its worker gone.
 //!
 //! Two extensions have similar names: `Lingering` marks a kept slot, and `Linger` a kept lease. An execution is
 //! `seated` while it holds a slot.
@@ -32,6 +35,8 @@ pub(in crate::command) fn keep_slots(
     command: &Command,
     context: &Context,
 ) -> Result<(), EngineError> {
+    // Find the live leases that held a slot and have just ended. `caller` gives the lease under which the command was
+    // sent, if any.
     let mut ended = Vec::new();
     for change in view.staged() {
         if let (Some(Record::Execution(old)), Some(Record::Execution(new))) = (&change.old, &change.new)
@@ -107,6 +112,8 @@ pub(in crate::command) fn follow_answer(
         return result;
     }
 
+    // A success frees the slot, and so does a refusal because of the execution's state. Other errors tell the worker
+    // nothing about its lease.
     match &mut result {
         Ok(_) => {}
         Err(Halt::Refused(rejection))

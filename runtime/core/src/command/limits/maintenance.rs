@@ -1,7 +1,8 @@
 //! Maintains [budgets and quotas](crate::record::limits): applies the intents that executions send them, does the work
 //! that has become due, and repairs their counters.
 //!
-//! A limit's `head` has the counters that budgets and quotas share.
+//! An `Effect` is the content of such an intent, and an *alarm* is the timer of a limit or of one of its records. A
+//! limit's `head` has the counters that budgets and quotas share.
 //!
 //! An audit checks that an execution still uses its quota slot. The slot's ticket is valid while it is above the
 //! execution's `turn`, which grows with each admission (see `admission.rs`).
@@ -37,9 +38,10 @@ impl ApplyEffects {
 /// Applies one effect that an execution's partition has sent to a limit. Each effect is safe to repeat.
 pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Result<(), EngineError> {
     match *effect {
+        // An execution starts or stops waiting for the limit.
         Effect::Wait(waiter) | Effect::Leave(waiter) => {
             let waits = matches!(effect, Effect::Wait(_));
-            // A repeated effect finds the record as it wants it, and changes no counter.
+            // If the waiter's record is already in the wanted state, this is a repeat, which must change no counter.
             if records.view.get(&waiter.key()).is_some() != waits {
                 records.view.set(waiter.key(), waits.then(|| Arc::new(waiter).into_record()));
                 let by = if waits { 1 } else { -1 };
@@ -64,7 +66,8 @@ pub(super) fn apply(records: &mut LimitRecords<'_, '_>, effect: &Effect) -> Resu
         // An audit found that the execution is not running. The slot stays if it has changed since.
         Effect::Revoke(quota, id, seen, unused) => free(records, quota, id, unused, |slot| *slot == seen)?,
         Effect::Doubt(quota, id) => {
-            // The slot may be unused, so request an immediate audit. A pooled slot is audited by its policy.
+            // The slot may be unused, so request an immediate audit. If the slot belongs to a key without a record of
+            // its own (see `pool.rs`), the key's policy does the audit.
             let (auditor, slot) = match records.pool.find(records.view, quota, id) {
                 Some((page, place)) => (page.policy_id, Some(&mut page.held[place].slot)),
                 None => (quota, records.slots(quota, id.partition()).1.held.get_mut(&id)),
@@ -124,6 +127,7 @@ fn free(
     unused: bool,
     is_target: impl Fn(&Slot) -> bool,
 ) -> Result<(), EngineError> {
+    // The slot is either in the pool that a policy's keys share, or in the quota's own records.
     if let Some((page, place)) = records.pool.find(records.view, quota, id) {
         if is_target(&page.held[place].slot) {
             page.held.remove(place);
@@ -139,6 +143,7 @@ fn free(
     slots.held.remove(&id);
     record.active = record.active.saturating_sub(1);
 
+    // Take the admission out of the quota's rate window, and out of the total's if that has counted it.
     if unused {
         record.roll_back(slot.at, now);
         if let Some(total) = records.total_over(quota)?

@@ -1,5 +1,9 @@
 //! Holds the rules of budgets and quota policies.
 //!
+//! A limit and its executions are in different partitions, so they exchange commands. A quota admits a claim by storing
+//! a *slot* with a numbered *ticket*. A refused execution becomes a *waiter*, which the limit's timer, its *alarm*,
+//! wakes later.
+//!
 //! ```text
 //! partition of the execution                      partition of the limit
 //!   a worker wants it   ── CheckBudget, TakeSlots ──▶  ticket or refusal
@@ -9,7 +13,8 @@
 //!   AuditSlots          ◀────────────────────────────  old slots; then TendLimit
 //! ```
 //!
-//! A slot is stored before its lease and freed after it. An audit voids the ticket of a slot before it frees the slot.
+//! A slot is stored before its lease is issued, and freed after that lease ends. An *audit* finds the slots whose claim
+//! never came. It invalidates their tickets before it frees them, so that a late claim cannot use one.
 //!
 //! [`crate::record::limits`] defines the terms.
 

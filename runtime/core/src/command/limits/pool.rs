@@ -1,10 +1,11 @@
-//! Holds working copies of the pages of pooled slots that one command edits.
+//! Lets the keys of a quota policy share the records in which their slots are stored.
 //!
-//! A quota key below its limit has no record. Its slots are pooled with those of the policy's other keys, in one page
-//! per partition of the executions. A `KeyRange` is the id prefix that all keys of a policy share.
+//! A [quota policy](crate::record::limits) can have many keys, such as one per customer, and writing a record for each
+//! would be expensive. So a key below its limit has no record. Its slots are *pooled* with those of the policy's other
+//! keys, in one record, a *page*, for each partition of the executions.
 //!
-//! Pooling spares a [quota policy](crate::record::limits) with many keys, such as one per customer, from writing a
-//! record for each one.
+//! `Pool` holds working copies of the pages that one command edits. A `KeyRange` is the id prefix that all keys of a
+//! policy share.
 
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
@@ -20,7 +21,7 @@ const PAGE_SLOTS_MAX: usize = 1024;
 /// A page as (original, working copy). Both share one allocation until the first change.
 type Page = (Arc<PooledSlots>, Arc<PooledSlots>);
 
-/// The open pages of a policy, each with its partition and true if it has slots.
+/// The pages that a command has opened for one policy, each as (partition, whether the page has any slots).
 type Listing = Vec<(u16, bool)>;
 
 /// The pages that the current command has opened.
@@ -74,6 +75,7 @@ impl Pool {
     pub fn take(&mut self, range: KeyRange, id: QuotaPolicyId) -> Vec<PooledSlot> {
         let mut taken = Vec::new();
         for (_, (_, page)) in self.pages.range_mut((range, 0)..=(range, u16::MAX)) {
+            // A key's slots are adjacent in a page, and `places` returns the range of their indexes.
             let places = page.places(id);
             if !places.is_empty() {
                 taken.extend(Arc::make_mut(page).held.drain(places));

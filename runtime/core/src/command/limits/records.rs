@@ -199,6 +199,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         let is_needed = |head: Head| head.created_at.is_some() || head.waiting > 0;
         for (key, mut budget) in changed(budgets) {
             budget.head.version += 1;
+            // If refused spending has closed the budget, reopen it once that spending would fit.
             budget.review()?;
             budget.head.due_at = budget.next_due(now)?;
             replace(view, key, (is_needed(budget.head) || budget.kept_until > now).then_some(budget));
@@ -207,6 +208,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
         for (key, mut quota) in changed(quotas) {
             let is_key = follow_policy(view, &mut quota)?;
             quota.head.version += 1;
+            // The record of a key or of an undefined policy is deleted when it is idle, and created again on demand.
             let is_transient = is_key || quota.head.created_at.is_none();
             if is_transient && view.get(&key).is_none() {
                 // This record may have existed before. Derive its version from the time, so that a delayed maintenance
@@ -216,6 +218,7 @@ impl<'a, 'v> LimitRecords<'a, 'v> {
 
             quota.head.due_at = quota.next_due(now)?;
             let is_still_needed = if is_key {
+                // This also brings the key's alarm forward, and returns false if the record can be deleted now.
                 quota.schedule_key(now)?
             } else {
                 is_needed(quota.head) || quota.has_slots() || quota.in_window(now) > 0 || quota.stores_total()

@@ -19,7 +19,8 @@ impl CalendarChange {
         (cron.is_some() || time_zone.is_some()).then_some(Self { cron, time_zone })
     }
 
-    /// Returns the calendar that it sets in place of `present`. `interval_ms` is the interval in the same request.
+    /// Returns the budget's new calendar, given its current one, `present`. `interval_ms` is the request's
+    /// `reset_interval_ms`, which cannot be combined with a calendar.
     ///
     /// # Errors
     ///

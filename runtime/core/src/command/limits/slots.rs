@@ -105,6 +105,7 @@ fn admit(
 /// An execution that wants a new slot.
 #[derive(Clone, Copy)]
 struct Candidate {
+    /// Its position in the queue, by priority and age, if the request has ranks.
     rank: Option<i64>,
     /// True if it was waiting and the quota woke it.
     was_woken: bool,
@@ -113,7 +114,9 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// Records the request. Returns the name of the limit that has no capacity left after those ahead, if any.
+    /// Records the request, and checks whether capacity remains after the executions ahead of this one.
+    ///
+    /// Returns `None` if it does, and otherwise the name of the limit that refuses: `rate` or `concurrency`.
     fn ask(self, quota: &mut Quota, contenders: &mut Contenders, now: TimestampMs) -> Option<&'static str> {
         if let Some(rank) = self.rank.filter(|_| self.was_woken) {
             contenders.count_ask(rank);
@@ -172,6 +175,7 @@ impl TakeSlots {
         records: &mut LimitRecords<'_, '_>,
         indexes: Range<usize>,
     ) -> Result<Vec<AdmissionResult>, EngineError> {
+        // A stopped key refuses everything. Keep its record until the refused executions have registered as waiters.
         if let Some(key) = &self.key {
             let now = records.now;
             let quota = records.key(self.id, key)?;
@@ -199,8 +203,8 @@ impl TakeSlots {
         let total_cause =
             records.total_over(self.id)?.and_then(|total| candidate.ask(&mut total.load, &mut total.contenders, now));
 
-        // If the key has capacity, it refused only because of its waiters, which wait for the total. So report the
-        // total as the cause.
+        // If both refuse, report the key's own limit only if the key is really full. A key with capacity has refused
+        // only because of its waiters, which wait for the total, so then the total is the cause.
         let Some(cause) = total_cause else { return Ok(own_cause.map(str::to_owned)) };
         if own_cause.is_some() && records.quota(self.id).room(now) == 0 {
             return Ok(own_cause.map(str::to_owned));
@@ -238,8 +242,9 @@ impl TakeSlots {
             && admission.called
             && records.contenders(self.id)?.1.is_mixed()
         {
-            // Remove the waiter now, or it could hold up lower priorities twice: as a waiter and with its slot. This is
-            // safe only once it has a slot: if its wake-up is lost, the slot's audit makes it wait again.
+            // Executions of several priorities are waiting (`is_mixed`), and this one was among them. Remove its waiter
+            // now, or it could hold up lower priorities twice: as a waiter and with its slot. This is safe only once it
+            // has a slot: if its wake-up is lost, the slot's audit makes it wait again.
             let waiter = Waiter { limit: LimitId::Quota(self.id), rank, execution_id: id, turn: admission.turn };
             apply(records, &Effect::Leave(waiter))?;
         }

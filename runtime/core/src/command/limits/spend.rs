@@ -11,9 +11,11 @@
 //! A budget's `generation` grows when it is deleted, which invalidates its receipts, reservations and ledgers. A reset
 //! only raises `reset_count`. Ledgers store that count as their `Period`, so that older spending is not refunded.
 //!
-//! A budget that does not exist grants no reservation. An execution is told to try again, so that it resumes once the
-//! budget is created. Deleting a budget lifts its limits, so executions may still reserve from a deleted one. Reports
-//! and settlements always count, because that money is already spent.
+//! If the budget does not exist, the outcome depends on the call:
+//!
+//! * A reservation is refused. An execution is told to try again, so that it resumes once the budget is created.
+//! * A reservation from a deleted budget succeeds, because deleting a budget lifts its limits.
+//! * Reports and settlements always count, because that money is already spent.
 //!
 //! A report that would exceed the hard limit of one dimension counts no amount at all. A settlement is not a breach if
 //! it is within the reserved amount.
@@ -48,6 +50,8 @@ const RETRY_MS: u64 = 1000;
 const MISSING_RETRY_MS: u64 = 5000;
 
 /// Warns about calls that are probably mistakes, such as an unknown budget or a dimension without a limit.
+///
+/// `waits` is true if the response tells the caller to try again later.
 fn warnings(budget: &Budget, amounts: &Amounts, waits: bool) -> Vec<String> {
     let id = budget.id;
     let terms = &budget.terms;
@@ -88,10 +92,13 @@ impl SpendBudget {
             && let Some(execution_id) = self.execution_id
             && let Some(epoch) = self.lease_epoch
         {
-            // The `EndReservations` of an earlier lease may not have arrived yet.
+            // Release the reservations of the execution's earlier leases, whose `EndReservations` may not have arrived
+            // yet.
             reservations::end(records, id, execution_id, &|lease| lease.is_some_and(|earlier| earlier < epoch))?;
         }
 
+        // A settlement leaves a receipt. A reservation looks for that same receipt, so that a key which is already
+        // settled is not reserved again.
         let receipt_kind = if uses_reservation { SETTLEMENT_RECEIPT } else { REPORT_RECEIPT };
         let key = About::Reservation(self.key.clone()).key(LimitId::Budget(id));
         let stored = if uses_reservation { records.view.named::<Reservation>(&key) } else { None };
@@ -123,6 +130,7 @@ impl SpendBudget {
             self.breach(records, breach)?;
         }
 
+        // Keep the budget's record for as long as a ledger from this call can exist, even if the budget is undefined.
         let kept_until = ledger_expiry(now);
         let budget = records.budget(id);
         budget.kept_until = budget.kept_until.max(kept_until);
@@ -271,6 +279,8 @@ impl SpendBudget {
                 excess.insert(dimension.clone(), amount - fitting);
             }
 
+            // The response names only the first dimension above its soft limit. An event is logged for each dimension
+            // that this call takes past that limit.
             let Some(&limit) = budget.terms.soft_limits.get(dimension).filter(|limit| usage > **limit) else {
                 continue;
             };

@@ -1,4 +1,4 @@
-//! Ends the lease of an execution that breached a budget.
+//! Ends the lease of an execution whose spending would exceed a budget's hard limit, which is called a *breach*.
 //!
 //! The budget is in another partition, and decides there whether the execution fails or is blocked. A blocked
 //! execution repeats its run once the budget has capacity again. The option `finish_started`, which lets started

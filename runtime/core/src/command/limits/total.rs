@@ -1,8 +1,11 @@
-//! Validates, maintains and recounts a quota policy's total: the rate and concurrency limits across all of its keys.
+//! Maintains and recounts a quota policy's total: the rate and concurrency limits across all of its keys.
 //!
-//! Executions wait in the queue of their [quota key](crate::record::limits), such as a customer. A key that could wake
-//! one of them takes a place in the total's queue, so keys take turns. The total's `load` holds the counters, to which
-//! each key contributes its part (see `total_records.rs`).
+//! An execution that cannot start becomes a waiter in the queue of its [quota key](crate::record::limits), such as a
+//! customer. A key whose own limits would let a waiter start gets an entry, a *place*, in the total's queue, so keys
+//! take turns. The total's `load` holds the counters, to which each key contributes its part (see `total_records.rs`).
+//!
+//! Both commands bring results that were read before the command was decided. The policy's version tells them whether
+//! anything has changed since.
 
 use super::maintenance::TendLimit;
 use super::records::LimitRecords;
@@ -12,7 +15,9 @@ use crate::partition::Partition;
 use crate::record::Named;
 use crate::record::limits::{LimitId, TotalPart, WaitingKey};
 
-/// Stores the results of one maintenance pass over a total. A served key with more waiters rejoins the queue's end.
+/// Stores the results of one maintenance pass, which wakes waiters of the first keys in a total's queue.
+///
+/// Those keys are *served*. A served key that has more waiters rejoins the queue's end.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TendTotal {
     /// The partition that decides.
@@ -27,14 +32,15 @@ pub struct TendTotal {
     pub absent: u64,
     /// The version of the policy, if the pass found the queue empty.
     pub emptied: Option<u64>,
-    /// The id of a scan for existing slots, if it has now visited all keys.
+    /// The id of the scan by which a new total counts the slots that are already taken, if it has now visited all keys.
     pub counted: Option<u64>,
 }
 
 impl TendTotal {
     pub(super) fn rule(&self, records: &mut LimitRecords<'_, '_>) -> Result<(), EngineError> {
         if self.emptied == Some(records.quota(self.id).head.version) {
-            // A count that is too high would keep the alarm due for ever.
+            // The queue was empty and has not changed since. Reset its count, because a count that is too high would
+            // keep the timer that wakes waiters due for ever.
             records.total(self.id)?.load.head.waiting = 0;
         }
 
@@ -45,11 +51,14 @@ impl TendTotal {
             self.vacate(records, *place)?;
         }
 
+        // Count the woken executions, so that the total holds capacity for them until workers claim them.
         records.quota(self.id).head.version += 1;
         let now = records.now;
         let total = records.total(self.id)?;
         total.contenders.count_wakings(self.keys.iter().flat_map(TendLimit::woken_ranks), self.absent > 0);
         total.load.count_calls(self.keys.iter().map(|key| key.woken).sum(), self.absent, now);
+
+        // A new total admits nothing until its scan has finished.
         total.counting = total.counting.filter(|scan| Some(*scan) != self.counted);
         Ok(())
     }

@@ -1,10 +1,14 @@
 //! Keeps the counters and the queue of a [quota policy](crate::record::limits)'s total consistent with the records of
 //! its keys.
 //!
-//! Each key stores its contribution, a `TotalPart`: its slot count and its place in the total's queue. When a part
+//! The total limits rate and concurrency across all keys of the policy, such as customers. Each key stores its
+//! contribution, a `TotalPart`: its slot count and its `place`, which is its entry in the total's queue. When a part
 //! changes, the total changes by the difference.
 //!
 //! The queue is ordered by rank: first by a band, which stands for the priority, and then by time.
+//!
+//! A `QuotaPolicyId` names either a policy or the quota of one of its keys. Here `id` may be either, and `policy_id` is
+//! always the policy. The executions without a key count as one key, whose record is the policy itself.
 
 use super::records::LimitRecords;
 use crate::error::EngineError;
@@ -21,7 +25,7 @@ impl LimitRecords<'_, '_> {
             || self.view.named::<Quota>(&LimitId::Quota(policy_id).key()).is_some_and(|policy| policy.stores_total())
     }
 
-    /// Opens the total of a policy.
+    /// Opens the total of a policy: returns this command's working copy, which is read on first use.
     pub fn total(&mut self, policy_id: QuotaPolicyId) -> Result<&mut Total, EngineError> {
         match self.totals.entry(policy_id) {
             Entry::Occupied(open) => Ok(open.into_mut()),
@@ -37,7 +41,8 @@ impl LimitRecords<'_, '_> {
     /// Sets the limits of a total. Terms without any limit remove the total.
     pub fn set_total(&mut self, id: QuotaPolicyId, terms: QuotaTerms) -> Result<(), EngineError> {
         let now = self.now;
-        // The scan number includes the time, because versions restart when a policy is created again.
+        // Identifies the scan that may start below. It includes the time, because versions restart when a policy is
+        // created again.
         let scan = self.quota(id).head.version + (now.0.unsigned_abs() << 10);
         let total = self.total(id)?;
         if total.terms == terms {
@@ -76,6 +81,7 @@ impl LimitRecords<'_, '_> {
         for id in [policy_id, id] {
             let mut part = self.quota(id).total_part()?;
             part.active = self.quota(id).active;
+            // The slots of keys that are below their limit are pooled in the policy's records, and count in its part.
             if id == policy_id {
                 let range = self.pool.open(self.view, policy_id)?;
                 part.active += self.pool.count_all(range);
@@ -99,7 +105,7 @@ impl LimitRecords<'_, '_> {
             return Ok(());
         }
 
-        // A recount must also notice changes that cancel each other out.
+        // Raise the version even if the sums stay the same, so that a recount in progress notices the change.
         self.quota(policy_id).head.version += 1;
         let load = &mut self.total(policy_id)?.load;
         load.active = (load.active + new.active).saturating_sub(old.active);
@@ -130,11 +136,13 @@ impl LimitRecords<'_, '_> {
         let now = self.now;
         let quota = self.current(id)?;
         let mut part = quota.total_part()?;
+        // `Contenders` counts the key's waiters by priority, and `first` is the band of the most urgent one.
         let first = quota.extensions.get::<Contenders>()?.and_then(|contenders| contenders.first_band());
         // A key queues at the current time, with the priority of its most urgent waiter.
         let rank = now.0 + first.map_or(0, |first| (first - band(now.0)) * RANK_PER_PRIORITY);
 
-        // `calls` is the number of waiters that the key would wake now.
+        // `calls` is the number of waiters that the key would wake now. A key that is already queued keeps its entry,
+        // unless its priority has changed.
         if quota.calls(now) == 0 {
             part.place = None;
         } else if part.place.is_none_or(|place| band(place.rank) != band(rank)) {

@@ -9,6 +9,7 @@ use crate::command::{PartitionRule, Subject};
 use crate::partition::Partition;
 use crate::record::{Extensions, Loss, RecordKey, StoredCommand, Timer};
 
+/// The time for which a counter is kept after its latest loss: one day.
 const KEPT_MS: u64 = 86_400_000;
 
 impl PartitionRule for NoteLoss {
@@ -22,6 +23,7 @@ impl PartitionRule for NoteLoss {
         // Name the timer after the counter. `kept` returns the kind and name under which a record is stored.
         let timer_name = key.kept().map(|(_, name)| name).unwrap_or_default();
 
+        // Add this loss to the counter, or start a new counter.
         let mut loss = Loss { last: self.lost.clone(), count: 1, extensions: Extensions::default() };
         let old = view.named::<Loss>(&key);
         if let Some(old) = &old {

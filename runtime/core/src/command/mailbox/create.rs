@@ -50,6 +50,8 @@ impl CreateExecution {
     }
 
     /// Sets the retry policy of a message that has none, if its mailbox would continue after its failure.
+    ///
+    /// A message whose failure would pause the mailbox gets a longer default in `enrol.rs`.
     pub(in crate::command) fn retry_by_default(&mut self, retries: &RetryPolicy) -> Result<(), EngineError> {
         if self.mailbox()?.is_none_or(|mailbox| mailbox.on_failure != Some(OnFailure::Skip)) {
             return Ok(());
@@ -95,6 +97,7 @@ impl CreateExecution {
             return Err(EngineError::invalid_input("payload and input_payload: give only one"));
         }
 
+        // Complete the request's policy with the options that it inherits from its sender.
         let given: &[u8] = request.policy.as_ref().map_or(b"{}", |policy| policy.bytes());
         let mut fields = policy_fields(given)?;
         let (namespace, creator_identity, inherited) = match sender {

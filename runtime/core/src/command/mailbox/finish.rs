@@ -4,8 +4,9 @@
 //! followers. Their results, the actor's new state, the messages they send and their reminders are stored together or
 //! not at all.
 //!
-//! The messages that a method sends here are tells: it does not wait for their results. A method that returns an error
-//! rejects its message. It is reported as pure if it has used no steps and touched nothing outside its actor.
+//! The messages that a method sends here are *tells*: it does not wait for their results. A method that returns an
+//! error *rejects* its message. The worker sets `pure` if the methods used no steps and touched nothing outside their
+//! actor, and only then may the next task carry followers.
 
 use super::ending::{begin, end};
 use super::enrol::check_size;
@@ -103,12 +104,15 @@ impl FinishMessages {
 
             let is_own = create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key));
             if !is_own {
-                // Record the sender, so that an erasure of the new message can report that it may hold the same data.
+                // Work for anyone else travels in a post. It names the sender, so that an erasure of the new message
+                // can report that the sender may hold the same data.
                 let body = PostBody::Tell { create: posts::encode(&create, seed)?, sender: sender.id };
                 view.post(create.execution_id, context.now, body);
                 continue;
             }
-            // A message to the actor itself adds several rows to this commit, so beyond the limit it is posted too.
+
+            // A message to the actor itself is created in this commit. Each adds several rows, so those beyond the
+            // limit are posted too.
             if own.count == FINISH_ITEMS_MAX {
                 posts::create(view, &create, seed, context.now)?;
                 continue;
@@ -116,7 +120,8 @@ impl FinishMessages {
 
             own.count += 1;
             let is_new = matches!(create.create_seeded(view, context, seed)?, CreateOutcome::Created { .. });
-            // Move it ahead only if its sender was not moved ahead, or a chain of them would starve other senders.
+            // It goes ahead of the waiting messages, unless its sender did so too (`has_cut_in`). Otherwise an actor
+            // that keeps sending to itself would starve other senders.
             if is_new && sender.message()?.is_some_and(|message| !message.has_cut_in) {
                 move_up(view, context, create.execution_id, own.position)?;
                 own.position += 1;
@@ -135,7 +140,7 @@ impl FinishMessages {
     }
 }
 
-/// Moves a waiting message ahead of others.
+/// Moves a waiting message ahead of others, to the position `at` in its mailbox.
 pub(super) fn move_up(view: &mut View<'_>, context: &Context, id: ExecutionId, at: usize) -> Result<(), EngineError> {
     let mut next = Arc::unwrap_or_clone(view.execution(id)?);
     let Some(message) = next.message()? else { return Ok(()) };
@@ -193,6 +198,7 @@ impl ExecutionRule for FinishMessages {
             return Ok(MessagesFinished { outcome: FinishOutcome::Stale, stored: Some(stored), ..finished });
         }
 
+        // Store the new state. The lease's id serves as its version.
         if let Some(json) = &self.state {
             mailbox.store(view, json, (self.schema, self.fence.lease_id.as_uuid()), now)?;
         } else if self.delete {
@@ -202,6 +208,7 @@ impl ExecutionRule for FinishMessages {
         mailbox.batch = self.pure.then(|| (id, (2 * self.messages.len()).min(FOLLOWERS_MAX) as u8));
         mailbox.close(view, now)?;
 
+        // Finish each message in order. A follower was never claimed, so it first needs an attempt and a fence.
         let mut own = OwnTells { count: 0, position: self.messages.len() };
         for message in &self.messages {
             let execution_id = message.execution_id;

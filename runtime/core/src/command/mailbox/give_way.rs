@@ -1,7 +1,7 @@
 //! Completes a [yield](super::yields): moves the asks that a deadlocked message blocked ahead of it, and replays it.
 //!
-//! The sender of an ask waits for its result, so asks can form a cycle. The mailbox's first message breaks that cycle:
-//! it undoes its steps, lets the blocked asks run, and then runs again.
+//! An *ask* is a message whose sender waits for the result, so asks can form a cycle. The mailbox's first message, its
+//! *front*, breaks that cycle: it undoes its steps, lets the blocked asks run, and then runs again.
 
 use super::open;
 use super::step_results::keeps_result;
@@ -19,6 +19,7 @@ use std::sync::Arc;
 ///
 /// Returns false if none is waiting.
 fn let_pass(view: &mut View<'_>, mailbox: &mut Mailbox, asks: &[ExecutionId]) -> Result<bool, EngineError> {
+    // Find the asks that are still queued. A long queue is stored in pages, and `page` is where an ask was added.
     view.expect(asks.iter().copied().map(Need::execution));
     let mut waiting = Vec::new();
     for id in asks {
@@ -27,6 +28,7 @@ fn let_pass(view: &mut View<'_>, mailbox: &mut Mailbox, asks: &[ExecutionId]) ->
         waiting.push((ask.spec.created_at, ask.parent()?.map(|link| link.seq), ask.id, page));
     }
 
+    // Sort by creation time, and then by the position of the ask in its sender's journal.
     waiting.sort_unstable();
     for (position, (.., id, page)) in waiting.iter().enumerate() {
         mailbox.remove(view, *id, *page)?;
@@ -35,14 +37,15 @@ fn let_pass(view: &mut View<'_>, mailbox: &mut Mailbox, asks: &[ExecutionId]) ->
     Ok(!waiting.is_empty())
 }
 
-/// Puts a front that has unwound behind the asks that wait for it, and reopens it.
+/// Moves the blocked asks ahead of the message `id`, which has failed and run its undos, and replays that message.
 pub(in crate::command) fn give_way(view: &mut View<'_>, context: &Context, id: ExecutionId) -> Result<(), Rejection> {
     let mut next = Arc::unwrap_or_clone(view.execution(id)?);
     let Some(mut message) = next.message()? else { return Ok(()) };
     let yields = next.yields();
     let mut mailbox = open(view, &message.address);
 
-    // Step results that survive the yield are valid only for the current state, so remember its version.
+    // The replay reuses the results of steps that were not undone. They are valid only for the actor's current state,
+    // so remember its version.
     let is_bound = message.is_actor && (yields.keeps_result || keeps_result(view, &next, yields.length)?);
     message.version = is_bound.then(|| mailbox.version(view));
 
@@ -52,6 +55,7 @@ pub(in crate::command) fn give_way(view: &mut View<'_>, context: &Context, id: E
     mailbox.is_free = false;
     mailbox.close(view, context.now)?;
 
+    // Record this yield, and clear the asks that it has handled.
     let length = next.journal()?.map_or(0, |journal| journal.length);
     let count = yields.count.saturating_add(1);
     next.set_extension(&Yields { length, count, futile, keeps_result: is_bound, ..Yields::default() })?;

@@ -3,8 +3,10 @@
 //! The first ids are in the mailbox's own record, and the rest in a doubly linked list of pages. Each message remembers
 //! the page that it joined, so it can be removed without a search.
 //!
-//! Paging keeps the mailbox's record small, however long the queue is. Pages are numbered from 1, and `pages` holds the
-//! first and the last number. A worker may run the first message and those that follow it in one batch.
+//! Paging keeps the mailbox's record small, however long the queue is. `Mailbox::first` has the ids in the record.
+//! Pages are numbered from 1, and `Mailbox::pages` holds the first and the last number.
+//!
+//! The last two functions order replayed messages relative to the *poison*, the failed message that paused the mailbox.
 
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
@@ -25,6 +27,9 @@ impl Mailbox {
     /// Appends a message. Returns its page number, or 0 if it fits in the mailbox's own record.
     pub(super) fn push(&mut self, view: &mut View<'_>, id: ExecutionId) -> Result<u64, EngineError> {
         self.count += 1;
+
+        // Use the record or the last page if it has room. Otherwise find the numbers of the first page and of the page
+        // before the new one, which is 0 if there is none.
         let (first, previous) = match self.pages {
             None if self.first.len() < PAGE_IDS => {
                 self.first.push(id);
@@ -63,7 +68,8 @@ impl Mailbox {
         self.count = self.count.saturating_sub(1);
         if let Some(at) = self.first.iter().position(|listed| *listed == id) {
             self.first.remove(at);
-            // Refill from the next page, so the record always lists the front and all its possible followers.
+            // Refill from the next page. The record must always list the first message, and all that a worker may run
+            // in one batch with it.
             if let Some((number, _)) = self.pages.filter(|_| self.first.len() <= FOLLOWERS_MAX) {
                 let mut page = self.page(view, number)?;
                 self.first.append(&mut page.ids);
@@ -84,6 +90,7 @@ impl Mailbox {
     /// Deletes a page, and links its neighbours to each other.
     fn unlink(&mut self, view: &mut View<'_>, page: &MailboxPage) -> Result<(), EngineError> {
         view.set(page.key(), None);
+        // The cases are: the only page, the first page, the last page, and a page in between.
         self.pages = match self.pages.filter(|(first, last)| first != last) {
             None => None,
             Some((first, last)) if first == page.number => Some((page.next, last)),
@@ -108,7 +115,8 @@ pub(super) fn must_run_first(poison: &Execution) -> bool {
     !poison.message().is_ok_and(|message| message.is_none_or(|message| message.version.is_none()))
 }
 
-/// Counts the messages at the front that a bulk job has replayed, and that run before the poison.
+/// Counts the messages at the start of the queue that run before the replayed poison: those that a bulk job has
+/// replayed, and that first arrived before the poison did.
 pub(super) fn replayed_ahead(view: &mut View<'_>, mailbox: &Mailbox, poison: &Execution) -> usize {
     if must_run_first(poison) {
         return 0;

@@ -2,8 +2,8 @@
 //!
 //! The mailbox lists the reminders by name. Each has a timer, which holds the command that creates its message.
 //!
-//! A reminder's origin identifies the message that set it. The idempotency keys of the steps in its messages derive
-//! from that origin (see `create/seeds.rs`).
+//! A reminder's *origin* identifies the message that set it. Each firing derives a *seed* from the origin, and the
+//! steps of the fired message derive their idempotency keys from that seed (see `create/seeds.rs`).
 
 use super::{Sender, open};
 use crate::command::create::seeds::ReminderOrigin;
@@ -160,6 +160,7 @@ impl Mailbox {
         change: &ReminderChange,
         create: CreateExecution,
     ) -> Result<(), Rejection> {
+        // Compute when the reminder first fires.
         let mut due_at = match (change.at, change.after_ms, change.within_ms, change.every_ms) {
             (Some(at), None, None, None) => at.max(context.now),
             (None, Some(ms), None, None)
@@ -174,6 +175,7 @@ impl Mailbox {
             }
         };
 
+        // An existing reminder with this name may make the change needless, or pass its timing on.
         let mut message = None;
         let mut keeps_schedule = false;
         if let Some(old) = self.reminders.iter_mut().find(|old| old.name == change.name) {
@@ -191,8 +193,8 @@ impl Mailbox {
             }
         }
 
-        // The idempotency keys of its firings derive from the origin. A restore may lose a message that only sets the
-        // same schedule again, so such a message must not change the origin.
+        // Keep the origin if this change only sets the same schedule again. A restore of the store may lose such a
+        // message, and the idempotency keys of the firings must be the same with and without it.
         let origin = match self.reminder_origin(&change.name)? {
             Some(origin) if keeps_schedule => origin,
             _ => ReminderOrigin::new(sender, change.at.map_or(due_at, |at| at.min(due_at)))?,
@@ -251,12 +253,14 @@ impl PartitionRule for FireReminder {
         };
         let Some(at) = reminder.due_at.filter(|at| *at <= now) else { return Ok(()) };
 
+        // Derive the message's id and seed from this firing's time.
         let seed = origin.seed(&self.name, at, reminder.every_ms, &self.create)?;
         let uuid = digest(&[stored_id.uuid().as_bytes(), self.name.as_bytes(), &at.0.to_be_bytes()]);
         let execution_id = ExecutionId::from_parts(stored_id.partition(), uuid);
         let is_open = reminder.message.is_some();
         reminder.message.get_or_insert(execution_id);
 
+        // Only a periodic reminder gets a next timer.
         reminder.due_at = reminder.every_ms.map(|every| next_period(at, every, now));
         let mut create = CreateExecution { execution_id, ..self.create.clone() };
         if let Some(next) = reminder.due_at {

@@ -25,12 +25,14 @@ impl PartitionRule for SendMessages {
     }
 
     fn keys(&self) -> Vec<RecordKey> {
+        // `minted` returns the key of the new execution, which must be loaded in case that id exists already.
         self.creates.iter().flat_map(|create| create.further_keys().into_iter().chain(create.minted())).collect()
     }
 
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Vec<Result<CreateOutcome, EngineError>>, Halt> {
         let mut outcomes = Vec::new();
         for create in &self.creates {
+            // `place` returns the id that this uuid has in the mailbox's partition.
             if create.execution_id != self.address.place(create.execution_id.uuid(), &view.view.partitions()) {
                 let detail = format!(
                     "execution_id: this id is not in the partition of the mailbox {}; leave it out",
@@ -40,7 +42,8 @@ impl PartitionRule for SendMessages {
                 continue;
             }
             // `Writer::Waits` means that the sender awaits the response, so a closed lane or full mailbox may refuse.
-            // A refused create has staged nothing, so the rest can continue. A fault may leave partial changes.
+            // A refused create has staged nothing, so the rest can continue. A fault (a bug or corrupt data) may have
+            // left partial changes, so it fails the whole command.
             match create.create(&mut view.view, on.context, Writer::Waits) {
                 Err(refused) if is_fault(&refused.error) => return Err(refused.into()),
                 outcome => outcomes.push(outcome.map_err(|refused| refused.error)),

@@ -1,6 +1,8 @@
 //! Finds out whether a deadlocked message has step results that its replay will reuse.
 //!
 //! Such results were computed from the actor's state, so the message may run again only if that state is unchanged.
+//!
+//! `give_way.rs` asks this when it replays the mailbox's first message, `front`, behind the messages that it blocked.
 
 use crate::error::EngineError;
 use crate::record::Execution;
@@ -14,6 +16,7 @@ const ENTRIES_MAX: u64 = 1024;
 /// Returns true if a step's code stored a result after entry `after`, and no undo reverses it.
 pub(super) fn keeps_result(view: &mut View<'_>, front: &Execution, after: u64) -> Result<bool, EngineError> {
     let length = front.journal()?.map_or(0, |journal| journal.length);
+    // `kept_steps` are the steps whose undo did not succeed, so their results remain.
     if length.saturating_sub(after) > ENTRIES_MAX || !front.kept_steps()?.is_empty() {
         return Ok(true);
     }

@@ -3,8 +3,8 @@
 //!
 //! A timer does this, so that a long series of such messages is spread over many decisions.
 //!
-//! A duplicate is marked with `RepeatOf`. Steps can be outdated if the message has let others run first to break a
-//! deadlock (see `yields.rs`).
+//! That first message is the *front*. A duplicate repeats an earlier message's idempotency key, and is marked with
+//! `RepeatOf`. Steps can be outdated if the message has let others run first to break a deadlock (see `yields.rs`).
 
 use super::ending::{begin, end};
 use super::{fail_unrun, open};
@@ -82,7 +82,8 @@ impl PartitionRule for EndUnrun {
     }
 }
 
-/// Gives a duplicate ask the outcome of the original. A duplicate tell just completes, as nobody reads its outcome.
+/// Gives a duplicate the outcome of the original, `first_id`, if its sender waits for it. Any other duplicate just
+/// completes, as nobody reads its outcome.
 fn answer_repeat(
     view: &mut View<'_>,
     context: &Context,

@@ -1,15 +1,13 @@
 //! Lets a message that nobody waits for give way in a deadlock, instead of failing permanently. See
 //! `docs/design/actors.md#deadlocks`.
 //!
-//! To *yield*, the message undoes its steps, lets the blocked messages whose senders wait (asks) run first, and is then
-//! replayed. This file records what a yield needs while the deadlock is detected (`steps/probe.rs`); `give_way` carries
-//! it out.
+//! An *ask* is a message whose sender waits for the result. In a deadlock, the running message of a mailbox waits for
+//! an ask that it sent, while another ask in the cycle is queued behind it. The running message can then *yield*:
 //!
-//! ```text
-//! a probe passes ── the waiting ask is noted ──▶ an ask fails as `deadlock` ──▶ the method does not catch that
-//!                                                                                        │
-//! it runs again ◀── the noted asks run ◀── it goes behind them ◀── it unwinds ◀──────────┘
-//! ```
+//! 1. The probe that searches for the cycle (`steps/probe.rs`) notes the queued ask on the message, with `note_ask`.
+//! 2. The ask that the message sent fails as `deadlock`, which `note_deadlock` records.
+//! 3. If the method does not catch that error, the message fails and runs its undos.
+//! 4. `give_way` replays the message behind the noted asks, so that those run first.
 //!
 //! The mailbox pauses instead if the message has deadlocked five times. It also pauses if the message had finished a
 //! step without an undo, and an ask that ran ahead has since changed the state. The reason is then `steps_outdated`, or
@@ -77,7 +75,7 @@ pub(in crate::command) fn note_ask(
     Ok(())
 }
 
-/// Notes that a child of this execution has ended by a deadlock.
+/// Notes that a child of this execution has ended by a deadlock, so that the execution yields if it fails by that too.
 pub(in crate::command) fn note_deadlock(view: &mut View<'_>, parent: &mut Execution) -> Result<(), EngineError> {
     if parent.vector().is_terminal() || parent.yields().futile >= FUTILE_MAX || !may_yield(view, parent)? {
         return Ok(());

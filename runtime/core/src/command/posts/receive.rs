@@ -40,6 +40,7 @@ fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> 
     let id = post.to;
     let context = on.context;
     let now = on.context.now;
+    // Most posts need only the plain `View`, without the flow's wrapper.
     let plain = &mut view.view;
 
     match &post.body {
@@ -92,6 +93,7 @@ fn refuse(view: &mut View<'_>, post: &Post, error: &EngineError, now: TimestampM
 
 /// Applies as many posts as fit into one decision, and returns their number.
 fn apply_first(view: &mut FlowView<'_>, on: &On<'_>, posts: &[(PostPosition, Arc<Post>)]) -> Result<usize, Halt> {
+    // The executions that have received a post, each with true if that post only appended to its journal.
     let mut reached = BTreeMap::new();
     for (index, (_, post)) in posts.iter().enumerate() {
         // An execution may change state only once per decision, so stop at a second post to it. `Ended` posts only
@@ -105,11 +107,13 @@ fn apply_first(view: &mut FlowView<'_>, on: &On<'_>, posts: &[(PostPosition, Arc
             Ok(()) => {}
             // The decision will rerun after a load. Continue, so that one load fetches the records of all posts.
             Err(_) if view.view.is_missing_something() => {}
-            // Changes can only be taken back as a whole, so a refused post gets a decision of its own.
+            // Staged changes can only be discarded as a whole. So discard them and apply just the earlier posts. The
+            // failing post is then the first of the next decision.
             Err(_) if index > 0 => {
                 view.view.take_back();
                 return apply_first(view, on, &posts[..index]);
             }
+            // An ordinary refusal is reported and uses the post up. After a bug or corrupt data, it is sent again.
             Err(Halt::Refused(refused)) if !is_fault(&refused.error) => {
                 view.view.take_back();
                 refuse(&mut view.view, post, &refused.error, on.context.now)?;

@@ -1,6 +1,9 @@
 //! Encodes the contents of posts, and checks their size while the sending command can still be refused.
 //!
 //! The receiver gets a post only after the sender has committed, when an error could no longer reach the caller.
+//!
+//! A post that creates an execution holds the create in the inbox's encoding. If the new execution has a [`Seed`], from
+//! which its steps derive their idempotency keys, 18 bytes come first: `SEEDED`, `lacks_payload` and the seed's hash.
 
 use crate::command::{CreateExecution, steps};
 use crate::error::EngineError;
@@ -44,7 +47,8 @@ pub(in crate::command) fn create(
     Ok(())
 }
 
-/// Refuses a result that would not fit into the post to its parent.
+/// Refuses a child's result of `bytes` bytes if the child reports to its parent by a post, and the result would not
+/// fit into one.
 pub(in crate::command) fn check_result(execution: &Execution, bytes: usize) -> Result<(), EngineError> {
     if execution.is_posted() { steps::check_size("the result of this child", bytes, MESSAGE_BYTES_MAX) } else { Ok(()) }
 }

@@ -79,8 +79,9 @@ impl PartitionRule for OrderShares {
     }
 }
 
-/// Rewrites a ready execution that has no round (a position in a fair queue) yet. The partition assigns a round to
-/// every ready execution that it writes.
+/// Gives a round, its position in a fair lane, to an execution that became ready while fairness was off.
+///
+/// The rule only writes the execution again. The partition assigns a round to every ready execution that it writes.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct GiveRound(pub ExecutionId);
 

@@ -3,8 +3,12 @@
 //! An [erasure](crate::erasure) removes personal data, such as payloads, results and reasons, and keeps the execution's
 //! history. Each step is one command, not a workflow step.
 //!
-//! The first step removes the values from the execution's own record and marks it, after which it never runs again and
-//! takes no new value. So a scan of the store finds all its other records, and the node's service sends them in pages.
+//! The node's erasure service sends the steps in this order:
+//!
+//! 1. `Begin` removes the values from the execution's own record and marks it. From then on, the execution never runs
+//!    again and takes no new value, so a scan of the store finds all its other records.
+//! 2. `Records` erases one page of those records. To *blank* a record is to keep it without its values.
+//! 3. `Finish` marks the erasure as complete.
 
 use crate::command::controls::saved_hold;
 use crate::command::flow::{FlowView, Halt, On};
@@ -153,7 +157,7 @@ impl PartitionRule for Erase {
     }
 }
 
-/// Removes the reasons that losses and entries of the audit hold about erased executions.
+/// Removes the reasons that reports of lost work and audit log entries quote about erased executions.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EraseReasons {
     /// The erased executions.

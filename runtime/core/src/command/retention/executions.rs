@@ -83,6 +83,8 @@ impl PartitionRule for RemoveExecutions {
 
 /// Returns true if the retention rule of its lane no longer keeps the execution.
 ///
+/// Returns false if the execution has its own retention period, which `is_due` checks instead.
+///
 /// Leaves a cleanup marker if only the longer retention of failures keeps it.
 pub(super) fn is_past_retention(
     view: &mut View<'_>,
@@ -96,9 +98,10 @@ pub(super) fn is_past_retention(
     }
 
     if !cuts.cover(execution) {
-        // An actor's message may have a shorter retention, unless its lane has its own rule.
+        // The rule still keeps it. But an actor's completed message without a journal may go earlier, at `brief_until`,
+        // unless its lane has its own rule.
         let is_over = execution.brief_until().is_some_and(|until| until <= now);
-        // An unreadable link keeps the message.
+        // If its links to other executions cannot be read, it stays.
         return is_over
             && !cuts.rules.lanes.contains_key(&execution.lane_id)
             && !links_to_copies(view, execution).unwrap_or(true);
@@ -115,6 +118,7 @@ pub(super) fn is_past_retention(
 ///
 /// A purge of the actor finds that execution only through the message, so the message must not be removed early.
 fn links_to_copies(view: &mut View<'_>, message: &Execution) -> Result<bool, EngineError> {
+    // `tells` are the executions that this message started, and `told_by` is the message that started it.
     let tells = message.tells()?;
     if message.has_parent() || message.told_by()?.is_some() || tells.iter().any(|id| id.home() != message.id.home()) {
         return Ok(true);

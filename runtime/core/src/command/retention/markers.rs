@@ -72,12 +72,13 @@ pub(in crate::command) fn set_marker(view: &mut View<'_>, marker: CleanupMarker)
 /// Deletes an expired idempotency key, or leaves a cleanup marker to check it later.
 pub(super) fn free_key(view: &mut View<'_>, key: IdempotencyKey, now: TimestampMs) {
     let Some(known) = view.idempotency(&key) else { return };
+    // An SDK generates such a key only for its own retries, so nobody sends it again after it has expired.
     if key.is_generated() && known.expires_at <= now {
         return discard(view, RecordKey::Idempotency(key));
     }
 
     let due_at = match view.find_execution(known.execution_id) {
-        // Removing that execution frees the key.
+        // The key's execution is still stored, and its removal will free the key.
         Some(first) if first.held_key().as_ref() == Some(&key) => return,
         _ if now < known.expires_at => known.expires_at,
         // Check again each day until the execution has finished.
@@ -111,7 +112,7 @@ impl PartitionRule for DismissReminders {
                 Reminded::Key(key) => free_key(&mut view.view, key.clone(), on.context.now),
                 Reminded::Execution(_) | Reminded::Failure(_) | Reminded::Flow(_) | Reminded::FlowAgain(_) => {}
             }
-            // A key's marker without a date is never stored, so skip the read.
+            // A key's marker that is due `AT_ONCE` is never stored, so there is nothing to read or delete.
             if marker.due_at != AT_ONCE || !matches!(marker.of, Reminded::Key(_)) {
                 discard(&mut view.view, marker.key());
             }

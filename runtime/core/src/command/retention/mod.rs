@@ -1,8 +1,10 @@
 //! Removes ended executions and flows in bounded steps.
 //!
-//! Each step rechecks the current records, so a concurrent replay either comes first and keeps its execution, or finds
-//! it gone. A removal of several steps first hides the execution or flow, and a cleanup marker resumes it after a
-//! crash.
+//! Each step rechecks the current records. So if an execution is replayed at the same time, either the replay comes
+//! first and the execution is kept, or the replay finds that the execution is gone.
+//!
+//! A removal that takes several steps first hides the execution or flow. It also stores a *cleanup marker*, a record
+//! that tells retention to come back to it, so that the removal continues after a crash.
 //!
 //! The names `DismissReminders` and `Reminded` refer to cleanup markers, not to the reminders of durable actors.
 //! `KeepFlow` sets a flow's own retention period.

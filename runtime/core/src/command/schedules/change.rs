@@ -1,8 +1,11 @@
 //! `put_schedule` stores a definition. `change_schedule` pauses, resumes, retires, deletes or checks a schedule.
 //!
-//! A schedule is retired when the application no longer declares it (see `set.rs`). Its `cursor` is the last scheduled
-//! time that it has handled, and `conduct` holds its overlap and catch-up policies. The ids of its runs derive from its
-//! random salt.
+//! An application can also declare its schedules in code, as a *set* with a version number (see `set.rs`). A schedule
+//! that the set no longer has is *retired*: it stays stored, but does not fire.
+//!
+//! A schedule has two records. `ScheduleTarget` holds the task or flow to submit, and `Schedule` the rest. Its `cursor`
+//! is the last scheduled time that it has handled, and `conduct` holds its overlap and catch-up policies. The ids of
+//! its runs derive from its random salt.
 
 use super::fire::{arm, next_due};
 use super::{find, home, loaded, overdue};
@@ -30,7 +33,7 @@ pub struct StoreSchedule {
     pub salt: Uuid,
     /// The version number of the set that declares it. The command is ignored unless it is the highest so far.
     pub set_number: Option<u64>,
-    /// True if that set was in force before.
+    /// True if that set was in force before. The schedule may then catch up on the times in between (see `overdue.rs`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub is_rollback: Option<bool>,
     /// The [version](Schedule::version) that the stored schedule must have.
@@ -167,6 +170,7 @@ impl PartitionRule for StoreSchedule {
             return Ok(response(ScheduleOutcome::Created, Some(save(view, self.new_schedule(now), "created", now)?)));
         };
 
+        // Update the existing schedule, which keeps its pause and its history.
         let mut next = Schedule {
             timing: definition.timing.clone(),
             conduct: definition.conduct,
@@ -178,6 +182,7 @@ impl PartitionRule for StoreSchedule {
             return Ok(response(ScheduleOutcome::Unchanged, Some(stored)));
         }
 
+        // Decide which overdue times of the old timing still get a run.
         if next.timing != stored.timing || stored.is_retired {
             let from = if self.is_rollback == Some(true) { overdue::rolled_back_to(&stored, now) } else { now };
             overdue::carry(view, &stored, &mut next, from, now)?;

@@ -1,7 +1,8 @@
 //! `fire_schedule`: starts the runs for a schedule's due times, and sets its next timer.
 //!
-//! The schedule's cursor is the last time that was handled. `Due::of` picks the later times that the catch-up policy
-//! keeps, and `Due::stage` starts, skips or queues each one according to the overlap policy.
+//! A *time* is one instant of the schedule, such as today's 03:00 of a daily one, and the schedule's cursor is the last
+//! time that was handled. `Due::of` picks the later times that the catch-up policy keeps, and `Due::stage` starts,
+//! skips or queues each one according to the overlap policy. A queued time waits for the previous run to finish.
 //!
 //! Each run is an execution or a flow, created from the schedule's target. The catch-up policy applies after an outage,
 //! and the overlap policy while the previous run is unfinished. Both are in `conduct`.
@@ -41,7 +42,7 @@ pub struct ScheduleFired {
     pub lags_ms: Vec<u64>,
 }
 
-/// Returns the time at which the first time after the cursor is due, if the schedule is active.
+/// Returns when the schedule must fire next, or `None` if it is inactive or has no time after its cursor.
 pub(super) fn next_due(schedule: &Schedule, times: &Times) -> Option<TimestampMs> {
     times.next_after(schedule.cursor).filter(|_| schedule.is_active()).map(|time| times.due_at(time))
 }
@@ -72,7 +73,7 @@ struct Due {
 }
 
 impl Due {
-    /// Jumps to the first time that counts, so the length of an outage does not matter.
+    /// Finds the due times that get a run. It does not visit the dropped ones, so a long outage costs no more.
     fn of(view: &mut View<'_>, schedule: &Schedule, now: TimestampMs) -> Result<Self, Halt> {
         let times = Times::of(schedule)?;
         let conduct = schedule.conduct;
@@ -95,7 +96,9 @@ impl Due {
         Ok(Self { times, dropped_until, runs })
     }
 
-    /// Stages the runs, the schedule and its timer. With a refusal, no run is tried.
+    /// Stages the runs, the schedule and its timer.
+    ///
+    /// `refusal` is the error of a first call. With it, the times are counted as refused, and no run is created.
     fn stage(
         &self,
         view: &mut FlowView<'_>,
@@ -105,13 +108,14 @@ impl Due {
     ) -> Result<ScheduleFired, Halt> {
         let now = on.context.now;
         let last = self.runs.first().map_or(Ok(None), |next| LastRun::of(&mut view.view, stored, next, now))?;
+        // The overlap policy to apply, or `None` if no unfinished run is in the way.
         let rule = last.as_ref().and_then(|last| last.rule);
         loaded(&view.view)?;
 
         let mut schedule = Schedule { cursor: self.dropped_until, queued_ms: 0, ..stored.clone() };
         let mut fired = ScheduleFired::default();
         for run in &self.runs {
-            // After a clock jump, the same time may come due twice.
+            // The run may already be stored, because the same time can come due twice after a clock jump.
             if rule == Some(Overlap::Skip) || run.stored(&mut view.view).is_some() {
                 fired.counts.skipped += 1;
             } else if let Some(error) = refusal {
@@ -138,6 +142,7 @@ impl Due {
             schedule.cursor = run.time;
         }
 
+        // Set the timer: to check on a queued time, or else for the next time.
         let view = &mut view.view;
         let at =
             if schedule.queued_ms > 0 { Some(now.plus(schedule.queued_ms)) } else { next_due(&schedule, &self.times) };
@@ -199,7 +204,8 @@ impl PartitionRule for FireSchedule {
         let Some(schedule) = find(&mut view.view, &self.address)? else { return Ok(ScheduleFired::default()) };
         let due = Due::of(&mut view.view, &schedule, on.context.now)?;
         match due.stage(view, on, &schedule, None) {
-            // Passing the refusal on would delete the timer, and the schedule would never fire again.
+            // A run was refused. Passing that error on would delete the timer, and the schedule would never fire again.
+            // So discard the changes, and only record the refusal.
             Err(Halt::Refused(rejection)) if !is_fault(&rejection.error) => {
                 view.view.take_back();
                 due.stage(view, on, &schedule, Some(&rejection.error))

@@ -29,6 +29,7 @@ use crate::time::{Rfc3339, TimestampMs};
 use crate::view::View;
 use std::sync::Arc;
 
+/// Returns the partition that holds a schedule and its runs.
 const fn home(address: &Address) -> Subject {
     Subject::Partition(Partition::flow(address.partition))
 }

@@ -10,9 +10,13 @@
 //!             missed     kept hole kept
 //! ```
 //!
-//! Times that fall due while a schedule is paused or no longer declared count as `skipped`. An edit starts no runs for
-//! other past times. A rollback of a declaration catches up as after an outage, unless the change is over seven days
-//! old, the schedule has run since, or it was only renamed. A forward jump of the clock also acts as an outage.
+//! The other cases:
+//!
+//! - Times that fall due while a schedule is paused or no longer declared count as `skipped`.
+//! - An edit starts no runs for past times that only the new timing has.
+//! - A rollback to an earlier declaration catches up as after an outage. It does not if the change that it undoes is
+//!   over seven days old, if the schedule has run since, or if it was only renamed.
+//! - A forward jump of the clock also acts as an outage.
 
 use super::log_dropped;
 use crate::calendar::COUNT_MAX;
@@ -67,6 +71,8 @@ pub(super) fn carry(
     let counted_until =
         stored.extensions.get()?.and_then(|Holes(holes)| Some(holes.last()?.1)).unwrap_or(stored.cursor);
     let from = if stored.ahead(now).is_some() { now } else { from.max(counted_until) };
+
+    // An inactive schedule owes only the times before it was paused or retired. The later ones are skipped.
     let old = Times::of(stored)?;
     let new = Times::of(next)?.without_holes();
     let owed_until = if stored.is_active() { from } else { stored.rests_since()?.min(from) };

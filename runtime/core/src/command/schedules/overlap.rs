@@ -30,7 +30,7 @@ pub(super) struct LastRun {
     unsettled: Vec<Arc<Execution>>,
 }
 
-/// Reads the executions that a schedule has created for a run.
+/// Reads the executions of a run. `expected` is the likely number of a flow's members, used until the flow is loaded.
 fn executions(view: &mut View<'_>, schedule: &Schedule, id: RunId, expected: usize) -> Vec<Arc<Execution>> {
     let flow = match id {
         RunId::Execution(id) => return view.find_execution(id).into_iter().collect(),
@@ -38,7 +38,7 @@ fn executions(view: &mut View<'_>, schedule: &Schedule, id: RunId, expected: usi
     };
     let member =
         |index| ExecutionId::from_parts(schedule.address.partition, member_id(flow.as_uuid(), &schedule.salt, index));
-    // The members load together with the flow, unless the target has shrunk since.
+    // Guessing the count lets the members load together with the flow, unless the schedule's flow has shrunk since.
     let count = runs::counts(view, flow).map_or(expected, |counts| counts.total() as usize);
     (0..count.min(SCHEDULE_FLOW_ITEMS_MAX)).filter_map(|index| view.find_execution(member(index))).collect()
 }
@@ -94,13 +94,13 @@ impl LastRun {
         Ok(true)
     }
 
-    /// Fires the schedule when its last unsettled execution settles. That fire looks at the others again.
+    /// Makes the schedule fire again when the last execution in `unsettled` settles. It then checks the others too.
     pub fn fire_afterwards(&self, view: &mut View<'_>, fire: StoredCommand) -> Result<(), EngineError> {
         let Some(execution) = self.unsettled.last() else { return Ok(()) };
         succession::when_settled(view, execution.id, fire)
     }
 
-    /// Makes a new run wait until this one has unwound.
+    /// Makes a new run wait until this one has finished its undos. Does nothing if either run is a flow.
     pub fn precede(&self, view: &mut View<'_>, next: RunId) -> Result<(), EngineError> {
         match (self.id, next) {
             (RunId::Execution(last), RunId::Execution(next)) => succession::start_after(view, last, next),

@@ -82,12 +82,13 @@ pub(super) struct Run {
     ids: [RunId; 2],
     /// The command that creates the execution or builds the flow.
     command: Command,
-    /// True if an operator repeats the run on purpose. It then gets no seed, so its keys include its creation time.
+    /// True if an operator repeats the run on purpose. The idempotency keys of its steps then include its creation
+    /// time, so they differ from those of the first run.
     pub is_repeat: bool,
 }
 
 impl Run {
-    /// Prepares the run of a nominal time.
+    /// Prepares the run of a scheduled time.
     pub fn of_time(schedule: &Schedule, target: &Target, time: TimestampMs) -> Result<Self, EngineError> {
         Self::new(schedule, target, time, time, None)
     }
@@ -184,6 +185,7 @@ impl Run {
             self.ids[0]
         };
 
+        // The idempotency keys of an execution's steps derive from its seed (see `create/seeds.rs`).
         if !self.is_repeat {
             for create in self.creates() {
                 seeds::assign(&mut view.view, create.execution_id, Some(seeds::of_run(create)))?;

@@ -25,7 +25,7 @@ pub struct TriggerRun {
     pub address: Address,
     /// The caller's idempotency key, or a random text.
     pub key: String,
-    /// The time of a call without a key. The id then sorts among those of that time.
+    /// The time of the call, if the caller gave no key. The run's id then sorts among the other runs of that time.
     pub minted_at: Option<TimestampMs>,
     /// The span of the caller.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -109,7 +109,8 @@ impl PartitionRule for BackfillRuns {
         let times = Times::of(&schedule)?.without_holes();
         let target = runs::target(&mut view.view, &schedule)?;
 
-        // Leave the due times after the cursor to the timer. It would run one again if retention removed our run first.
+        // Take the past times of the range, except the overdue ones between the cursor and `owed_until`. The timer will
+        // start those, and would run one a second time if retention had removed the backfilled run by then.
         let after = self.from_at.minus(1);
         let now = on.context.now;
         let owed_until = if schedule.is_active() { now } else { schedule.rests_since()? };
@@ -117,6 +118,7 @@ impl PartitionRule for BackfillRuns {
         let past = times.after(after).take_while(|time| *time <= cursor).chain(times.after(after.max(owed_until)));
         let mut remaining = past.take_while(|time| *time < self.until_at && *time <= now);
 
+        // Prepare as many runs as fit into one commit, and load all their records at once.
         let taken = remaining.by_ref().take(runs::per_commit(&target).min(self.limit as usize));
         let runs = taken.map(|time| Run::of_time(&schedule, &target, time)).collect::<Result<Vec<_>, _>>()?;
         for run in &runs {

@@ -1,17 +1,19 @@
 //! Lets a replayed parent reuse an earlier child or undo, which keeps its finished steps and idempotency keys.
 //!
-//! If the child was erased after it completed, the parent's step fails with the category `result_erased`. If it was
-//! erased after it failed, a new child starts.
-//!
 //! A `spawn` entry *adopts* the earlier child with the same name, kind and payload. A failed or cancelled child
 //! resumes. For any other, the parent uses or awaits the result.
 //!
-//! A new child with new keys starts if the parent had completed, the child was spawned at or after the `--from` step,
-//! the payload has changed, or the earlier child was deleted. So does one if the child has stored no step and a fixed
-//! option has changed (see `full_policy/adopt.rs`). A child with stored steps keeps its old fixed options.
+//! A new child with new keys starts instead in these cases:
 //!
-//! If a child may be in another partition, the parent knows it only by the `PostedSpawn` that is stored with the entry
-//! (see `posted.rs`). `Remains` says what is left of an earlier child.
+//! - The parent had completed, or the child was spawned at or after the `--from` step.
+//! - The payload has changed.
+//! - The earlier child was deleted, or its data was [erased](crate::erasure) after it failed. If it was erased after it
+//!   completed, the parent's step fails with the category `result_erased`.
+//! - The child has stored no step, and an option that cannot be updated has changed (see `full_policy/adopt.rs`). A
+//!   child with stored steps keeps the old values of such options.
+//!
+//! A *posted* child may be in another partition, so the parent cannot read it. The parent knows it only by the
+//! `PostedSpawn` that is stored with the entry (see `posted.rs`). `Remains` says what is left of an earlier child.
 
 use super::follow;
 use super::writer::JournalWriter;
@@ -54,7 +56,7 @@ fn why_replace(earlier: &PostedSpawn, wanted: &PostedSpawn, likeness: PayloadCom
     }
 }
 
-/// The posted undos of kept steps that have been erased.
+/// The posted undos that have failed and were then erased. The step of a failed undo is called *kept*.
 #[derive(Default, Encode, Decode)]
 struct ErasedUndos(Vec<ExecutionId>);
 
@@ -88,7 +90,8 @@ impl JournalWriter {
 
     /// Stores what [`report_erasure`] has sent.
     pub(super) fn note_erasure(&mut self, view: &mut View<'_>, spawn: &StoredStep) -> Result<(), EngineError> {
-        // An unwinding knows only the id of a failed undo, and not its spawn.
+        // When the parent retries a failed undo, it knows only that undo's id and not its spawn entry. So an erased
+        // undo is also listed by id.
         let is_kept = |id: &ExecutionId| self.marks.kept.iter().any(|kept| kept.undo_id == *id);
         if let Some(undo) = spawn.entry.child_id.filter(is_kept) {
             let mut erased = self.execution.extension::<ErasedUndos>()?.unwrap_or_default();
@@ -149,6 +152,7 @@ impl JournalWriter {
             _ => return replace("had other options"),
         }
 
+        // A local child must still belong to the earlier spawn, and must be the same work.
         let Some(child) = self.own(view, id)? else { return replace("was removed") };
         let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return replace("has a later spawn") };
         let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
@@ -159,6 +163,7 @@ impl JournalWriter {
             return replace("had another kind or payload");
         }
 
+        // A child that ended without success runs again, unless it has to be replaced.
         if child.is_lost() && child.is_settled()? {
             let wanted = wanted.preview(context.now)?;
             if let Some(why) = why_replace_ended(Remains::of(&child)?, Policy::replaces_local(&child, &wanted)?) {

@@ -3,16 +3,17 @@
 //! A timer runs [`AdvanceJournal`] repeatedly. Each run of the command is a *turn*. It handles only a few entries,
 //! which keeps its commit small.
 //!
-//! When an execution ends without success, an *unwinding* searches the journal from its newest entry to its oldest, and
-//! runs the undo of each step that still counts. A step no longer counts if a later entry lists it in `names` or covers
-//! it with `from`. Last, it retries the undos that failed in an earlier unwinding, whose steps are called *kept*.
+//! When an execution ends without success, it shows its final state at once, and then *unwinds*:
 //!
-//! The execution shows its final state before its undos run. They start once its children have unwound, and its worker
-//! has stopped the running steps or its lease has expired. A worker can take a third of the lease to learn of a
-//! cancellation. Up to 1,024 failed undos are retried, and any others must be replayed by hand.
+//! 1. It cancels its children, and waits until they have unwound. It also waits until its worker has stopped the
+//!    running steps, or its lease has expired. A worker can take a third of the lease to learn of a cancellation.
+//! 2. It searches the journal from the newest entry to the oldest, and runs the undo of each step that is not
+//!    *forgotten*. A step is forgotten if a later entry lists it in `names` or covers it with `from`.
+//! 3. It retries up to 1,024 undos that failed in an earlier unwinding, whose steps are called *kept*. Any others must
+//!    be replayed by hand.
 //!
-//! Entries before the journal's `floor`, which a restart raises, no longer count. `journal.spawns` and `journal.undos`
-//! are the ranges of entries that are still to be searched for children and undos.
+//! `journal.spawns` and `journal.undos` are the ranges of entries that are still to be searched for children and undos.
+//! A restart of the workflow raises the journal's `floor`, and the entries below it are obsolete.
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, adopt};
@@ -190,7 +191,7 @@ fn start_undo(
             if local.is_settled()? { adopt::resume(view, on.context, &local, id, keeps_steps) } else { Ok(()) };
         resumed.and_then(|()| Ok(writer.link(view, entry, (local.id, ChildRole::Undo), on.context.now)?))
     } else {
-        // A post resumes the undo that has its id.
+        // An earlier posted undo keeps its id, so that the receiving partition finds and resumes it.
         let uuid = earlier.filter(|_| is_posted).map_or_else(|| undo_id(view, writer, result.seq), |id| id.uuid());
         writer.spawn(view, on.context, entry, (undo, uuid))
     };
@@ -237,10 +238,12 @@ impl PartitionRule for AdvanceJournal {
             return Ok(());
         }
 
+        // A turn does one kind of work: children come first, then undos, and then obsolete entries.
         let has_undos = writer.journal.undos.is_some() || writer.marks.next_due().is_some();
         match writer.journal.spawns {
             Some(spawns) if writer.journal.is_unwinding() => cancel_children(view, on, &mut writer, spawns)?,
-            // A deadlocked message has run all its undos, and can now let the blocked asks go first.
+            // An actor's deadlocked message has run all its undos, and can now let the blocked messages go first (see
+            // `mailbox/yields.rs`).
             _ if writer.execution.may_undo(&writer.journal) && writer.execution.must_yield() && !has_undos => {
                 writer.journal.unwinding = None;
                 writer.close(&mut view.view)?;

@@ -3,8 +3,10 @@
 //! It looks at the staged states and not at the command, so individual commands do not have to wake a waiting
 //! execution, cancel the children and start the undos of one that did not succeed, or report a child's end.
 //!
-//! `succession.rs` handles executions that wait for another to settle, `posted.rs` children in other partitions, and
-//! `linger.rs` leases whose handler may still run after the attempt has ended.
+//! That cancelling and undoing is called *unwinding*. This file only sets its timer, and `advance.rs` does the work.
+//!
+//! `succession.rs` handles successors, which wait for another execution to settle. `posted.rs` handles children in
+//! other partitions, and `linger.rs` leases whose handler may still run after the attempt has ended.
 
 use super::writer::{self, JournalWriter};
 use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};
@@ -183,7 +185,8 @@ pub(super) fn append_end(
     role: ChildRole,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
-    // A replay must resume a child that was cancelled with its parent's group. A running handler needs the error.
+    // `by_parent` makes a replay of the parent resume the child. Set it also if the child was cancelled along with its
+    // parent's group, unless the parent's handler is still running and must see the error.
     let is_cancelled_along = end.outcome == Some(PublicState::Cancelled)
         && role != ChildRole::Undo
         && !writer.execution.vector().is_active()
@@ -191,6 +194,7 @@ pub(super) fn append_end(
     let by_parent = end.by_parent || is_cancelled_along;
     writer.append(view, StepEntry { by_parent, ..end.clone() }, now);
 
+    // `end.of` is the number of the child's `spawn` entry.
     if let Some(spawn) = end.of.filter(|_| by_parent) {
         occurrences::note_cancelled_child(view, &mut writer.execution, spawn)?;
     }
@@ -210,7 +214,8 @@ pub(super) fn append_end(
     let outcome = end.outcome;
     view.notify_of(writer.execution.id, now, Notice::UndoFailed { name, undo_id, reason: reason.clone() });
 
-    // A full list of capabilities must not keep the undo from ending. The step then stays forgotten.
+    // Only workers with this capability understand a `Kept` entry. If the execution cannot require one more capability,
+    // leave the entry out, so that the undo can still end. A replay then runs the step again.
     if writer.require(STEPS_2_CAPABILITY).is_ok() {
         writer.append(view, StepEntry { kind: EntryKind::Kept, reason: Some(reason), outcome, ..spawn }, now);
     }
@@ -231,7 +236,7 @@ fn outcome_entry(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepE
         ..StepEntry::new(EntryKind::Ended)
     };
 
-    // Nobody reads the result of an undo.
+    // An erased result must not look like an empty one, so report a failure. Nobody reads the result of an undo.
     if child.is_result_erased() && link.role != ChildRole::Undo {
         return StepEntry {
             outcome: Some(PublicState::Failed),

@@ -1,14 +1,18 @@
 //! Implements the commands on journals, which record the durable steps of an execution.
 //!
-//! ```text
-//! a worker writes   ── result, error, sleep, spawn, forget ──▶  journal  ◀── message ── a client sends
-//! it parks          ── delayed until a length or a time            ▲
-//! a child ends      ── ended, once it has unwound ─────────────────┘
-//! an end without success ── cancel the children, wait for them and for the worker, then start one undo after another
-//! ```
+//! | Event | Effect |
+//! |---|---|
+//! | A worker writes steps | The journal gets `result`, `error`, `sleep`, `spawn` or `forget` entries |
+//! | A client sends a message | The journal gets a `message` entry |
+//! | The workflow parks | It is delayed until a given time, or until its journal has a given length |
+//! | A child settles | Its parent's journal gets an `ended` entry |
+//! | The workflow ends without success | Its children are cancelled. Once they and its handler stop, its undos run |
 //!
-//! Each of these is one commit, unless the child is [`posted`]. [`follow`] checks the changed executions after every
-//! command, so no command can miss a wake-up. Work of unbounded size is done by a timer, in bounded steps.
+//! Each of these is one commit, unless the child is [`posted`]: it may be in another partition, so it communicates with
+//! its parent by posts. Undos run one after another.
+//!
+//! [`follow`] checks the changed executions after every command, so no command can miss a wake-up. Work of unbounded
+//! size is done by a timer, a bounded amount at a time.
 
 mod adopt;
 mod advance;
@@ -34,7 +38,7 @@ pub(super) use replay::{ask_replay, before_replay};
 pub use write::AppendSteps;
 pub(super) use writer::forget_from;
 
-/// The most bytes of the reason in a notice. All notices of a write share one record of the log.
+/// The maximum length of the reason in a logged event. All events of one write share one record of the event log.
 const NOTICE_REASON_BYTES: usize = 512;
 
 /// The command of a journal's timer. The timer is set again while work is left.

@@ -9,9 +9,11 @@
 //! the `spawn` entry that started the child. The parent checks a post against that entry's tag ([`PostedSpawn`]), and
 //! the child checks it against its link to the parent ([`Parent`]).
 //!
-//! A [`Tie`] is that link together with what the child inherits. A replayed parent recognises an earlier child by a
-//! digest, the spawn's identity, and reuses the child under a new entry that supersedes the old one (see `adopt.rs`). A
-//! payload's `Form` says how it can be compared, which depends on its codec.
+//! A [`Tie`] is that link together with what the child inherits.
+//!
+//! A replayed parent may reuse, or *adopt*, an earlier child under a new entry that supersedes the old one (see
+//! `adopt.rs`). It cannot read the child, so it compares the tag's `identity`, a digest of the child's kind, mailbox
+//! and payload. A payload's `Form` says how its digest was made, which depends on its codec.
 
 use super::writer::{self, JournalWriter};
 use super::{adopt, follow, spawn};
@@ -67,7 +69,8 @@ impl PostedSpawn {
             if payload_bits_in_format_5(payload) == own {
                 return Ok(PayloadComparison::Same);
             }
-            // Format 5 notes a plain payload as opaque.
+            // A spawn from format 5 has the form `Opaque` even for a plain payload. `MARK` starts every codec's
+            // envelope.
             let form = if form == Form::Opaque && !payload.starts_with(MARK) { Form::Plain } else { form };
             return Ok(Fingerprint::of(payload).likeness(form, &|digest| payload_bits(digest.as_bytes()) == own));
         }
@@ -157,6 +160,7 @@ pub(in crate::command) fn land(
     let id = wanted.execution_id;
     let is_own = |link: Parent| (link.id, link.created_at) == (tie.link.id, tie.link.created_at);
     match view.execution(id) {
+        // An earlier child of this parent is adopted. It runs again if it has ended without success.
         Ok(child) if child.flow_id.is_none() && child.parent()?.is_some_and(is_own) => {
             if child.is_lost() && child.is_settled()? {
                 let child = adopt::renewed(view, &child, &wanted.preview(context.now)?)?;
@@ -180,6 +184,7 @@ fn create_keyed(
         return Ok(());
     };
 
+    // The duplicate joins the mailbox, and gets the first message's outcome without running (see `mailbox/unrun.rs`).
     let repeat = CreateExecution { idempotency_key: None, ..wanted.clone() };
     let mut repeat = repeat.preview(context.now)?;
     repeat.set_extension(&RepeatOf(first))?;
@@ -234,6 +239,7 @@ pub(in crate::command) fn hear(
 
     parent.retag(view, &spawn, |tag| tag.end = entry.outcome.map(|outcome| (outcome, remains)))?;
     follow::append_end(view, &mut parent, entry, tag.role, now)?;
+    // The child could not be started, so report it to operators as lost work.
     if remains == Remains::Nothing {
         let name = spawn.entry.name.as_deref().unwrap_or_default();
         let reason = format!("{name:?}: {}", entry.reason.as_deref().unwrap_or_default());
@@ -242,14 +248,17 @@ pub(in crate::command) fn hear(
     parent.close(view)
 }
 
-/// Stops waiting for an undo.
+/// Handles a `Detach` post: the parent stops waiting for an undo that is part of a deadlock (see `probe.rs`).
 pub(in crate::command) fn detach(view: &mut View<'_>, link: &Parent) -> Result<(), EngineError> {
     let Some((mut parent, spawn, _)) = spawn_of(view, link)? else { return Ok(()) };
     parent.retag(view, &spawn, |tag| tag.role = ChildRole::Detached)?;
     parent.close(view)
 }
 
-/// Answers [`super::ask_replay`]. The undo of a kept step gets a new spawn, so that its completion forgets the step.
+/// Handles an `AskReplay` post (see [`super::ask_replay`]), by which a failed undo asks its parent for a replay.
+///
+/// If the parent still keeps the step that the undo failed to reverse, the undo gets a new spawn entry. The step then
+/// counts as reversed once the undo completes.
 pub(in crate::command) fn grant_replay(
     view: &mut View<'_>,
     link: &Parent,
@@ -276,7 +285,9 @@ pub(in crate::command) fn grant_replay(
     Ok(())
 }
 
-/// Replays an undo with its parent's consent, unless another spawn has done so since the request.
+/// Handles a `GrantReplay` post: replays an undo, unless another spawn has done so since the request.
+///
+/// `asked` is the undo's link to its parent at the time of the request, and `tie` is its new link, if it got one.
 pub(in crate::command) fn replay(
     view: &mut View<'_>,
     context: &Context,

@@ -7,8 +7,11 @@
 //! Only a child that joins a mailbox can close a cycle, so a probe starts there and nothing polls. All probes of one
 //! cycle choose the same queued message as the victim, which is failed to break the cycle.
 //!
-//! Each execution on the path is a hop, whose *stake* ranks it in that choice. `BlocksMailbox` marks a child for which
-//! a message waits, directly or through other children.
+//! For example, a method of actor A asks B, and that method of B asks A. The second ask queues behind A's running
+//! message, which waits for B, which waits for that ask.
+//!
+//! Each execution on the path is a `Hop`, and its *stake* is the number that ranks it when the victim is chosen.
+//! `BlocksMailbox` marks a child for which a message waits, directly or through other children.
 
 use super::writer;
 use crate::command::mailbox::yields;
@@ -121,6 +124,9 @@ pub(in crate::command) fn visit(
 
     let Some(mut current) = view.find_execution(id) else { return Ok(()) };
     let Some(link) = awaited(&current)? else { return Ok(()) };
+
+    // Add the child to the path, and then the front that it waits behind. An execution that is already on the path
+    // closes a cycle.
     loop {
         if let Some(first) = path.iter().position(|hop| hop.id == current.id) {
             choose_victim(view, &mut path[first..], &stakes[first..], now);
@@ -161,7 +167,9 @@ pub(in crate::command) fn visit(
 /// A queued message's sender is the hop after the previous queued message in the cycle. The cycle is broken once that
 /// sender has finished.
 fn choose_victim(view: &mut View<'_>, cycle: &mut [Hop], stakes: &[i64], now: TimestampMs) {
+    // The queued messages, each with its index in the cycle and the front that it waits behind.
     let waiting: Vec<_> = cycle.iter().enumerate().filter_map(|(at, hop)| Some((at, hop, hop.behind?))).collect();
+    // Pair each with the queued message before it. For the first one, that is the last.
     let predecessors = waiting.iter().cycle().skip(waiting.len().saturating_sub(1));
     let ranked = waiting.iter().zip(predecessors).map(|((at, hop, front), (previous, ..))| {
         let sender_stake = stakes[(previous + 1) % stakes.len()];

@@ -1,8 +1,10 @@
 //! Prepares the replay of an execution that has a parent, a handler that may still be running (see `linger.rs`), or
 //! other executions that wait for it to settle (see `succession.rs`).
 //!
-//! The parent may be in another partition (see `posted.rs`). If the execution is an undo that has failed, the parent
-//! keeps the step that it was to reverse.
+//! A *posted* child may be in another partition than its parent (see `posted.rs`).
+//!
+//! If an undo has failed, the effect of its step remains. The parent then *keeps* that step: a replay of the parent
+//! uses its stored result. So a replay of the undo has to tell the parent, and is refused if the parent has run again.
 
 use super::writer::{self, JournalWriter};
 use super::{linger, succession};

@@ -49,7 +49,7 @@ fn policy(parent: &Policy, given: Option<Bytes>, role: ChildRole) -> Option<Byte
     if members == own { given } else { Some(Value::Object(members).to_string().into()) }
 }
 
-/// Returns the default retry policy of an ask. If nobody waits for the asker, the ask retries as long as a tell.
+/// Returns the default retry policy of an ask. It lasts about a day if the asker's own failure would pause a mailbox.
 fn retries_of_ask(asker: &Execution) -> Result<RetryPolicy, EngineError> {
     let is_told = asker.message()?.is_some_and(|message| message.on_failure == OnFailure::Pause);
     Ok(if is_told { patient_retries() } else { RetryPolicy::default() })
@@ -64,6 +64,8 @@ fn create(
 ) -> Result<(CreateExecution, bool), EngineError> {
     let routing = child.routing()?;
     let partitions = view.partitions();
+
+    // The id determines the child's partition. A message to an actor is built by the code for all such messages.
     let execution_id = match &routing.mailbox {
         Some(mailbox) if mailbox.actor => {
             let default = if role == ChildRole::Attached { OnFailure::Skip } else { OnFailure::Pause };
@@ -197,6 +199,7 @@ impl JournalWriter {
         }
         let posted = is_posted.then(|| PostedSpawn::of(&wanted, role, context.now)).transpose()?;
 
+        // Try to reuse the earlier child. If that fails, the entry records why a new one starts.
         let mut kind = if role == ChildRole::Undo { SpawnKind::Undo } else { SpawnKind::New };
         if let Some(of) = entry.of {
             match self.adopt(view, context, (entry.name.as_deref(), of), (&wanted, posted.as_ref()))? {
@@ -213,6 +216,8 @@ impl JournalWriter {
             }
         }
 
+        // Post the child, or create it here unless it was adopted. The idempotency keys of its steps derive from the
+        // seed.
         let name = entry.name.as_deref().unwrap_or_default();
         let seed = Some(seeds::of_child(&mut self.execution, name, kind, &wanted)?);
         if let Some(tag) = posted {

@@ -39,7 +39,7 @@ fn update_awaiting(
     Ok(())
 }
 
-/// Makes the successor wait until the current holder of its key or schedule has settled.
+/// Makes the successor wait until `holder_id` has settled: the key's previous holder, or the schedule's previous run.
 pub(in crate::command) fn start_after(
     view: &mut View<'_>,
     holder_id: ExecutionId,
@@ -53,7 +53,8 @@ pub(in crate::command) fn start_after(
         holder = view.execution(earlier)?;
     }
 
-    // A holder that this decision has just ended may look settled, because its unwinding begins after this rule.
+    // A settled holder needs no wait. But one that this decision has just ended may only look settled, because its
+    // undos are scheduled after this rule.
     let is_staged =
         view.staged().filter_map(|change| change.new.as_ref()?.as_execution()).any(|new| new.id == holder.id);
     if holder.id == successor_id || (holder.is_settled()? && !(is_staged && holder.has_journal())) {
@@ -105,7 +106,7 @@ pub(super) fn release(view: &mut View<'_>, execution: &Execution) -> Result<Vec<
     Ok(successors)
 }
 
-/// Returns true while a hold or a dependency hides the delay of an execution. It comes back when these end.
+/// Returns true while an execution is on hold or waits for dependencies. Any delay applies again only after that.
 pub(super) fn is_covered(execution: &Execution) -> bool {
     let state = execution.vector().eligibility_state();
     matches!(state, EligibilityState::BlockedByOperator | EligibilityState::BlockedByDependencies)

@@ -174,6 +174,7 @@ impl AppendSteps {
             Some(ms) => execution.attempt_timeout = Some(AttemptTimeout::Remaining(ms)),
             None => leasing::restore_time(execution),
         }
+        // The allowance, the extra time that an attempt gets for slow calls, starts again with the timeout.
         execution.reset_allowance();
         leasing::interrupt(view, execution, "parked", parked_as, now);
         true
@@ -192,6 +193,7 @@ fn append(
         new.clone();
 
     spawn::check_undo(view, &writer.execution, undo.as_deref())?;
+    // Older workers do not understand some kinds of entries, and must no longer claim the execution.
     if is_of_version_2(kind, of) {
         writer.require(STEPS_2_CAPABILITY)?;
     }
@@ -205,6 +207,8 @@ fn append(
     if kind == EntryKind::Result && writer.execution.vector().is_active() {
         writer.execution.lease_reclaim_count = 0;
     }
+
+    // An entry with a reason is a failed try. Log it, and report a refused step to operators as lost work.
     if let Some(reason) = reason.as_deref().map(|reason| fitted(readable(reason), NOTICE_REASON_BYTES)) {
         if category.as_deref() == Some(STEP_REFUSED) {
             let reason = format!("{:?}: {reason}", name.as_deref().unwrap_or_default());
@@ -214,10 +218,12 @@ fn append(
         view.notify_of(writer.execution.id, now, notice);
     }
 
+    // A `forget` makes steps run again. That can outdate the current waits, and affects later idempotency keys.
     if kind == EntryKind::Forget && floor.is_none() {
         retried_waits::mark_outdated(view, &mut writer.execution)?;
     }
     seeds::note_entry(&mut writer.execution, new)?;
+
     let floor = floor.map(|floor| floor.max(writer.journal.floor));
     // An entry with a floor is a restart, which forgets all steps from entry 1 on.
     let from = floor.map_or(from, |_| Some(1));
@@ -244,6 +250,7 @@ fn append(
 /// Restarts the handler: discards the entries below `floor`, detaches all children, and resets the retry count.
 fn restart(view: &mut View<'_>, writer: &mut JournalWriter, floor: u64, now: TimestampMs) -> Result<(), EngineError> {
     let journal = &mut writer.journal;
+    // The journal's size counts only the entries from the floor on. Each entry stores the sums of those before it.
     if floor > journal.floor {
         let all = journal.sums();
         let below = writer::read(view, writer.execution.id, floor)?.before;
@@ -296,6 +303,7 @@ impl ExecutionRule for AppendSteps {
         let has_parked = self.park(view, &mut writer, now);
         let length = writer.journal.length;
 
+        // Unless the write has changed nothing, remember it, so that a retry is recognised.
         if is_first || has_parked || !self.write.entries.is_empty() {
             let lease_epoch = fence.lease_epoch;
             let digest = self.digest();

@@ -9,7 +9,8 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Ages an execution. The outcome is false if it is young, aged already or not ready.
+/// Gives an execution the boost. The outcome is false if it has not waited long enough, has the boost already, or
+/// cannot be claimed now.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Age(pub ExecutionId);
 

@@ -53,6 +53,8 @@ impl DeliverApprovalSignal {
         let postponed = postponed.into_iter().find(|wait| wait.has_waitpoint(self.waitpoint_id));
         let wait = postponed.or_else(|| view.waits(self.execution_id).current);
         let Some(open) = wait.filter(Suspension::is_open) else { return false };
+
+        // A counted signal is known only by its id and its waitpoint's key, so load it to learn who sent it.
         open.progress.satisfiers().iter().filter(|counted| counted.signal_id != self.signal_id).any(|counted| {
             let key = counted.waitpoint_key(&open.condition);
             open.waitpoints.iter().filter(|bound| Some(&*bound.waitpoint_key) == key).any(|bound| {

@@ -239,6 +239,7 @@ impl DeliverSignal {
         now: TimestampMs,
     ) -> Result<SignalEffect, EngineError> {
         let mut postponed = PostponedWaits::of(execution)?;
+        // Usually the waitpoint belongs to the current wait, and not to one that was set aside.
         let Some(index) = postponed.0.iter().position(|wait| wait.has_waitpoint(self.waitpoint_id)) else {
             let (effect, resume_delay_ms) = self.count(view, &mut waits, waitpoint, now)?;
             if let Some(delay_ms) = resume_delay_ms {
@@ -252,7 +253,8 @@ impl DeliverSignal {
             return Err(StateKind::WaitpointClosed.into());
         }
 
-        // A postponed wait counts signals by the same rules, in a copy of the record in which it is current.
+        // `count` works on the current wait, so pass it a copy of the record in which the postponed wait is current.
+        // The resume delay is ignored, because a postponed wait resumes nothing.
         let wait = postponed.0[index].clone();
         let mut copy = Waits { open_waitpoints: wait.waitpoint_ids(), current: Some(wait), ..waits.clone() };
         let (effect, _) = self.count(view, &mut copy, waitpoint, now)?;
@@ -295,6 +297,7 @@ impl DeliverSignal {
             return Err(limit("the suspension", COUNTED_IDS_MAX as u64));
         }
 
+        // Match the signal against the resume condition, and store it whatever its effect.
         let heard = crate::suspension::SignalFields {
             signal_id: self.signal_id,
             waitpoint_key: &waitpoint.waitpoint_key,

@@ -2,7 +2,7 @@
 //!
 //! The tokens may be in emails already, so they must stay valid when another worker takes over. That worker repeats
 //! both calls of `suspend/notification.rs` with the same suspension id. If it starts another wait first, the engine
-//! tells the two apart by their pointers, in which the SDK notes the step that a wait belongs to.
+//! tells the two apart by their *pointers*: a text that the SDK stores with a wait, and that names the wait's step.
 //!
 //! Three questions arise after such a takeover:
 //!
@@ -23,8 +23,8 @@ use std::sync::Arc;
 impl Held {
     /// Returns the time of the claim, for comparing with later events.
     ///
-    /// A clock jump moves the lease's times, but not those of the execution or its suspension. An event may have been
-    /// timed by either clock, so this is the earlier of the claim's two times.
+    /// Both the lease and the execution record that time. After a clock jump, only the lease's time is adjusted. An
+    /// event may have been timed before or after the jump, so this returns the earlier of the two.
     pub(crate) fn claimed_at(&self) -> TimestampMs {
         self.lease.acquired_at.min(self.execution.last_transition_at)
     }

@@ -43,6 +43,7 @@ impl Suspension {
             return Ok(self.progress.hear(&self.condition, signal));
         }
 
+        // `rejecting` returns the waitpoints whose vote was a rejection.
         let has_rejected = self.progress.rejecting(&self.condition).contains(signal.waitpoint_key);
         // `lacking` returns the number of missing approvals, and the waitpoints that have not voted.
         let is_undecided = self.progress.lacking(&self.condition).1.contains(signal.waitpoint_key);
@@ -58,7 +59,7 @@ impl Suspension {
         }
     }
 
-    /// Returns true if too few approvers are left to satisfy a quorum that ends by rejections.
+    /// Returns true if the wait has the option `until_rejected`, and too few approvers are left to reach the quorum.
     pub(crate) fn is_rejected(&self) -> bool {
         self.note.until_rejected && {
             let (missing, undecided) = self.progress.lacking(&self.condition);

@@ -55,6 +55,7 @@ impl ExecutionRule for ResumeExecution {
         };
         close_suspension(view, &mut waits, closed);
         view.put_waits(waits);
+        // The empty text adds nothing to the description of the delay.
         let public_state = resume(view, &execution, self.resume_delay_ms, "", context.now);
         Ok(Resumed { public_state })
     }

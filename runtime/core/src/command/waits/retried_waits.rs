@@ -60,7 +60,8 @@ pub(crate) fn before_retry(
     let Some(waits) = execution.waits.and_then(|_| view.find_waits(execution.id)) else { return Ok(()) };
 
     if let Some(open) = waits.open() {
-        // The attempt has timed out while it sent out the token of a single waitpoint. The retry needs a new deadline.
+        // If the attempt has timed out while it sent out the token of a single waitpoint, close the wait in any case,
+        // so that the retry starts it with a new deadline.
         let has_hung = class == Some(FailureClass::Timeout) && open.waitpoints.len() == 1;
         if has_hung || !execution.retry_keeps(open)? {
             let mut waits = Arc::unwrap_or_clone(waits);

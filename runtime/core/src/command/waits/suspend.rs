@@ -7,7 +7,8 @@
 //! A pending waitpoint comes from an earlier `create_waitpoint`, while this call creates the fresh ones. A worker may
 //! also suspend in two calls, and send out the waitpoints' tokens in between (see `suspend/notification.rs`).
 //!
-//! A [handle](crate::handle) identifies the lease in opaque form.
+//! `suspend` identifies the lease by an opaque [handle](crate::handle), and `suspend_by_triple` by the three ids of its
+//! fence.
 
 mod notification;
 mod postpone;
@@ -40,15 +41,17 @@ const DEDUP_MARGIN_MS: u64 = 60_000;
 
 /// Arguments of `suspend` and `suspend_by_triple`.
 ///
-/// Refused, in this order, with `invalid_input` (what [`validate`] says, then
-/// texts), `already_suspended` (the handle was given by a suspend),
-/// `execution_not_found`, `partial_fence_triple`, `fence_required`,
-/// `execution_not_active`, `lease_revoked`, `lease_expired` (which marks the
-/// lease), `stale_lease`, `invalid_lease_for_suspend` (another attempt),
-/// `already_suspended`; for a fresh waitpoint `waitpoint_already_exists`,
-/// `hmac_secret_not_initialized`; for a pending one `waitpoint_not_found`,
-/// `waitpoint_not_pending`, `invalid_waitpoint_for_execution`,
-/// `pending_waitpoint_expired` and `waitpoint_not_token_bound`.
+/// The first check that fails determines the error:
+///
+/// 1. The arguments: `invalid_input`, first from [`validate`] and then for the texts.
+/// 2. The handle: `already_suspended` if an earlier suspend returned it.
+/// 3. The lease: `execution_not_found`, `partial_fence_triple`, `fence_required`, `execution_not_active`,
+///    `lease_revoked`, `lease_expired` (which marks the lease), `stale_lease`, or `invalid_lease_for_suspend` for
+///    another attempt.
+/// 4. `already_suspended`.
+/// 5. A fresh waitpoint: `waitpoint_already_exists` or `hmac_secret_not_initialized`.
+/// 6. A pending waitpoint: `waitpoint_not_found`, `waitpoint_not_pending`, `invalid_waitpoint_for_execution`,
+///    `pending_waitpoint_expired` or `waitpoint_not_token_bound`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Suspend {
     /// The id of the execution.
@@ -77,7 +80,7 @@ pub struct Suspend {
     pub timeout_at: Option<TimestampMs>,
     /// The action taken when the suspension times out.
     pub timeout_behavior: TimeoutBehavior,
-    /// The worker's pointer, subject and options.
+    /// The subject and options of the wait, and the *pointer*: a text by which the SDK knows which step it belongs to.
     pub note: Note,
     /// The caller's current time. It is only used to validate the deadline and to compute the key's lifetime.
     pub now: TimestampMs,
@@ -280,7 +283,9 @@ impl Suspend {
         Ok(details)
     }
 
-    /// Applies a call without `notification`. For a postponed wait, it acts as the missing second call.
+    /// Applies a call that suspends in one go.
+    ///
+    /// If the wait was interrupted earlier and set aside (see `suspend/postpone.rs`), this acts as its second call.
     fn stage_single_call(
         &self,
         view: &mut View<'_>,
@@ -382,8 +387,8 @@ fn release_lease(
     let mut next = (*held.execution).clone();
     // A notification of several waitpoints pauses the attempt timeout. Add that pause to the time limit.
     next.exempt_pause(now);
-    // A proxy may have held up this call. So the run's time is not deducted from the attempt timeout, as far as the
-    // attempt's *allowance*, a fixed total of such time, covers it.
+    // A proxy may have held up this call, which should not use up the attempt timeout. So extend the timeout by this
+    // run's time, as far as the attempt's *allowance*, a fixed total of such extensions, covers it.
     next.apply_allowance(now)?;
     leasing::suspend(view, &mut next, suspension.suspension_id, suspension.reason.suspended_for(), now);
     next.blocking_detail =

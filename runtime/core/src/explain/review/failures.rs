@@ -66,6 +66,7 @@ impl Review {
         let all_failures: BTreeMap<_, _> = self.failures.iter().map(|(name, seq)| (*seq, &**name)).collect();
         let last_kept = self.kept().into_keys().next_back();
 
+        // Each item is a reversing step's entry, that step, and the name of a step that it reversed.
         let reversals = self.steps.iter().flat_map(|(seq, step)| step.reverses.iter().map(move |it| (*seq, step, it)));
         let found = reversals.filter_map(|(seq, reversal, name)| {
             // Look for a failure between the reversed step and the step that reversed it.
@@ -73,7 +74,8 @@ impl Review {
             let span = reversed_at..seq;
             // True if the execution failed because of this step's error, and no step has failed since the reversal.
             let is_raised = |(_, failed): &(&u64, &&str)| {
-                // The reason may be encrypted or belong to a new error, so a reversal as the last step also counts.
+                // The failure reason usually names the step. But it may be encrypted, or the handler may have raised a
+                // new error, so it is also enough that the reversal was the last step.
                 let is_cause = |reason: &str| reason.contains(&format!("step {failed:?}")) || Some(seq) == last_kept;
                 from.is_none()
                     && all_failures.range(seq..).next().is_none()
@@ -140,6 +142,7 @@ impl Review {
     /// Notes what the ancestor `id` has done about its child with the `spawn` entry. This execution is that child, or
     /// one of the child's descendants. Returns true if it may have reversed work.
     pub fn note_ancestor(&mut self, id: ExecutionId, ancestor: &Self, spawn: u64) -> bool {
+        // The ancestor's steps that another step or an undo has reversed.
         let reversed = ancestor
             .steps
             .values()

@@ -1,7 +1,14 @@
 //! Decides whether a replay is safe, and what to do instead. The replay and `explain` both use this, so `explain` never
 //! suggests a replay that would be refused.
 //!
-//! A *hazard* is a reason why a replay could build on reversed work. It is a clause that follows "the replay".
+//! A *plain* replay keeps the results of the finished steps, and runs only the failed and undone ones again. A replay
+//! `from` a journal entry also runs all steps from that entry on again. If a replay *resumes* a child, that child keeps
+//! its own finished steps too, so its journal is also checked.
+//!
+//! A *hazard* is a reason why a replay could build on reversed work. It is a clause that follows "the replay". For
+//! example, a workflow runs `reserve` and `confirm`, and then fails, so an undo cancels the reservation. A plain replay
+//! would reserve again but skip `confirm`. Its hazard is that it "repeats the undone steps" but "skips the later
+//! steps", and the remedy is to replay from `reserve`.
 
 use super::{NAMED_MAX, ReplayFrom, Resumed, Review, Undo, further_undos, listed};
 use crate::error::{EngineError, ValidationKind};
@@ -38,21 +45,27 @@ impl Review {
         let children =
             self.unsafe_children(from).map(|(name, _, clause)| format!("resumes the child {name:?}, which {clause}"));
         let unchecked = self.unchecked(from).map(|text| format!("cannot be verified, because {text}"));
+        // If this execution is a child, its parent or a further ancestor may have reversed work on which it depends.
         let ancestor = self.ancestor.iter().map(|(_, clause)| clause.clone());
         self.own_hazards(from).into_iter().chain(ancestor).chain(unchecked).chain(children).take(NAMED_MAX).collect()
     }
 
     /// Returns the hazards in this journal alone.
     fn own_hazards(&self, from: Option<u64>) -> Vec<String> {
-        // A plain replay of a completed execution keeps nothing, and its parent's replay only uses its result.
+        // A completed execution has no hazard here. A plain replay of it starts over and keeps no step. If it is
+        // checked as a child, its parent's replay does not run it again, but only uses its result.
         if self.is_completed && from.is_none() {
             return Vec::new();
         }
+
         // An undo that has failed may only have lost its response, so nobody knows whether its step still stands.
         let failed_undo = self.failed_undo().map(|(seq, undo)| {
             let verb = if from.is_some_and(|from| from <= seq) { "repeats" } else { "relies on" };
             format!("{verb} the step {:?}, whose undo {} has not succeeded", undo.step, undo.id.plain())
         });
+
+        // `stale` finds kept steps that may depend on undone work. `followed_failure` finds failed steps that the
+        // replay repeats, although the handler has since run other steps, which may have compensated for the failure.
         self.stale(from)
             .map(|(_, clause)| clause)
             .into_iter()
@@ -95,9 +108,11 @@ impl Review {
 
     /// Returns the steps that would take effect a second time in a replay `from` an entry, since nothing reversed them.
     fn repeated_effects(&self, from: u64) -> Vec<&str> {
+        // A step that reverses other steps cancels them out, so neither it nor they count as repeated.
         let reversals = self.steps.values().filter(|step| !step.reverses.is_empty());
         let cancelled_out: BTreeSet<_> =
             reversals.flat_map(|step| step.reverses.iter().chain([&step.name])).map(String::as_str).collect();
+        // `kept` has the steps with side effects that a plain replay would skip. Those from `from` on now run again.
         self.kept().split_off(&from).into_values().filter(|name| !cancelled_out.contains(name)).collect()
     }
 

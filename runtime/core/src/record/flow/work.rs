@@ -79,8 +79,7 @@ pub struct Continuation {
     pub work: Vec<Work>,
 }
 
-/// Upstreams that a fired join still has to cancel. The record exists exactly
-/// as long as the join's flag is set.
+/// The unfinished upstreams that a member's join still has to cancel, now that it has fired.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SiblingCancels {
     /// The flow.

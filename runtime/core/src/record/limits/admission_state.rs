@@ -4,6 +4,8 @@
 //! A quota [admits](crate::record::limits) an execution by giving it a concurrency slot with a numbered ticket. The
 //! quota is in another partition and commits separately, so the execution keeps its own record of which tickets are
 //! used up.
+//!
+//! A *grant* is a short reservation of an execution for one named worker, which then takes the lease.
 
 use crate::ids::{BudgetId, LeaseEpoch, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig, PartitionFamily};
@@ -63,7 +65,7 @@ pub struct AdmissionState {
     pub called: bool,
 }
 
-/// Marks an execution that keeps its slot, because the handler of an ended lease may still run.
+/// Marks an execution that keeps its quota slot after its lease has ended, because its handler may still be running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Lingering {
     /// The lease.

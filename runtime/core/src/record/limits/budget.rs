@@ -32,8 +32,9 @@ pub(crate) fn add(sums: &mut Amounts, amounts: &Amounts) {
     }
 }
 
-/// Identifies the time between two resets, on a budget and on its ledgers, so that older spending is not refunded. It
-/// is absent until the first reset.
+/// Identifies the period between two resets of a budget. It is absent until the first reset.
+///
+/// A budget and its ledgers each store one. A ledger from an earlier period is not refunded.
 #[derive(PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Period(pub u64);
 
@@ -125,7 +126,7 @@ pub struct Breach {
     pub stop: Option<Stop>,
 }
 
-/// A budget with its usage. Usage is also kept under an id without a definition.
+/// A budget with its usage. The record also exists, to count usage, if nobody has defined a budget with this id.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Budget {
     /// Its id.
@@ -194,7 +195,7 @@ impl Budget {
         self.terms.hard_limits.get(dimension).map_or(u64::MAX, |limit| limit.saturating_sub(self.taken(dimension)))
     }
 
-    /// Returns true if an amount on top of another stays within the hard limit of a dimension.
+    /// Returns true if `base` plus `amount` stays within the hard limit of a dimension.
     pub(crate) fn fits(&self, dimension: &str, base: u64, amount: u64) -> bool {
         let limit = self.terms.hard_limits.get(dimension);
         limit.is_none_or(|limit| base.checked_add(amount).is_some_and(|sum| sum <= *limit))

@@ -1,8 +1,10 @@
 //! Decides whether a budget admits new work, so that executions wait instead of starting work that they cannot pay for.
 //!
-//! A budget's usage never exceeds its hard limit, so spending that does not fit is recorded separately as refused. The
-//! usage alone might then never reach the limit. So the budget is also *closed* to new starts until that amount would
-//! fit. Independently, an operator can stop a budget or a quota policy.
+//! A budget's usage never exceeds its hard limit. Spending that does not fit is recorded separately, as *refused*. For
+//! example, with a limit of 100 and a usage of 90, a report of 20 is refused and the usage stays at 90. The budget
+//! would then never look used up. So it is also *closed* to new starts until the refused amount would fit.
+//!
+//! Independently of that, an operator can stop a budget or a quota policy.
 
 use super::budget::{Amounts, Budget, DIMENSIONS_MAX, StopWork, add};
 use super::quota::Quota;
@@ -96,7 +98,8 @@ impl Budget {
         Ok(self.extensions.get::<Refused>()?.unwrap_or_default().0)
     }
 
-    /// Adds amounts to the refused ones or subtracts them, as `by` does for one dimension.
+    /// Adds amounts to the refused ones or subtracts them. `by` takes a dimension's sum and amount, and returns its new
+    /// sum.
     pub(crate) fn change_refused(&mut self, amounts: &Amounts, by: fn(u64, u64) -> u64) -> Result<(), EngineError> {
         let mut sums = self.refused()?;
         for (dimension, amount) in amounts {

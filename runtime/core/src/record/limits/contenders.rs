@@ -1,7 +1,10 @@
 //! Counts the executions that compete for a quota by priority, so that none overtakes a more urgent one.
 //!
-//! It counts those that wait for the quota, and those that were woken but have not asked for their concurrency slot
-//! yet. There is one count for each priority's band of queue ranks, and a lower band is more urgent.
+//! A *contender* is an execution that waits for the quota, or that was woken but has not asked for its concurrency slot
+//! yet.
+//!
+//! An execution's *rank* is its position in its lane, by priority and then by age. The ranks of one priority form a
+//! *band*, and a lower band is more urgent. There is one count for each band.
 
 use super::quota::Quota;
 use crate::error::EngineError;
@@ -49,8 +52,8 @@ impl Contenders {
         add(&mut self.woken, rank, -1, i64::MIN);
     }
 
-    /// Counts newly woken waiters. With `writes_off`, it first drops those woken earlier, which no worker has claimed
-    /// in time.
+    /// Counts newly woken waiters. If `writes_off` is true, it first stops counting the waiters that were woken
+    /// earlier, because no worker has claimed them in time.
     pub fn count_wakings(&mut self, ranks: impl Iterator<Item = i64>, writes_off: bool) {
         self.woken.retain(|_, count| !writes_off || *count < 0);
         ranks.for_each(|rank| add(&mut self.woken, rank, 1, i64::MIN));

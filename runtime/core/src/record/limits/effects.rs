@@ -18,7 +18,7 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
     let Some(before) = &change.old else { return };
     if let Some(old) = before.as_execution() {
         let Some(new) = change.new.as_ref().and_then(Record::as_execution) else {
-            // The execution is deleted, so its ledgers go too.
+            // The execution is deleted, so its budgets can forget what it has spent.
             return list.extend(old.budget_ids().iter().map(|id| Effect::Forget(*id, old.id)));
         };
 
@@ -31,6 +31,7 @@ pub fn effects(change: &Change, list: &mut Vec<Effect>) {
             list.extend(old.quota_id().map(|id| Effect::Release(id, old.id, old.admission().turn)));
         }
 
+        // Take the execution off the list of waiters that it was on, and put it on the new one.
         if old.waiter() != new.waiter() {
             list.extend(old.waiter().map(Effect::Leave).into_iter().chain(new.waiter().map(Effect::Wait)));
         }
@@ -64,7 +65,7 @@ impl Execution {
         self.budget_ids().iter().copied().map(LimitId::Budget).chain(quotas.map(LimitId::Quota))
     }
 
-    /// Returns true while it has a lease that is not marked as lost, or a grant.
+    /// Returns true while it has a lease that is not marked as lost, or a *grant*, which reserves it for one worker.
     pub fn is_taken(&self) -> bool {
         self.vector().ownership_state() == OwnershipState::Leased || self.grant.is_some()
     }

@@ -5,9 +5,11 @@
 //! 6 bytes of SHA-1(policy) │ 8 bytes of SHA-1(policy, key) │ 2 bytes that give it the policy's CRC
 //! ```
 //!
-//! The first part makes a policy's keys adjacent in the store, and the last puts them in the policy's partition.
-//! [Slots, waiters and alarms](crate::record::limits) know only this id, so they work as for any quota. `total.rs` has
-//! the policy's limit across all its keys.
+//! The first part makes a policy's keys adjacent in the store. An id's CRC selects its partition, so the last part puts
+//! the keys in the policy's partition. [Slots, waiters and alarms](crate::record::limits) know only this id, so they
+//! work as for any quota.
+//!
+//! A policy can also have a *total*, a limit across all its keys (`total.rs`).
 //!
 //! A key's record has a copy of the policy's limits, which `Quota::follow` refreshes on each change. The record is
 //! deleted when the key is idle.
@@ -121,10 +123,11 @@ impl Extension for OwnTerms {
     const TAG: u16 = Tag::OwnTerms as u16;
 }
 
-/// The time until which a key's record is kept for executions that were just rejected by a stop or by the total.
+/// The time until which a key's record is kept for executions that were just rejected, because an operator has stopped
+/// the policy or because its total is reached.
 ///
-/// They become waiters a moment later, and a waiter knows only the id. Without the record, it would find no policy,
-/// wake at once and be rejected again.
+/// These executions are registered as waiters a moment later, and a waiter knows only the id of the key's quota.
+/// Without the record, it would find no policy, wake at once and be rejected again.
 #[derive(Encode, Decode)]
 struct Awaiting(TimestampMs);
 

@@ -1,7 +1,8 @@
 //! Stores the concurrency slots of a quota policy's keys, such as customers, in a pool that the keys share.
 //!
-//! A record for each key would cost a write for each key in a claim. So keys that are below their limit have no record,
-//! and their slots share pages that belong to the policy. See `docs/design/limits.md#pooled-slots`.
+//! If each key had its own record, a claim of tasks with many different keys would write as many records. So a key that
+//! is below its limit has no record. Its slots are stored in *pages* (`PooledSlots`), of which a policy has one for
+//! each partition of executions. See `docs/design/limits.md#pooled-slots`.
 
 use super::key::{KeyRange, QuotaKey};
 use super::quota::{Quota, Slot};
@@ -24,8 +25,8 @@ pub struct PooledSlot {
     pub execution_id: ExecutionId,
     /// The slot.
     pub slot: Slot,
-    /// The number of slots that the key held once it had this one. The key has no counter, so consistency checks use
-    /// this.
+    /// The number of slots that the key held when it got this slot, including this one. Consistency checks use it,
+    /// because a key without a record has no counter.
     pub active: u64,
     /// The most slots that the key could have then.
     pub cap: u64,
@@ -99,7 +100,8 @@ impl Quota {
         self.extensions.keep(Some(&Pages(partitions)).filter(|pages| !pages.0.is_empty()))
     }
 
-    /// Returns true if it has slots to audit, its own or pooled ones.
+    /// Returns true if it has slots, its own or pooled ones. They need an *audit*, which frees those that no lease
+    /// uses.
     pub(crate) fn has_slots(&self) -> bool {
         self.active > 0 || self.extensions.contains::<Pages>()
     }

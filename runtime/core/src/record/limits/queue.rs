@@ -1,8 +1,8 @@
 //! Decides how many waiting executions a budget wakes after it has rejected their requests to reserve an amount.
 //!
-//! A rejected reservation does not close the budget, so its waiters would all wake at once and be rejected again.
-//! Instead, the budget remembers the smallest rejected amount, and wakes as many waiters as that amount fits into its
-//! capacity.
+//! A rejected reservation does not block the budget's new starts, so its waiters would all wake at once and be rejected
+//! again. Instead, the budget remembers the smallest rejected amount, and wakes only as many waiters as could each
+//! reserve that amount. With a smallest amount of 30 and a remaining capacity of 100, it wakes 3.
 //!
 //! A waiter's record does not say how much it wants. So if the woken ones reserve nothing, about twice as many are
 //! woken next. If any waiter may be waiting for something other than a reservation, the queue is *mixed*, and all are
@@ -63,7 +63,8 @@ impl Budget {
         self.extensions.keep((!queue.least.is_empty()).then_some(&queue))
     }
 
-    /// Returns the number of waiters to wake now, and the time at which further ones wake by themselves.
+    /// Returns the number of waiters to wake now, and the time at which to wake more if the woken ones have not
+    /// reserved by then.
     pub(super) fn pace(&self, now: TimestampMs) -> Result<(u64, Option<TimestampMs>), EngineError> {
         if self.head.waiting == 0 || !self.admits() {
             return Ok((0, None));
@@ -113,8 +114,8 @@ impl Budget {
         self.change_queue(|queue, budget| queue.woken = queue.woken.saturating_sub(1).min(queue.fitting(budget)))
     }
 
-    /// Records that the alarm has woken some waiters. If it read the whole list of waiters, `emptied` is the budget's
-    /// version at that read.
+    /// Records that the budget's timer has woken some waiters. If it read the whole list of waiters, `emptied` is the
+    /// budget's version at that read.
     pub(crate) fn note_woken(&mut self, woken: u64, emptied: Option<u64>, now: TimestampMs) -> Result<(), EngineError> {
         self.change_queue(|queue, budget| {
             if budget.head.waiting == 0 {
@@ -127,7 +128,8 @@ impl Budget {
                 queue.woken += woken;
                 queue.patient_until = Some(now.plus(PATIENCE_MS));
                 if queue.woken > CALLS_MAX {
-                    // The smallest amount may belong to a waiter behind a whole page of larger ones.
+                    // More than `CALLS_MAX` woken waiters have reserved nothing. The smallest amount may belong to a
+                    // waiter behind all these larger ones, so wake everybody.
                     queue.mixed_since = Some(budget.head.version);
                     queue.prune(budget);
                 }

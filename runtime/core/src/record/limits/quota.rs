@@ -50,7 +50,8 @@ pub struct Quota {
     pub head: Head,
     /// Its limits. Without a definition, these are the limits that the last call of `check_admission` gave.
     pub terms: QuotaTerms,
-    /// Admissions by time, oldest first. A shared entry has the time of its newest admission.
+    /// The recent admissions as pairs of a time and a count, oldest first. An entry that counts several admissions has
+    /// the time of the newest.
     pub window: Vec<(TimestampMs, u64)>,
     /// The number of its slots.
     pub active: u64,
@@ -111,8 +112,9 @@ impl Quota {
     /// Returns the earliest time at which the rate admits an execution with `ahead` others before it, or `None` if that
     /// is now.
     pub(crate) fn rate_frees_behind(&self, ahead: u64, now: TimestampMs) -> Option<TimestampMs> {
-        // Those ahead fill some whole windows. The remainder shares the current window with the newest admissions, so
-        // find the admission that must leave the window first.
+        // The executions ahead need `windows` whole windows, and the rest of them share the current one. Add admissions
+        // to that rest, newest first, until the sum reaches the rate. The last one added must leave the window before
+        // there is room.
         let windows = ahead.checked_div(self.terms.rate)?;
         let mut newer = ahead % self.terms.rate;
         let last = self.window.iter().rfind(|(_, count)| {
@@ -141,8 +143,10 @@ impl Quota {
         self.called.max(0) as u64 - self.expected(now)
     }
 
-    /// Returns the number of waiters to wake. It doubles while no worker claims them, so that they cannot block those
-    /// behind them.
+    /// Returns the number of waiters to wake.
+    ///
+    /// Each absent waiter adds two more. So the number grows quickly while no worker claims the woken ones, and they
+    /// cannot block the waiters behind them.
     pub fn calls(&self, now: TimestampMs) -> u64 {
         match self.room(now) {
             _ if self.head.waiting == 0 => 0,
@@ -178,6 +182,8 @@ impl Quota {
         let length = self.window_ms();
         self.window.retain(|(at, count)| at.plus(length) > now && *count > 0);
 
+        // Admissions in the same millisecond share an entry. In a long list, so do those in the same 1/64 of the
+        // window.
         let part = |at: TimestampMs| at.0 / (length / WINDOW_PARTS).max(1) as i64;
         let long = self.window.len() as u64 >= WINDOW_PARTS;
         match self.window.last_mut() {
@@ -208,7 +214,8 @@ impl Quota {
 
     /// Returns the time of its next alarm: to wake waiters, to audit slots, or to delete a record without a definition.
     ///
-    /// A key that is queued at the total needs no alarm for its waiters, because the total wakes it.
+    /// If a quota key waits for its policy's limit across all keys (`total.rs`), it needs no alarm for its waiters,
+    /// because that total wakes it.
     pub(crate) fn next_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, EngineError> {
         let call = if self.total_part()?.place.is_some() { None } else { self.next_call(now) };
         let total = self.total_due(now)?;

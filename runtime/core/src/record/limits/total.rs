@@ -74,13 +74,15 @@ impl Extension for Stored {
 pub struct Total {
     /// The limits as they were given. A window of 0 is that of the policy.
     pub terms: QuotaTerms,
-    /// The limits in force and the load, as a quota whose waiters are keys.
+    /// The limits in force and the current usage. It is a `Quota`, so that a quota's arithmetic applies, but its
+    /// waiters are keys instead of executions.
     pub load: Quota,
-    /// Set while a new total counts the slots that were taken before it existed, and admits nothing. The number
-    /// identifies that scan.
+    /// Set while a scan counts the slots that were taken before this total existed. The total admits nothing meanwhile.
+    /// The number identifies the scan.
     pub counting: Option<u64>,
+    /// The numbers of waiting and woken entries, by priority.
     pub(crate) contenders: Contenders,
-    /// The number of the last [`WaitingKey`].
+    /// The `number` of the last [`WaitingKey`] that was queued.
     pub(crate) places: u64,
     /// The time from which the window has counted admissions.
     pub(crate) rate_since: Option<TimestampMs>,
@@ -140,7 +142,7 @@ impl Quota {
         Ok(Some(Total::of(self)?).filter(Total::has_limits))
     }
 
-    /// Returns the time of the next upkeep of this policy's total.
+    /// Returns the time at which this policy's total must next run its scan, or wake waiting keys.
     pub(super) fn total_due(&self, now: TimestampMs) -> Result<Option<TimestampMs>, EngineError> {
         let total = Total::of(self)?;
         Ok(if total.counting.is_some() { Some(AT_ONCE) } else { total.load.next_call(now) })

@@ -1,6 +1,8 @@
 //! Creates, changes, rotates and revokes API keys.
 //!
 //! A new secret appears only in the response to its `POST`, never in a URL, a cookie or the cache.
+//!
+//! Each action has two handlers: `ask_create`, for example, renders the form, and `create` handles its `POST`.
 
 use super::{SOON_MS, last_use, reach, role};
 use crate::fields::refused;
@@ -18,6 +20,7 @@ pub(super) fn is_own(cx: &Cx, key: &ApiKeyView) -> bool {
     cx.caller.key_id() == Some(&key.key_id.to_string())
 }
 
+/// Reads a form field with a duration such as `90d`, in milliseconds.
 fn time(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
     let time = cx.form.get(name).map(leasehold_input::duration).transpose().map_err(|error| refused(name, &error))?;
     Ok(time.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
@@ -45,6 +48,7 @@ pub(super) fn exact(ms: u64) -> String {
     unit.map_or_else(|| format!("{ms}ms"), |(size, name)| format!("{}{name}", ms / size))
 }
 
+/// Renders the fields that decide how a key may vote on approvals. `key` is `None` for a new key.
 fn person_fields(key: Option<&ApiKeyView>) -> Markup {
     let groups = joined(key.iter().flat_map(|key| &key.groups));
     let holders = html! {
@@ -59,6 +63,7 @@ fn person_fields(key: Option<&ApiKeyView>) -> Markup {
     }
 }
 
+/// Renders the fields that limit a key which is confined to one namespace. `key` is `None` for a new key.
 fn tenant_fields(key: Option<&ApiKeyView>) -> Markup {
     let [lanes, budgets, quota, priority, retention] = key.map_or_else(Default::default, |key| {
         let retention = joined(key.max_retention_ms.map(exact));
@@ -123,6 +128,7 @@ fn facts(cx: &Cx, key: &ApiKeyView) -> Markup {
     }
 }
 
+/// Renders the page that shows a new secret, after a key was created or rotated.
 fn issued(cx: &Cx, issued: &ApiKeyIssued) -> Answer {
     let key = &issued.key;
     let secret = issued.secret.reveal();
@@ -170,7 +176,8 @@ pub(super) async fn ask_update(cx: &Cx) -> Answer {
 
 pub(super) async fn update(cx: &Cx) -> Answer {
     let mut args = UpdateApiKey::new(cx.path.need::<String>("key")?);
-    // The form contains every setting of the key, so an empty field removes that setting.
+    // The form contains every setting of the key, so an empty field removes that setting. `unset` removes only those
+    // that get no value below.
     args.unset = vec![KeyTerm::QuotaPolicyId, KeyTerm::MaxPriority, KeyTerm::MaxRetentionMs];
     args.personal = Some(cx.form.need::<String>("holder")? == "person");
     args.groups = Some(several(cx, "groups")?);

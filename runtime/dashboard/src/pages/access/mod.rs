@@ -1,4 +1,4 @@
-//! Lists the API keys, and the audit of who has changed what.
+//! Lists the API keys, and the audit log of who has changed what. `keys.rs` has the forms that change a key.
 
 mod keys;
 
@@ -173,6 +173,7 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
 }
 
 async fn audit(cx: &Cx) -> Answer {
+    // The label and the URL parameter of each filter.
     const TERMS: [(&str, &str); 3] = [("Caller", "caller"), ("Operation", "operation"), ("Target", "target")];
     let mut args = ListAudit::default();
     [args.caller, args.operation, args.target] = TERMS.map(|(_, name)| cx.query.get(name).map(str::to_owned));
@@ -211,6 +212,7 @@ async fn audit(cx: &Cx) -> Answer {
     framed(cx, true, content)
 }
 
+/// Renders an entry. Its operation and caller link to `all`, the unfiltered audit log, with that filter added.
 fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
     let call = &entry.call;
     let (name, tone, word) = match entry.outcome.as_deref() {
@@ -233,6 +235,7 @@ fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
 
             td.extra.clip.part {
                 @match &call.target {
+                    // Link an execution to its page, and any other target to its entries in the audit log.
                     Some(target) => {
                         @let is_execution = ["execution", "approval"].iter().any(|word| call.operation.contains(word));
                         @let to = target.parse::<ExecutionId>().ok().filter(|_| is_execution);

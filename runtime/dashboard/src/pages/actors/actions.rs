@@ -15,6 +15,7 @@ fn poison(mailbox: &MailboxView) -> Option<ExecutionId> {
     mailbox.paused.as_ref()?.poison
 }
 
+/// Returns the error for an outdated page, whose failed message no longer pauses the mailbox.
 fn passed() -> EngineError {
     EngineError::invalid_input("that message no longer pauses the mailbox, so nothing has changed; reload the page")
 }
@@ -24,6 +25,7 @@ pub(crate) fn keep_steps() -> Markup {
     checkbox("keep", "Keep finished steps even if the actor's state has changed")
 }
 
+/// Renders the confirmation page of an action, with the CLI command that does the same.
 pub(super) async fn question(cx: &Cx) -> Answer {
     let action = cx.path.one_of("action", &ACTIONS)?;
     let mailbox = &read(cx).await?;
@@ -46,6 +48,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             let body = html! { p { "Its " (waiting) " may then run, in order." } };
             Confirm::new(format!("Resume {address}?"), "Resume", back, body).command(line(mailbox, &[action])?)
         }
+        // The action is `retry` or `skip`.
         _ => {
             let id = poison(mailbox).ok_or_else(passed)?;
             let skips = action == "skip";
@@ -68,6 +71,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     question.reply(cx, Section::Actors)
 }
 
+/// Performs a confirmed action.
 pub(super) async fn change(cx: &Cx) -> Answer {
     let action = cx.path.one_of("action", &ACTIONS)?;
     let mailbox = &read(cx).await?;
@@ -85,8 +89,10 @@ pub(super) async fn change(cx: &Cx) -> Answer {
             cx.engine.pause_mailbox(args).await.map(|_| "Paused")
         }
         "resume" => resume(None).await.map(|_| "Resumed"),
+        // The remaining actions are `skip` and `retry`, which apply only to the message that the form showed.
         _ if poison(mailbox) != Some(cx.form.need("poison")?) => Err(passed()),
         "skip" => resume(Some(PoisonChoice::Skip)).await.map(|_| "Skipped the message. Resumed"),
+        // A retry with the checkbox of `keep_steps` ticked.
         _ if cx.form.get("keep").is_some() => {
             let mut args = ReplayKeepingSteps::new(cx.form.need("poison")?);
             args.requested_by = Some(cx.caller.name().to_owned());

@@ -23,12 +23,14 @@ const AT_CHANGE: u32 = 100;
 /// The maximum number of messages that are shown.
 const ROWS: usize = 8;
 
+/// Returns the last `limit` executions that finished before `until`, of all mailboxes and tasks.
 async fn window(cx: &Cx, until: Option<Rfc3339>, limit: u32) -> EngineResult<Arc<SearchPage>> {
     let args =
         SearchExecutions { state: Some("ended".to_owned()), until, limit: Some(limit), ..SearchExecutions::default() };
     cx.cached(&format!("ended {until:?}"), SHARED_MS, async { cx.engine.search_executions(args).await }).await
 }
 
+/// Returns the mailbox's messages within the two windows, newest first.
 async fn read(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Vec<FoundExecution>> {
     let mut windows = vec![window(cx, None, NEWEST).await?];
     if let Some(at) = mailbox.changed_at {
@@ -71,7 +73,7 @@ fn row(cx: &Cx, message: &FoundExecution) -> Markup {
     }
 }
 
-/// Says which node owns a mailbox. A confined viewer may not see anything about nodes.
+/// Says which node owns a mailbox. A viewer who is confined to one namespace may not see anything about nodes.
 pub(super) async fn owner(cx: &Cx, mailbox: &MailboxView) -> Markup {
     if cx.is_confined() {
         return html! {};
@@ -79,11 +81,15 @@ pub(super) async fn owner(cx: &Cx, mailbox: &MailboxView) -> Markup {
     place(cx, mailbox).await.unwrap_or_else(|error| html! { "Its node is unknown. " (sentence(&error)) })
 }
 
+/// Renders the sentence that names the mailbox's partition and node.
 async fn place(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Markup> {
     let cluster = cx.cluster().await?;
     if !cluster.is_cluster {
         return Ok(html! { "It is stored on " a.link href=(cx.links.system()) { "the only node" } "." });
     }
+
+    // Compute the partition as the engine does. `place` returns an execution id in the mailbox's partition, and any
+    // uuid gives the same partition.
     let stats = async { cx.engine.read_stats(ReadStats { limit: Some(1), ..ReadStats::default() }).await };
     let count = *cx.cached("partitions", SHARED_MS, async { Ok(stats.await?.partitions) }).await?;
     let config = PartitionConfig { num_flow_partitions: count, ..PartitionConfig::default() };

@@ -1,6 +1,7 @@
 //! Sends an actor a message from a form, with the options that its workers declare.
 //!
-//! The message is an ask, so a wrong argument fails only that message and pauses no mailbox.
+//! The message is sent as an `ask`. Unlike a failed `tell`, a failed `ask` does not pause the mailbox, so a wrong
+//! argument fails only that message.
 
 use super::{address, line, page, read};
 use crate::fields::refused;
@@ -9,6 +10,7 @@ use crate::prelude::*;
 use leasehold_contract::{ActorMessage, JsonText, SendToActor, TaskEntry};
 use leasehold_core::ids::FlowId;
 
+/// Returns a method's name: its task's kind without the actor's name and the separator after it.
 fn name_of<'a>(task: &'a TaskEntry, actor: &str) -> &'a str {
     task.execution_kind.get(actor.len() + 1..).unwrap_or_default()
 }
@@ -67,6 +69,8 @@ pub(super) async fn send(cx: &Cx) -> Answer {
     message.ask = true;
     message.payload = argument(cx)?;
     message.idempotency_key = Some(cx.form.need("once")?);
+
+    // Use the options that the method's workers declare. The form has a field `lane` only if no method was known.
     match methods.into_iter().find(|task| name_of(task, &mailbox.name) == message.method) {
         Some(task) => {
             message.lane_id = Some(task.lane_id);

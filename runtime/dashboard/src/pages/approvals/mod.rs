@@ -21,7 +21,9 @@ pub(super) const ROUTES: &[Route] = &[
     ),
 ];
 
+/// The number of approvals on a page.
 const CARDS: usize = 10;
+/// The maximum number of approvers that get a tab, besides the selected one.
 const TABS_MAX: usize = 6;
 
 /// A larger payload is shown only on the execution's page.
@@ -36,6 +38,7 @@ struct RequestDetails {
     payload: Markup,
 }
 
+/// Reads the tags and the payload of an approval's execution, and caches them for a minute.
 async fn matter(cx: &Cx, item: &PendingApproval) -> EngineResult<Arc<RequestDetails>> {
     let id = item.execution_id;
     let read = async {
@@ -58,6 +61,7 @@ async fn matter(cx: &Cx, item: &PendingApproval) -> EngineResult<Arc<RequestDeta
 }
 
 async fn inbox(cx: &Cx) -> Answer {
+    // The tabs come from all approvals. The list has only those for the selected approver, if there is one.
     let all = cx.approvals().await?;
     let approver = cx.query.raw("for").filter(|key| !key.is_empty());
     let page = match approver {
@@ -117,11 +121,14 @@ fn approvers(cx: &Cx, all: &ApprovalPage, chosen: Option<&str>) -> Markup {
     let mut keys: Vec<_> =
         all.items.iter().flat_map(|item| &item.waiting_for).map(String::as_str).chain(chosen).collect();
     let own: Vec<_> = cx.caller.groups().iter().map(String::as_str).chain([cx.caller.name()]).collect();
+    // The list is incomplete, so the caller may be asked in an approval that was not read.
     if all.next.is_some() {
         keys.extend(&own);
     }
     keys.sort_unstable_by_key(|key| (!own.contains(key), *key));
     keys.dedup();
+
+    // Tabs are of no use with a single approver or a single approval.
     if chosen.is_none() && (keys.len() < 2 || all.total < 2) {
         return html! {};
     }
@@ -130,7 +137,7 @@ fn approvers(cx: &Cx, all: &ApprovalPage, chosen: Option<&str>) -> Markup {
     tabs("Approver", &[("All", cx.links.approvals(), chosen.is_none())].into_iter().chain(named).collect::<Vec<_>>())
 }
 
-/// Renders the subject that the handler gave. The guard removes it for a caller who may not read payloads.
+/// Renders the handler's description of what is to be approved. It is absent for a caller who may not read payloads.
 pub(super) fn subject(item: &PendingApproval) -> Markup {
     html! {
         @if let Some(text) = item.subject.as_ref().filter(|text| !text.is_empty()) {
@@ -142,6 +149,7 @@ pub(super) fn subject(item: &PendingApproval) -> Markup {
     }
 }
 
+/// Renders the card of one approval: the request, the votes so far, and the buttons.
 fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<RequestDetails>>) -> Markup {
     let to = cx.links.execution(item.execution_id);
     let (tone, left) = match item.deadline_at.map(|at| at.0.since(cx.now)) {

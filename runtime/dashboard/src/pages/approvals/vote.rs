@@ -1,6 +1,9 @@
 //! Shows the votes of an approval, and casts one. The inbox and the page of an execution share all of it.
 //!
 //! A vote's URL includes the time when the wait began, so an outdated page cannot approve a later request.
+//!
+//! Each approver, a person or a group, has a waitpoint whose key is the approver's name. A vote is a signal named
+//! `approved` or `rejected` at that waitpoint. In URLs and forms, the parameter `at` holds the key.
 
 use crate::fields::refused;
 use crate::parts::figures::listed;
@@ -12,8 +15,9 @@ use leasehold_contract::{
 use leasehold_core::ids::{ExecutionId, SignalId};
 use leasehold_core::record::TimeoutBehavior;
 
-/// The maximum number of approvers that get their own button, and that are named in a sentence.
+/// The maximum number of approvers that get their own button.
 const BUTTONS_MAX: usize = 2;
+/// The maximum number of approvers that are named in a sentence.
 const NAMED_MAX: usize = 4;
 
 /// Returns true if the caller is one person whose vote has counted.
@@ -24,6 +28,7 @@ fn has_voted(cx: &Cx, item: &PendingApproval) -> bool {
 
 /// Returns the waitpoints at which the caller may vote.
 fn own_keys<'a>(cx: &Cx, item: &'a PendingApproval) -> Vec<&'a str> {
+    // If the wait has only one waitpoint, anybody with the scope `approve` may vote at it.
     let is_only = matches!(&item.waiting_for[..], [only] if item.votes.iter().all(|vote| vote.waitpoint_key == *only));
     item.waiting_for.iter().map(String::as_str).filter(|key| cx.caller.may_vote_at(key, is_only)).collect()
 }
@@ -41,7 +46,8 @@ pub(super) fn wanted(item: &PendingApproval) -> String {
     }
 }
 
-/// Returns the number of votes that count toward the approval. A rejection that can end a quorum counts against it.
+/// Returns the number of votes that count toward the approval. With the option `until_rejected`, a rejection counts
+/// against the approval, so it is left out.
 pub(crate) fn counted(item: &PendingApproval) -> usize {
     item.votes.iter().filter(|vote| vote.counted && !(item.until_rejected && vote.vote == "rejected")).count()
 }
@@ -99,9 +105,9 @@ pub(crate) fn votes(cx: &Cx, item: &PendingApproval) -> Markup {
 /// The page on which voting buttons are shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// An answered card keeps its place, so one click can approve.
+    /// The list of approvals. An answered card stays where it is, so a double click is harmless and one click approves.
     Inbox,
-    /// The next request appears under the pointer, so a vote asks for confirmation.
+    /// An execution's page. Its next request would appear under the pointer, so each vote asks for confirmation.
     Execution,
 }
 
@@ -137,7 +143,8 @@ pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, place: Place) -> Markup {
     }
 }
 
-/// Returns the command for a vote that the page offers too. It never suggests another person's name.
+/// Returns the CLI command with which the caller can approve, if the caller may vote. It never suggests another
+/// person's name.
 pub(crate) fn command_line(cx: &Cx, item: &PendingApproval) -> Option<String> {
     let key = own_keys(cx, item).into_iter().find(|key| !key.starts_with('-'))?;
     let by = Some(cx.caller.name()).filter(|name| *name != Caller::anybody().name()).unwrap_or("NAME");
@@ -177,11 +184,13 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 
     let id = item.execution_id.plain();
     let waitpoints = ListPendingWaitpoints { execution_id: item.execution_id, after: None, limit: Some(1000) };
+    // `counts` is true if the wait's condition accepts this vote. It may be waiting only for `approved`.
     let counts = cx.engine.list_pending_waitpoints(waitpoints).await?.entries.iter().any(|waitpoint| {
         let names = &waitpoint.required_signal_names;
         waitpoint.waitpoint_key == *first && (names.is_empty() || names.iter().any(|name| name == signal))
     });
 
+    // With `until_rejected`, the wait ends once too few approvers are left. `spare` of them can reject before that.
     let is_final = item.until_rejected && signal == "rejected";
     let spare = item.waiting_for.len().saturating_sub(item.missing as usize);
 
@@ -212,12 +221,14 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     Confirm { destroys: signal == "rejected", ..question }.reply(cx, Section::Approvals)
 }
 
+/// Handles the `POST` of a vote.
 pub(super) async fn cast(cx: &Cx) -> Answer {
     let (signal, _) = answer(cx)?;
     let execution_id: ExecutionId = cx.path.need("id")?;
     let key = cx.form.raw("at").or(cx.query.raw("at")).ok_or_else(|| refused("at", &"choose an approver"))?;
     let said = match deliver(cx, execution_id, key, signal).await {
         Ok(said) => said,
+        // The form was sent twice, and the first vote has succeeded.
         Err(_) if has_counted(cx, execution_id, key, signal).await? => {
             format!("You had already {signal} it, and that vote was counted.")
         }
@@ -233,6 +244,8 @@ async fn has_counted(cx: &Cx, id: ExecutionId, key: &str, signal: &str) -> Engin
     if let Some(item) = open(cx).await? {
         return Ok(item.votes.iter().any(|it| it.counted && (&*it.waitpoint_key, &*it.vote, &*it.by) == own));
     }
+
+    // The wait has closed, so look among the signals that it received.
     let wait = cx.engine.read_suspension(id).await?.filter(|wait| wait.created_at.0 == since);
     let mut votes = wait.iter().flat_map(|wait| &wait.signals);
     Ok(votes.any(|it| (&*it.waitpoint_key, &*it.signal.signal_name, &*it.signal.source_identity) == own))

@@ -1,6 +1,8 @@
 //! The actions on one execution: their buttons, their confirmation pages and their handlers.
 //!
-//! A form carries the state that its question showed, so that a late answer cannot change a later run or wait.
+//! `question` renders an action's confirmation page, and `change` handles its `POST`. The form carries what the page
+//! showed, such as the replay count or the current wait. So a form that is submitted late cannot change a later run or
+//! wait.
 
 use super::{Subject, group, id, reason_field, replay, restart};
 use crate::fields::refused;
@@ -73,7 +75,9 @@ impl Action {
         let is_open = !subject.has_ended();
         let is_held = subject.is_blocked_by("held");
 
-        // If the parent must be replayed instead, the explanation suggests a command for the parent.
+        // Find out whether a replay is barred. A child may be replayable only through its parent, in which case the
+        // explanation suggests a command for the parent. The execution may also have no replays left, be running its
+        // undos (`unwinding`), or belong to a cancelled flow.
         let advice = subject.explanation.as_ref().ok().and_then(|found| found.blockers.first()?.command.as_ref());
         let is_attached = terms.parent_id.is_some_and(|id| advice == Some(&command(&["explain", &id.plain()])));
         let is_spent = terms.replays >= terms.max_replays;
@@ -91,6 +95,7 @@ impl Action {
                 Self::Cancel => is_open,
                 Self::CancelGroup => group::of(subject).is_ok(),
                 Self::Replay => !is_open && !is_barred && (state != PublicState::Completed || !subject.is_for_actor()),
+                // A workflow that is parked without a wake time has the time `NEVER`, and no delay to skip.
                 Self::Promote => state == Delayed && subject.status.delay_until < Some(leasehold_core::steps::NEVER),
                 Self::Reschedule => matches!(state, Waiting | Delayed | RateLimited) && !is_held && !has_steps,
                 Self::Priority => is_open && state != Active,
@@ -124,7 +129,8 @@ fn requested(cx: &Cx) -> EngineResult<(ExecutionId, Action)> {
 
 pub(super) async fn question(cx: &Cx) -> Answer {
     let (id, action) = requested(cx)?;
-    // Read the conditions first. If the execution changes in between, they are outdated and the answer is refused.
+    // Read the replay count and the wait before the data that the page shows. If the execution changes in between,
+    // the form carries the outdated values, and is refused.
     let replays = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?.replays;
     let wait = current_wait(cx, id, action).await?;
     let subject = Subject::read(cx, id).await?.ok_or_else(EngineError::execution_not_found)?;
@@ -133,6 +139,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     let name = format!("{} {plain}", subject.kind());
     let topic = awaited_topic(&subject).unwrap_or_default();
 
+    // Each action has a heading, a button text, further words for its CLI command, and a body.
     let (question, button, more, body): (_, _, &[&str], _) = match action {
         Action::Restart => return restart::question(cx, &subject, &name),
         Action::Replay => return replay::question(cx, &subject, replays, None).await,
@@ -240,11 +247,14 @@ fn awaited_topic(subject: &Subject) -> Option<String> {
     let opening = command(&["send", &subject.id.plain()]) + " ";
     let mut blockers = subject.explanation.as_ref().ok()?.blockers.iter();
     let word = blockers.find_map(|blocker| blocker.command.as_ref()?.strip_prefix(&opening))?;
+
+    // Remove the `--value` option, which comes before or after the topic, and then the shell's quoting.
     let word = word.strip_prefix("--value JSON -- ").or(word.strip_suffix(" --value JSON")).unwrap_or(word);
     let quoted = word.strip_prefix('\'').and_then(|word| word.strip_suffix('\''));
     Some(quoted.map_or_else(|| word.to_owned(), |text| text.replace(r"'\''", "'")))
 }
 
+/// Reads the form's start time: a date, or a delay from now.
 fn start(cx: &Cx) -> EngineResult<TimestampMs> {
     let text: String = cx.form.need("start")?;
     let start = if text.contains(['-', ':']) {
@@ -285,6 +295,7 @@ pub(super) async fn change(cx: &Cx) -> Answer {
     let engine = &cx.engine;
     let reason = cx.form.parse::<String>("reason")?;
 
+    // Refuse if the execution is no longer in the wait that the confirmation page showed.
     if let Some(seen) = cx.form.get("wait")
         && current_wait(cx, execution_id, action).await?.as_deref() != Some(seen)
     {

@@ -13,6 +13,8 @@ pub(super) fn answers(wait: &SuspensionView) -> Vec<String> {
     if wait.signals.len() > SIGNALS_MAX {
         return vec![plural(wait.signals.len() as u64, "signal")];
     }
+
+    // Consecutive signals with the same name share one phrase.
     let alike = wait.signals.chunk_by(|one, next| one.signal.signal_name == next.signal.signal_name);
     let said = alike.map(|all| {
         let senders = all.iter().map(|it| it.signal.source_identity.clone()).filter(|name| !name.is_empty());

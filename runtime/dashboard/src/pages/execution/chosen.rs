@@ -12,6 +12,8 @@ use leasehold_core::state::AttemptType;
 /// The maximum number of signals of a wait that the panel shows.
 const SIGNALS_MAX: usize = 10;
 
+/// Renders the row that the URL's `row` parameter names. That is a step's key (see `Branch::key`), `a` followed by an
+/// attempt's index, or `w` for the last suspension.
 pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Markup {
     let key = cx.query.get("row").unwrap_or_default();
     let is_it = |attempt: &&AttemptView| key.strip_prefix('a') == Some(&attempt.attempt_index.0.to_string());
@@ -24,6 +26,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
     }
 }
 
+/// Renders the card. `beside` goes next to its heading, and `below` under the list of `facts`.
 fn panel((symbol, tone, word): Look, name: &str, beside: Markup, facts: Markup, below: Markup) -> Markup {
     html! {
         section #chosen .card aria-label="The selected row" {
@@ -35,6 +38,7 @@ fn panel((symbol, tone, word): Look, name: &str, beside: Markup, facts: Markup, 
 }
 
 async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, step: &Step) -> Markup {
+    // The step is either the execution's own, or that of a child which the viewer has expanded.
     let is_own = branch.path.is_empty();
     let entry = history::entry(cx, branch.id, step.last_seq).await;
 
@@ -74,6 +78,7 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
         @if step.is_forgotten { dt { "Forgotten" } dd { "The next run does not use this outcome." } }
     };
 
+    // Below the facts, show the step's error or its value.
     let download = cx.links.execution(branch.id).at("download").at("step").with("seq", step.last_seq);
     let below = html! {
         @match &entry {

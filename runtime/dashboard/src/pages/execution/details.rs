@@ -37,6 +37,7 @@ pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>
     (html! { (result) (value("Payload", "payload", payload)) }, bytes)
 }
 
+/// Renders the card "Details": the execution's lane, related work, times, retries, limits and tags.
 pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Markup {
     let status = &subject.status;
     let info = &subject.status.info;
@@ -45,6 +46,8 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
     for attached in subject.explanation.iter().flat_map(|explanation| &explanation.limits) {
         limits.push(limit(cx, attached).await);
     }
+
+    // For a cancelled execution, look up who cancelled it.
     let canceller = match subject.status.completed_at_ms.filter(|_| subject.state() == PublicState::Cancelled) {
         Some(at) => Some(
             cx.cached(&format!("{} {at}", subject.id), SHARED_MS, Box::pin(cx.guard.cancelled_by(subject.id))).await,
@@ -57,6 +60,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
         set(&mut filter);
         cx.links.search(&filter)
     };
+    // A caller who may not open the lane's page gets the list of its executions instead.
     let lane = if cx.caller.owns_lane(&info.lane_id) {
         cx.links.lane(info.lane_id.as_str())
     } else {
@@ -90,6 +94,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, history: &History) -> Marku
             @if !terms.creator_identity.is_empty() { span.faint { " by " (terms.creator_identity) } }
         }
         @if let Some(at) = status.completed_at_ms { dt { "Ended" } dd { (cx.exact(at)) } }
+        // Show the name, or a dash if the lookup failed. Leave the row out if no name is recorded.
         @if let Some(read) = canceller.as_ref().and_then(|read| read.as_deref().map(Option::as_ref).transpose()) {
             dt { "Cancelled by" }
             dd.wrap { @match read { Ok(name) => (name), Err(error) => span title=(sentence(error)) { (dash()) }, } }
@@ -164,6 +169,7 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
         _ => None,
     };
 
+    // Find the dimension, such as tokens, that has used the largest share of its hard limit.
     let shares = status.iter().flatten().flat_map(|status| {
         let limits = status.hard_limits.iter();
         limits.map(|(dimension, most)| (status.usage.get(dimension).copied().unwrap_or(0), *most, dimension))
@@ -191,6 +197,7 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
     }
 }
 
+/// Renders the tab "Policy". `switch` is the row of tabs.
 pub(super) fn policy(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
     let terms = &subject.terms;
     let body = html! {

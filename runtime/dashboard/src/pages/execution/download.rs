@@ -30,12 +30,16 @@ async fn output(cx: &Cx, id: ExecutionId) -> Answer {
     cx.engine.read_execution_state(id).await?.ok_or_else(EngineError::execution_not_found)?;
     let mut args = TailStream::new(id, cx.query.need("attempt")?);
     args.limit = Some(1000);
+
+    // The stream's state is the request for the next page, or `None` after the last page.
     let pages = futures::stream::try_unfold(Some((cx.engine.clone(), args)), |next| async move {
         let Some((engine, mut args)) = next else { return Ok::<_, EngineError>(None) };
         let page = engine.tail_stream(args.clone()).await?;
         args.after = page.frames.last().map(|last| last.id.into());
         Ok(Some((joined(&page.frames)?, (page.has_more && args.after.is_some()).then_some((engine, args)))))
     });
+
+    // Build an empty download for its headers, and replace its body with the stream.
     let mut reply = Reply::download(&format!("output-{}.txt", id.plain()), Bytes::new())?;
     if let Reply::Raw(response) = &mut reply {
         *response.body_mut() = Body::from_stream(pages);

@@ -1,4 +1,4 @@
-//! Lists the events of one execution.
+//! Renders the tab "Events" of an execution's page, which lists its entries in the event log.
 
 use super::Subject;
 use super::rows::ROWS_MAX;
@@ -7,6 +7,7 @@ use leasehold_contract::{EventView, ExecutionEvents, ListExecutionEvents};
 use leasehold_core::ids::ExecutionId;
 use serde_json::Value;
 
+/// Renders the card. `switch` is the row of tabs.
 pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
     let mut args = ListExecutionEvents::new(subject.id);
     args.cursor = cx.query.get("cursor").map(str::to_owned);
@@ -20,6 +21,8 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
 }
 
 fn list(cx: &Cx, page: &ExecutionEvents) -> Markup {
+    // One page from the engine can have more events than the table shows. `skip` moves within that page, and `cursor`
+    // moves to the next one.
     let skip = cx.query.parse::<usize>("skip").ok().flatten().unwrap_or(0).min(page.items.len());
     let later = match &page.next {
         _ if skip + ROWS_MAX < page.items.len() => Some(cx.here.clone().with("skip", skip + ROWS_MAX)),

@@ -1,4 +1,6 @@
 //! Confirms and performs the cancellation of an execution's group.
+//!
+//! A *group* is a name that executions share through the policy option `group`, so that they can be cancelled together.
 
 use super::{Subject, reason_field};
 use crate::prelude::*;
@@ -35,6 +37,8 @@ pub(super) async fn cancel(cx: &Cx, id: ExecutionId, reason: Option<String>) -> 
     let mut first = CancelGroup::new(of(&subject)?);
     first.namespace = Some(subject.status.info.namespace);
     first.reason = reason;
+
+    // A large group takes several calls. `following` returns the next one, until no member is open.
     let mut next = Some(first);
     while let Some(args) = next {
         let answer = cx.engine.cancel_group(args.clone()).await?;

@@ -1,5 +1,9 @@
 //! Turns the entries of a journal into the steps of a timeline. It keeps no step values, which need the `payloads`
 //! scope.
+//!
+//! A step is *forgotten* if the next run will not reuse its outcome: after a failure, an undo, a replay or a restart.
+//! The timeline still shows it. An entry's `seq` is its number in the journal, and its fields `of` and `undoes` hold
+//! the `seq` of an earlier entry that it refers to.
 
 use leasehold_contract::{EntryKind, StepEntry};
 use leasehold_core::command::fitted;
@@ -28,10 +32,11 @@ pub(super) enum Kind {
     Receive,
     /// The handler continued without waiting for this step.
     GaveUp,
-    /// A step that has closed a topic.
+    /// A step that has closed a topic to new messages.
     Close,
+    /// The workflow started over, and forgot all its steps.
     Restart,
-    /// An error that belongs to no step.
+    /// An error that belongs to no step, and is shown as a bug in the workflow.
     Misuse,
 }
 
@@ -66,6 +71,7 @@ pub(super) struct Step {
     pub is_forgotten: bool,
     /// True if the step's undo has started, which also forgets the step.
     pub is_undone: bool,
+    /// A remark for the row: `KEPT`, or `adopted` for a child that a replayed parent has reused.
     pub note: Option<&'static str>,
 }
 
@@ -143,6 +149,7 @@ impl Journal {
             EntryKind::Error => self.begin(entry, if entry.name.is_some() { Kind::Try } else { Kind::Misuse }),
             EntryKind::Sleep => self.begin(entry, Kind::Sleep),
 
+            // An undo has started, which forgets the step that it reverses.
             EntryKind::Spawn if entry.undoes.is_some() => {
                 let undone = entry.undoes.and_then(|seq| self.index(seq));
                 if let Some(index) = undone.filter(|index| !self.steps[*index].is_forgotten) {
@@ -157,6 +164,7 @@ impl Journal {
             EntryKind::GaveUp => self.begin(entry, Kind::GaveUp),
             EntryKind::Close => self.begin(entry, Kind::Close),
 
+            // An undo did not complete, so its step's result counts again.
             EntryKind::Kept => {
                 if let Some(index) = entry.undoes.and_then(|seq| self.index(seq)) {
                     let step = &mut self.steps[index];
@@ -167,6 +175,7 @@ impl Journal {
                 }
             }
 
+            // A child or an undo has finished.
             EntryKind::Ended => {
                 if let Some(index) = entry.of.and_then(|seq| self.index(seq)) {
                     let step = &mut self.steps[index];
@@ -178,11 +187,13 @@ impl Journal {
             }
 
             EntryKind::Forget => {
+                // Here `of` names a `GaveUp` entry that no longer applies.
                 if let Some(lifted) = entry.of.and_then(|seq| self.index(seq)) {
                     self.steps[lifted].is_forgotten = true;
                 }
 
-                // An entry with a `floor` is a restart, which forgets every step.
+                // The entry forgets steps by name, or all steps since `from`. An entry with a `floor` is a restart,
+                // which forgets every step.
                 let mut names = entry.names.clone().unwrap_or_default();
                 if let Some(from) = entry.floor.map(|_| 0).or(entry.from) {
                     let covered =
@@ -205,6 +216,7 @@ impl Journal {
         self.steps.binary_search_by_key(&seq, |step| step.seq).ok()
     }
 
+    /// Adds the step that an entry starts. A sleep, a child or an undo stays open until a later entry ends it.
     fn begin(&mut self, entry: &StepEntry, kind: Kind) {
         let is_open = matches!(kind, Kind::Sleep | Kind::Child | Kind::Undo);
         let outcome = if entry.kind == EntryKind::Error { PublicState::Failed } else { PublicState::Completed };
@@ -246,7 +258,9 @@ impl Journal {
         self.steps.push(step);
     }
 
-    /// Ends the timers that lost a race. The race's result has no duration, and its timers are named `RACE/…`.
+    /// Ends the sleeps that lost a race, such as the timeout of a wait that was answered in time.
+    ///
+    /// The race's result, `choice`, has no duration, and its sleeps are named `RACE/…` after it.
     fn drop_timers(&mut self, choice: &StepEntry) {
         let Some(name) = choice.name.as_ref().filter(|_| choice.took_ms.is_none()) else { return };
         // `0` follows `/` in ASCII, so this range has exactly the names with that prefix.

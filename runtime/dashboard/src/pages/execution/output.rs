@@ -1,5 +1,8 @@
 //! Shows an execution's output. The HTML has the stored output, and JavaScript then streams all attempts from their
 //! start.
+//!
+//! A *frame* is one piece of output. When a step is retried, a `STEP_RETRY` frame withdraws what its earlier try wrote.
+//! A [`Transcript`] joins frames into text, and leaves out the output of failed tries and lost attempts.
 
 use super::{Subject, id};
 use crate::prelude::*;
@@ -35,7 +38,9 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
     card("Output", switch, body)
 }
 
-/// Returns the start of the text, true if there is more, and the number of durable frames that were trimmed.
+/// Builds the transcript of the latest attempts, up to the attempt `last`.
+///
+/// Returns the start of its text, true if there is more, and the number of durable frames that the engine has trimmed.
 async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, bool, u64)> {
     let mut transcript = Transcript::default();
     let mut has_more = false;
@@ -53,6 +58,7 @@ async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, 
             transcript.add(&FollowItem::Closed { attempt_index: AttemptIndex(attempt), reason, fenced: false })?;
         }
     }
+
     if subject.state() == PublicState::Completed {
         transcript.add(&FollowItem::Ended(FollowEnd::new(PublicState::Completed, None, None)))?;
     }
@@ -60,10 +66,12 @@ async fn folded(cx: &Cx, subject: &Subject, last: u32) -> EngineResult<(String, 
     Ok((text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned(), has_more || text.len() > SHOWN_BYTES, trimmed))
 }
 
+/// Renders the output so far, the attempt's summary, and the download link.
 async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
     let id = subject.id;
     let attempt = subject.status.info.current_attempt_index.0;
     let read = folded(cx, subject, attempt);
+    // `kept` is (text, has more, number of trimmed frames).
     let kept = cx.cached(&format!("output {id} {attempt} {}", subject.state()), SHARED_MS, read).await?;
     let summary = cx.engine.read_summary(ReadSummary::new(id, attempt)).await?.summary;
 
@@ -100,8 +108,10 @@ async fn stored(cx: &Cx, subject: &Subject) -> EngineResult<Markup> {
 /// Each event has a `text`, and the fields that the JavaScript needs to apply the rules of [`Transcript`].
 pub(super) async fn follow(cx: &Cx) -> Answer {
     let mut args = FollowExecution::new(id(cx).ok_or_else(EngineError::execution_not_found)?);
+    // A browser that reconnects sends the id of the last event, which is the cursor from which to continue.
     let resumed = cx.headers.get("last-event-id").and_then(|value| value.to_str().ok());
     args.cursor = resumed.or(cx.query.get("cursor")).map(str::to_owned);
+
     let event = |name, data: Value| Event::default().event(name).data(data.to_string());
     let mut unfinished = Vec::new();
     let events = cx.engine.follow_execution(args).await?.map(move |item| {

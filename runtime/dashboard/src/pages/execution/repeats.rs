@@ -18,15 +18,19 @@ pub(super) struct Repeat<'a> {
 /// The series among some steps of one journal.
 #[derive(Default)]
 pub(super) struct Repeats<'a> {
+    /// Each series, by the `seq` (journal entry number) of its last try.
     by_last: HashMap<u64, Repeat<'a>>,
+    /// The `seq` of each try that gets no row, because its series is collapsed.
     hidden: BTreeSet<u64>,
 }
 
 impl<'a> Repeats<'a> {
-    /// `path` is that of the journal's branch, and `toggled` has the keys that the viewer has opened.
+    /// Finds the series among `steps`. `path` identifies their journal (see `Branch::path`), and `toggled` has the keys
+    /// of the rows that the viewer has expanded.
     pub fn among(steps: &[&'a Step], path: &str, toggled: &BTreeSet<String>) -> Self {
         let mut tries: Vec<_> = steps.iter().copied().filter(|step| step.is_retried()).collect();
-        // The tries of parallel steps are interleaved in the journal.
+        // The tries of parallel steps are interleaved in the journal, so sort them by `first_seq`, which all tries of
+        // one step share.
         tries.sort_by_key(|step| (step.first_seq, step.seq));
         let all_series = tries.chunk_by(|one, next| one.first_seq == next.first_seq && one.error == next.error);
 

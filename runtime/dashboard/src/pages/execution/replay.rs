@@ -1,4 +1,7 @@
 //! Asks for confirmation before a replay, lists the steps that will run again, and replays.
+//!
+//! A replay is *unsafe* if it would keep the result of a step that may depend on another step which was undone. The
+//! engine refuses such a replay unless it is forced.
 
 use super::journal::KEPT;
 use super::timeline::step_look;
@@ -28,7 +31,9 @@ pub(in crate::pages) fn force_field() -> Markup {
     }
 }
 
-/// Asks about the run that has the replay count `replays`. `refusal` is the engine's response to a first answer.
+/// Renders the confirmation page. The form carries the replay count `replays`, so it cannot replay a later outcome.
+///
+/// `refusal` is set if the viewer has confirmed once, and the engine has refused the replay as unsafe.
 pub(super) async fn question(cx: &Cx, subject: &Subject, replays: u32, refusal: Option<&EngineError>) -> Answer {
     if !subject.has_ended() {
         return Err(StateKind::ExecutionNotTerminal.into());
@@ -38,6 +43,8 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, replays: u32, refusal: 
     let plain = subject.id.plain();
     let name = format!("{} {plain}", subject.kind());
 
+    // `from` is the step from which the viewer wants to replay, and `advised` is the one that the engine recommends.
+    // Each is the step's entry number and name.
     let explanation = subject.explanation.as_ref().map_err(Clone::clone)?;
     let advised = explanation.replay_from.as_ref().map(|from| (from.seq, &from.name));
     // The advised step may lie before the entries that the page has read.
@@ -47,7 +54,8 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, replays: u32, refusal: 
         None => None,
     };
 
-    // Without `from`, a completed execution repeats all steps, and any other repeats only its forgotten steps.
+    // Split the steps into those that run again and those whose results are kept. Without `from`, a completed
+    // execution repeats all steps, and any other repeats only those whose outcome was discarded (`is_forgotten`).
     let is_completed = subject.state() == PublicState::Completed;
     let first = from.map_or(if is_completed { 0 } else { u64::MAX }, |(seq, _)| seq);
     let (again, kept): (Vec<_>, Vec<_>) =
@@ -57,10 +65,11 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, replays: u32, refusal: 
 
     let warnings = |cause: &'static str| explanation.warnings.iter().filter(move |warning| warning.cause == cause);
     let ask = cx.links.execution(subject.id).at("replay");
+    // An error that suggests `--keep-steps` means that an actor's state has changed since some steps ran.
     let reasons = journal.steps.iter().filter_map(|step| step.error.as_deref());
     let has_stale_child = reasons.chain(subject.status.failure_reason.as_deref()).any(|it| it.contains("--keep-steps"));
 
-    // The explanation judges only a plain replay. The engine judges any other when it is confirmed.
+    // The explanation warns only about a replay without `from`. The engine checks any other when it is confirmed.
     let explained = warnings("replay_skips_steps").find(|_| from.is_none()).map(|warning| as_sentence(&warning.detail));
     let hazard = refusal.map(sentence).or(explained);
 
@@ -115,6 +124,7 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, replays: u32, refusal: 
     Confirm::new(question, "Replay", cx.links.execution(subject.id), body).command(line).reply(cx, Section::Executions)
 }
 
+/// Performs a confirmed replay. If the engine refuses it as unsafe, this asks again and offers to force it.
 pub(super) async fn replay(cx: &Cx, execution_id: ExecutionId, reason: Option<String>) -> Answer {
     let requested_by = Some(cx.caller.name().to_owned());
     let force = cx.form.get("force").is_some();

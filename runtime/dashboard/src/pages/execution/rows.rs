@@ -19,7 +19,8 @@ const SMALL_GROUP_MAX: usize = 5;
 /// The journal of the execution, or of a child that the viewer has expanded.
 pub(super) struct Branch {
     pub id: ExecutionId,
-    /// The prefix of this journal's step keys: the `seq` of each spawn that leads here, each followed by a dot.
+    /// The prefix of this journal's step keys. It is empty for the execution itself, `4.` for the child that its
+    /// journal entry 4 spawned, and `4.2.` for the child that entry 2 of that child spawned.
     pub path: String,
     pub journal: Arc<Journal>,
 }
@@ -97,6 +98,8 @@ impl History {
     /// Returns all rows. `toggled` has the expanded children, and the groups that the viewer has expanded or collapsed.
     pub fn rows<'a>(&'a self, toggled: &BTreeSet<String>) -> Vec<Row<'a>> {
         let mut rows = Rows { history: self, toggled, rows: Vec::new() };
+
+        // `shares` has the steps of each attempt. Undos belong to no attempt, and come last.
         let mut shares = vec![Vec::new(); self.attempts.len().max(1)];
         let (undos, steps): (Vec<_>, Vec<_>) = self.own.journal.steps.iter().partition(|step| step.kind == Kind::Undo);
         for step in steps {
@@ -104,6 +107,7 @@ impl History {
         }
 
         for (index, share) in shares.iter().enumerate() {
+            // Each attempt gets its own row, its steps with the suspension among them, and then its error.
             let attempt = self.attempts.get(index);
             rows.push(0, attempt.map_or(Item::Queued, |_| Item::Attempt(index, share.len())));
             let wait =
@@ -145,7 +149,8 @@ impl<'a> Rows<'a, '_> {
 
     /// Adds steps in order. A group takes the position of its first step.
     fn steps(&mut self, branch: &'a Branch, steps: &[&'a Step], depth: usize) {
-        // Steps with the same stem form a group. The number keeps undos (0), messages, bugs and named steps apart.
+        // Steps with the same stem, such as `page` for `page/7`, form a group. The number keeps the classes apart:
+        // undos (0), messages (1), bugs (2) and named steps (3).
         let stem = |step: &'a Step| match step.kind {
             Kind::Undo => Some(("Undos", 0)),
             Kind::Message => Some((step.name.as_str(), 1)),
@@ -164,6 +169,7 @@ impl<'a> Rows<'a, '_> {
         let repeats = Repeats::among(steps, &branch.path, self.toggled);
         for &step in steps {
             match stem(step).and_then(|stem| Some((stem.0, groups.get_mut(&stem)?))) {
+                // The group was added at its first step, which emptied this list.
                 Some((_, own)) if own.is_empty() => {}
                 Some((name, own)) => self.group(branch, name, std::mem::take(own), depth),
                 None if repeats.hides(step) => {}
@@ -172,6 +178,7 @@ impl<'a> Rows<'a, '_> {
         }
     }
 
+    /// Adds the row of a group, and below it the steps that are visible.
     fn group(&mut self, branch: &'a Branch, name: &'a str, mut steps: Vec<&'a Step>, depth: usize) {
         const FAILED: u8 = 0;
         const OPEN: u8 = 1;
@@ -199,6 +206,8 @@ impl<'a> Rows<'a, '_> {
             steps.sort_by_cached_key(|step| (ranks[&step.first_seq], step.first_seq));
         }
 
+        // A small group starts expanded and a large one collapsed, and a toggle reverses that. A collapsed group still
+        // shows the failures that no retry has fixed.
         let is_unfolded = (steps.len() <= SMALL_GROUP_MAX) != self.toggled.contains(&key);
         let is_trouble = |step: &Step| step.has_failed() && ranks[&step.first_seq] <= OPEN;
         let repeats = Repeats::among(&steps, &branch.path, self.toggled);
@@ -215,6 +224,7 @@ impl<'a> Rows<'a, '_> {
         }
     }
 
+    /// Adds the row of a step, the steps of its child if that is expanded, and its error.
     fn step(&mut self, branch: &'a Branch, step: &'a Step, depth: usize, is_grouped: bool, repeats: &Repeats<'a>) {
         self.push(depth, Item::Step(branch, step, is_grouped, repeats.ending_with(step)));
         if let Some(child) = step.child_id.and_then(|_| self.history.children.get(&branch.key(step))) {

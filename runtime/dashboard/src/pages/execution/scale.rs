@@ -107,6 +107,7 @@ impl Scale {
 
     /// Returns round times since `origin` with their positions. They keep clear of the folds and of the right end.
     pub fn ticks(&self, origin: TimestampMs) -> Vec<(u64, f64)> {
+        // Choose the smallest round interval that keeps the ticks `TICK_DISTANCE_MIN` apart.
         let linear = || self.pieces.iter().filter(|piece| !piece.is_fold);
         let Some(least) =
             linear().next().map(|piece| (piece.ms as f64 / piece.width * TICK_DISTANCE_MIN).ceil() as u64)
@@ -116,6 +117,7 @@ impl Scale {
         let day = TICKS_MS[TICKS_MS.len() - 1];
         let step = TICKS_MS.into_iter().find(|step| *step >= least).unwrap_or(least / day * day);
 
+        // Put a tick at each multiple of that interval outside the folds.
         let times = linear().flat_map(|piece| {
             let from = piece.start.since(origin);
             (from.div_ceil(step)..=from.saturating_add(piece.ms) / step).map(move |count| count * step)

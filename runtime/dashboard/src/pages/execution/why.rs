@@ -1,4 +1,7 @@
 //! Says why an execution waits or how it has ended, with the remedy beside each cause.
+//!
+//! The causes are the *blockers* that `explain_execution` returns. Each has a code, a description, and often a CLI
+//! command that would help. This file turns that command into a button or a link.
 
 use super::actions::Action;
 use super::journal::{Kind, failure};
@@ -48,6 +51,7 @@ fn last_error(history: &History) -> Option<Markup> {
     Some(html! { p #last-error .soft { (what) " failed: " code.error { (error) } } })
 }
 
+/// Returns the heading and the colour for a blocker, or those of the state if its cause has none.
 fn heading(blocker: &Blocker, state: PublicState) -> (&'static str, Tone) {
     Cause::parse(&blocker.cause).and_then(cause::heading).unwrap_or((look(state).2, look(state).1))
 }
@@ -61,6 +65,7 @@ impl<'a> Reason<'a> {
         let status = &subject.status;
         let (words, tone) = blockers.first().map_or((look(state).2, look(state).1), |first| heading(first, state));
 
+        // Make the heading more specific where a number, a time or a worker is known.
         let steps = history.own.journal.steps.iter();
         let children = steps.filter(|it| it.kind == Kind::Child && it.outcome.is_none() && !it.is_forgotten).count();
         let headline = match (blockers.first().map(|first| first.cause.as_str()), approval) {
@@ -123,6 +128,7 @@ impl<'a> Reason<'a> {
             _ => first.and_then(|first| first.command.clone()),
         };
 
+        // If the first blocker is just the final state, such as `failed`, show the stored reason instead of its text.
         let error = status.failure_reason.as_ref().or(status.cancellation_reason.as_ref());
         let error =
             error.filter(|text| !text.is_empty() && first.is_some_and(|it| it.cause == subject.state().as_str()));
@@ -170,6 +176,7 @@ impl<'a> Reason<'a> {
                 @if let Some(line) = line { (shell(&line)) }
 
                 @if self.blockers.len() > 1 || !self.warnings.is_empty() {
+                    // List the further blockers and the warnings.
                     ul.also { @for blocker in self.blockers.iter().skip(1).chain(self.warnings) {
                         @let own = heading(blocker, subject.state()).1.max(Tone::Late);
                         @let tone = if self.warnings.contains(blocker) { Tone::Late } else { own };
@@ -219,10 +226,13 @@ fn progress(cx: &Cx, subject: &Subject) -> Markup {
 
 /// Returns the button or the link that does what the blocker's command does.
 fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Markup {
+    // These are the words of the command after `leasehold`.
     let words: Vec<_> = blocker.command.iter().flat_map(|line| line.split(' ').skip(1)).collect();
     let lane = &subject.status.info.lane_id;
     let flow = subject.status.info.flow_id.map(|id| cx.links.flow(id));
 
+    // `asks` is a button with a confirmation, and `shows` is a link. `offers` is the button of an action on this
+    // execution, if that action is available.
     let asks =
         |text: &str, to: Link| html! { a.button.main[is_main] href=(to.back_to(&cx.here)) data-dialog { (text) "…" } };
     let shows = |text: &str, to: Link| html! { a.link href=(to) { (text) } };
@@ -236,6 +246,7 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
         (["promote", ..], _) => offers(Action::Promote),
         (["resume", ..], _) => offers(Action::Resume),
         (["release-hold", ..], _) => offers(Action::Release),
+        // The command replays another execution: a failed undo, or a child if it has options.
         (["replay", id], _) if *id != subject.id.plain() => shows("Show the undo", cx.links.executions().at(id)),
         (["replay", id, ..], _) if *id != subject.id.plain() => shows("Show the child", cx.links.executions().at(id)),
         (["replay", _, _, ..] | ["steps", ..], _) if Action::Replay.is_offered(cx, subject) => html! {

@@ -45,6 +45,7 @@ pub(super) fn counted(verb: &str, number: u64) -> (String, Option<String>) {
     }
 }
 
+/// Renders the field that an action needs: the new priority, or else an optional reason.
 pub(super) fn fields(action: BulkAction) -> Markup {
     if action != BulkAction::Priority {
         return field("Reason", "reason", "", "Optional. Stored with each execution.");
@@ -52,6 +53,7 @@ pub(super) fn fields(action: BulkAction) -> Markup {
     html! { label.field { span { "Priority" } input type="number" name="priority" min="0" required autofocus; } }
 }
 
+/// Builds a bulk job from the action and the filter in the URL.
 fn request(cx: &Cx) -> EngineResult<StartBulk> {
     let action = action(cx)?;
     // Ignoring an unsupported filter would change more executions than the viewer intended.
@@ -67,11 +69,15 @@ fn request(cx: &Cx) -> EngineResult<StartBulk> {
 
 pub(super) async fn preview(cx: &Cx) -> Answer {
     let mut request = request(cx)?;
+
+    // Fix the end of the time range, so that the job leaves out what arrives after this preview. The dry run of a
+    // priority change needs some priority, although the viewer has not entered one yet.
     let soon = cx.now.plus(1);
     request.filter.until = Some(Rfc3339(request.filter.until.map_or(soon, |until| until.0.min(soon))));
     request.dry_run = true;
     request.priority = (request.action == BulkAction::Priority).then_some(0);
 
+    // Count the matches page by page, until the end or the time limit.
     let began = Instant::now();
     let mut report = cx.engine.start_bulk(request.clone()).await?;
     let mut matched = report.matched;
@@ -154,6 +160,7 @@ async fn group(cx: &Cx, filter: &BulkFilter) -> Markup {
 /// Returns the filter as the names and values of CLI options.
 fn flags(filter: &BulkFilter) -> Vec<(&'static str, String)> {
     let states = |list: &str| leasehold_core::search::Filter::parse_states(list).ok();
+    // Write `open` or `ended` in place of the full list of those states.
     let short = |list: &String| {
         ["open", "ended"].into_iter().find(|word| states(word) == states(list)).unwrap_or(list).to_owned()
     };
@@ -206,6 +213,7 @@ fn command_line(action: BulkAction, filter: &BulkFilter) -> String {
     )
 }
 
+/// Starts the job that the viewer has confirmed, within the preview's time range and count.
 pub(super) async fn start(cx: &Cx) -> Answer {
     let mut request = request(cx)?;
     let time = |name| cx.form.get(name).map(|text| leasehold_input::instant(text).map(Rfc3339)).transpose();

@@ -1,7 +1,7 @@
 //! Cancels, replays or reprioritises the rows that the viewer has selected in a list.
 //!
-//! The question names each execution to which the change applies, and its form carries only those, each with its
-//! replay count.
+//! The confirmation page lists the executions to which the change applies, and its form carries only those. It also
+//! carries their replay counts, so that a late submit cannot cancel or replay an execution that was replayed meanwhile.
 
 use super::change::{action, fields, words};
 use super::search::ROWS_MAX;
@@ -53,6 +53,7 @@ pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Markup {
     }
 }
 
+/// Reads the ids of the selected rows, without duplicates.
 fn chosen(fields: &Fields) -> EngineResult<Vec<ExecutionId>> {
     let given = fields.all("row");
     let mut ids = Vec::new();
@@ -150,6 +151,8 @@ async fn change_one(cx: &Cx, action: BulkAction, execution_id: ExecutionId) -> E
     }
 }
 
+/// Changes each selected execution. If some fail, it lists them, and offers to force the replays that were refused as
+/// unsafe.
 pub(super) async fn change(cx: &Cx) -> Answer {
     let action = action(cx)?;
     let ids = chosen(&cx.form)?;
@@ -162,6 +165,8 @@ pub(super) async fn change(cx: &Cx) -> Answer {
     if failures.is_empty() {
         return Reply::done(back, done + ".");
     }
+
+    // If nothing has changed and nothing can be forced, report the first error.
     let forceable: Vec<_> = failures.iter().filter(|(_, error)| is_unsafe(error)).map(|(id, _)| *id).collect();
     if changed == 0 && forceable.is_empty() {
         return Err(failures.swap_remove(0).1);

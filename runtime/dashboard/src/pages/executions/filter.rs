@@ -50,6 +50,7 @@ impl Filter {
 
     pub fn read(cx: &Cx) -> EngineResult<Self> {
         let query = &cx.query;
+        // Refuse a parameter that occurs twice with different values.
         for (_, word, _) in TERMS {
             if let Some(pair) = query.all(word).windows(2).find(|pair| pair[0] != pair[1]) {
                 return Err(repeated(word, pair[0], pair[1]));
@@ -73,8 +74,10 @@ impl Filter {
             cursor: text("cursor"),
             limit: None,
         };
+        // Called only to validate the conditions.
         search.filter()?;
 
+        // Add the conditions that a search supports, but a bulk job does not.
         let mut search = SearchExecutions::from(search);
         search.budget = query.read("budget", BudgetId::resolve)?;
         search.quota = query.read("quota", QuotaPolicyId::resolve)?;
@@ -117,6 +120,7 @@ pub(in crate::pages) fn instant(cx: &Cx, name: &str, text: &str) -> EngineResult
     }
 
     let local = |civil: DateTime| Some(TimestampMs(cx.zones.shown.to_timestamp(civil).ok()?.as_millisecond()));
+    // A time of day such as `9:30` is padded to `09:30`. It means today, or yesterday if it is still to come today.
     let of_day = || {
         let time: Time = format!("{text:0>5}").parse().ok()?;
         let today: DateTime = format!("{}T{time}", cx.format(cx.now, "%F")).parse().ok()?;
@@ -135,6 +139,7 @@ pub(super) struct Typed {
 
 /// Splits `lane:mail error:"no route" refused`. A word before a colon that names no term is text.
 pub(super) fn split(text: &str) -> Typed {
+    // Split at spaces outside quotes. Pasted text may have curly quotes or a byte order mark.
     let mut words = Vec::new();
     let mut word = String::new();
     let mut is_quoted = false;
@@ -147,12 +152,14 @@ pub(super) fn split(text: &str) -> Typed {
     }
     words.push(word.trim_end().to_owned());
 
+    // Sort the words into terms and free text.
     let mut words = words.into_iter().filter(|word| !word.is_empty());
     let mut terms = Vec::new();
     let mut rest = Vec::new();
     while let Some(word) = words.next() {
         let known = |name: &str| TERMS.iter().find(|term| term.0.eq_ignore_ascii_case(name) || term.1 == name);
         match word.split_once(':').and_then(|(name, value)| Some((known(name)?.1, value))) {
+            // In `lane: mail`, the value is the next word.
             Some((name, "")) => terms.extend(words.next().map(|value| (name, value))),
             Some((name, value)) => terms.push((name, value.to_owned())),
             None => rest.push(word),

@@ -61,6 +61,8 @@ pub(super) async fn go(cx: &Cx) -> Answer {
     }
 
     let names = names(cx).await;
+    // Guess which filter the text is meant for, from the most specific to the least. Eight or more hex digits are
+    // taken as part of an id.
     let is_hex = text.len() >= 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
     let is_tag = text.split_once('=').is_some_and(|(key, _)| leasehold_core::tags::validate_tag_key(key).is_ok());
     let as_value = format!("{ANY_KEY}={text}");
@@ -98,6 +100,7 @@ async fn has_tag(cx: &Cx, tag: &str) -> EngineResult<bool> {
     }
 }
 
+/// Returns the page that the text identifies as an execution's id, a flow's id or an idempotency key.
 async fn named(cx: &Cx, text: &str) -> EngineResult<Option<Link>> {
     if let Ok(id) = text.to_lowercase().parse::<ExecutionId>() {
         return Ok(Some(cx.links.execution(id)));

@@ -1,4 +1,7 @@
 //! Renders the list of executions: its tabs, its filter with chips and suggestions, and its rows.
+//!
+//! A *chip* shows one term of the filter, and removes it when clicked. The parameter `first` is always the link to the
+//! first page of the current list.
 
 use super::filter::{BULK_PARAMETERS, Filter, TERMS, shown_error};
 use super::find::{Names, names};
@@ -24,6 +27,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let first = cx.here.clone().without("cursor");
     let searched = Box::pin(searched(cx)).await;
     let found = searched.as_ref().ok().map(|(_, found)| &**found);
+    // Refresh automatically only on the first page, and only if the search was cheap.
     let is_live = found.is_some_and(|found| found.examined <= LIVE_READS_MAX && found.payloads_read == 0)
         && cx.query.get("cursor").is_none();
 
@@ -67,6 +71,7 @@ fn terms(cx: &Cx) -> Vec<(&'static str, &'static str, &str)> {
     given.filter(|(name, ..)| *name != "state" || Tab::current(cx).is_none()).collect()
 }
 
+/// Renders the filter field, with its chips and the values to suggest while the viewer types.
 fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>) -> Markup {
     let rows = || found.iter().flat_map(|found| &found.rows);
     let kinds: BTreeSet<_> = names.kinds.iter().chain(rows().map(|row| &row.kind)).cloned().collect();
@@ -122,6 +127,7 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
     }
 }
 
+/// Renders the rows, the bulk actions above them, and the links to other pages below them.
 fn matches(
     cx: &Cx,
     first: &Link,
@@ -130,6 +136,7 @@ fn matches(
     previews: Option<&Previews>,
     is_live: bool,
 ) -> Markup {
+    // `is_all` is true if this page has every match. `reached` is where a search stopped before it had filled the page.
     let is_all = found.next.is_none() && filter.search.cursor.is_none();
     let reached = found.next.as_ref().and_then(|next| next.parse::<SearchCursor>().ok()).filter(|_| !found.is_full());
 
@@ -169,6 +176,7 @@ fn matches(
     }
 }
 
+/// Renders an empty list, with a link that widens the search. `is_all` is false if only a part was searched.
 fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
     let terms = terms(cx);
     let ago = cx.query.get("since").and_then(|since| leasehold_input::duration(since).ok());
@@ -211,6 +219,8 @@ fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
     if filter.has_list() {
         return html! { small { "Bulk jobs support only one lane and one kind" } };
     }
+
+    // Find the states that the matches can have: those of the rows if all are shown, or else those the filter allows.
     let states = match filter.search.bulk_filter().filter() {
         _ if found.next.is_none() && filter.search.cursor.is_none() => found.rows.iter().map(|row| row.state).collect(),
         Ok(filter) if !filter.states.is_empty() => filter.states,
@@ -218,6 +228,7 @@ fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
     };
     let any = |fits: &dyn Fn(PublicState) -> bool| states.iter().copied().any(fits);
     let to = |action| cx.links.change_all(action, first).back_to(first);
+    // Without a state filter, a bulk replay takes only failed and expired executions.
     let replays =
         any(&|state| if filter.search.state.is_some() { is_end(state) } else { matches!(state, Failed | Expired) });
     html! {

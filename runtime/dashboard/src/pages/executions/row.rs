@@ -9,11 +9,13 @@ use leasehold_core::explain::Cause;
 use leasehold_core::search::is_end;
 use leasehold_core::state::PublicState;
 
+/// The columns. `table` explains the prefixes.
 const HEADINGS: [&str; 8] = ["_Select", "Execution", "~State", "~Details", "~Lane", "~>Attempts", "~>Took", ">Age"];
 const TAGS_MAX: usize = 3;
 
 /// Renders the table. Clicking a tag, a lane or a namespace adds that filter to the URL `list`.
 pub(super) fn all(cx: &Cx, list: &Link, rows: &[FoundExecution], previews: Option<&Previews>) -> Markup {
+    // Drop the column of checkboxes if the caller cannot change executions.
     let headings = &HEADINGS[usize::from(!cx.may(Scope::Operate))..];
     let rows = html! { @for row in rows { (one(cx, list, row, previews)) } };
     html! { div.executions { (table("Executions", headings, rows)) } }
@@ -49,6 +51,7 @@ fn one(cx: &Cx, list: &Link, row: &FoundExecution, previews: Option<&Previews>) 
                     }
                     (short_id(row.execution_id))
                 }
+                // A narrow screen hides the `extra` columns, and shows their main content below the name instead.
                 @if !is_end(row.state) { small.below { (standing) } }
                 @if let Some(error) = error { small.below.cause.(tone) { (error) } }
                 @if let Some(preview) = &preview { small.below { (preview) } }

@@ -24,6 +24,7 @@ pub(super) struct Found {
     pub rows: Vec<FoundExecution>,
     /// The cursor from which to continue with older executions.
     pub next: Option<String>,
+    /// The number of executions that the engine looked at, whether or not they matched.
     pub examined: u64,
     pub payloads_read: usize,
 }
@@ -51,6 +52,7 @@ pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
         found.next = page.next;
         found.examined += u64::from(page.examined);
 
+        // Apply the id filter, and then check the payloads, several at a time.
         page.items.retain(|item| filter.id.as_ref().is_none_or(|part| item.id.contains(part)));
         let ids: Vec<_> = page.items.iter().map(|item| item.execution_id).collect();
         let mut checks = stream::iter(ids).map(|id| has_payload(cx, id, filter.payload.as_deref())).buffered(READERS);
@@ -59,6 +61,7 @@ pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
             let place = SearchCursor(item.ended_at.unwrap_or(item.created_at).0, item.execution_id);
             found.payloads_read += usize::from(filter.payload.is_some());
             found.rows.extend(fits?.then_some(item));
+            // When stopping in the middle of a page, the next request must continue after this item.
             if (found.is_full() || found.payloads_read >= PAYLOADS_MAX) && items.len() > 0 {
                 return Ok(Found { next: Some(place.to_string()), ..found });
             }

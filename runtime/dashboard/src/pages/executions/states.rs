@@ -57,6 +57,7 @@ async fn counts(cx: &Cx) -> EngineResult<Option<EngineStats>> {
     }
 
     let Some(lane) = cx.query.parse::<LaneId>("lane")? else {
+        // With a namespace selected, only its private lanes are counted. Without any, zeros would be misleading.
         let stats = facts::stats(cx).await?;
         let has_only_shared_lanes = cx.namespace.is_some() && stats.items.is_empty();
         return Ok((!has_only_shared_lanes).then_some(stats));

@@ -60,6 +60,8 @@ pub(super) async fn ask_replay(cx: &Cx) -> Answer {
         }
     };
 
+    // For a replay from one member, the form carries that member's replay count, so that it cannot replay a later
+    // outcome.
     let mut replays = None;
     if let Some(at) = flow.member(cx, "member") {
         let member = flow.graph.members[at].execution_id;

@@ -1,7 +1,10 @@
 //! Turns the members of a flow into boxes and arrows, and chooses the boxes that a page shows.
 //!
 //! Four or more members with the same kind and dependencies share one box. If a graph would exceed 300 boxes or 2,000
-//! arrows, you see only the part around the failures, or around a member that you choose.
+//! arrows, the page shows only the part around the failures, or around the selected member.
+//!
+//! In this file a *node* is such a box, not a running engine. An *upstream* is a member that another depends on, and a
+//! member's *join policy* says how many of its upstreams must succeed.
 
 use leasehold_contract::FlowMember;
 use leasehold_core::flow::{GroupState, SlotState, StateCounts};
@@ -52,6 +55,8 @@ pub(super) struct Graph {
 
 impl Graph {
     pub fn new(members: Vec<FlowMember>) -> Self {
+        // Members are identified by their index. `inbound` returns a member's upstreams, each with the state of that
+        // dependency.
         let places: HashMap<_, _> = members.iter().enumerate().map(|(at, it)| (it.execution_id, at)).collect();
         let inbound = |at: usize| {
             let edges = members[at].inbound.iter();
@@ -79,6 +84,7 @@ impl Graph {
                 let join = member.edge_group.as_ref().map(|join| join.policy);
                 equals.entry((&member.execution_kind, join, upstreams)).or_default().push(at);
             }
+            // Too few similar members get one box each.
             let split = |all: Vec<usize>| match all.len() {
                 STACK_MIN.. => vec![all],
                 _ => all.into_iter().map(|at| vec![at]).collect(),
@@ -86,6 +92,8 @@ impl Graph {
             let mut boxes: Vec<_> = equals.into_values().flat_map(split).collect();
             boxes.sort_unstable();
 
+            // Add each box with the arrows that lead to it, and collect the members that become ready for the next
+            // depth.
             level.clear();
             for own in boxes {
                 let mut counts = StateCounts::default();
@@ -132,7 +140,8 @@ impl Graph {
         // Search breadth-first from the selected node, or else from the failures.
         let failed = all.clone().filter(|at| self.nodes[*at].has_failed()).take(BOXES_MAX / 10).chain(self.culprit());
         let mut queue: VecDeque<_> = chosen.map_or_else(|| failed.collect(), |chosen| [chosen].into());
-        // Rounding down to a hundred keeps the picture from shifting each time a member finishes.
+        // When that search runs out, fill the page with the nodes from the first unfinished one on. Rounding its index
+        // down to a hundred keeps the picture from shifting each time a member finishes.
         let open = self.nodes.iter().position(|node| node.counts.ended() < node.counts.total()).unwrap_or(0);
         let mut others = (open / 100 * 100..all.len()).chain(all);
 
@@ -148,6 +157,7 @@ impl Graph {
     }
 }
 
+/// Returns true if enough of the member's upstreams have succeeded, so that it no longer waits for the others.
 fn has_fired(member: &FlowMember) -> bool {
     member.edge_group.as_ref().is_some_and(|join| join.group_state == GroupState::Satisfied)
 }

@@ -1,4 +1,5 @@
-//! Places boxes and routes arrows from left to right. Only this file knows `dugong`.
+//! Places the boxes of a flow's graph, and routes its arrows from left to right. Only this file uses `dugong`, the
+//! crate that computes layered graph layouts.
 
 use dugong::graphlib::{Graph, GraphOptions};
 use dugong::{EdgeLabel, GraphLabel, NodeLabel, RankDir, WorkControl, WorkError};
@@ -32,7 +33,7 @@ pub(super) struct Layout {
     pub height: f64,
     /// The upper left corner of each box.
     pub corners: Vec<(f64, f64)>,
-    /// For each arrow, the centres of the places at which it passes a column.
+    /// For each arrow, the point at which it crosses the middle of each column between its two ends.
     pub passes: Vec<Vec<(f64, f64)>>,
 }
 
@@ -50,6 +51,7 @@ impl Shape {
         self.layered().unwrap_or_else(|| self.grid())
     }
 
+    /// Computes the layout with `dugong`. Returns `None` if that would be too much work, or fails.
     fn layered(&self) -> Option<Layout> {
         if self.arrows.iter().map(|(from, to)| self.depths[*to] - self.depths[*from]).sum::<usize>() > CROSSINGS_MAX {
             return None;
@@ -79,7 +81,8 @@ impl Shape {
             let node = graph.node(&at.to_string())?;
             Some((node.x? - WIDTH / 2.0, node.y? - HEIGHT / 2.0))
         };
-        // A route has its two ends, and between them a point for each gap and each column in turn.
+        // `dugong` gives an arrow these points: its start, then a point in each gap and each column in turn, and its
+        // end. Keep only those in columns.
         let passes = |(from, to): &(usize, usize)| {
             let (_, route) = graph.edge(&from.to_string(), &to.to_string(), None)?.points.split_last()?;
             Some(route.iter().skip(2).step_by(2).map(|point| (point.x, point.y)).collect())

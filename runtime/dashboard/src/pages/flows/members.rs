@@ -26,7 +26,7 @@ pub(super) fn rank(member: &FlowMember) -> u8 {
     }
 }
 
-/// Describes a member's join policy. Returns `None` if it simply needs its only upstream to succeed.
+/// Says how many of a member's dependencies must succeed. Returns `None` if it simply needs its only one to succeed.
 pub(super) fn join(member: &FlowMember) -> Option<String> {
     let join = member.edge_group.as_ref()?;
     let total = grouped(join.total_deps.into());
@@ -40,6 +40,8 @@ pub(super) fn join(member: &FlowMember) -> Option<String> {
     })
 }
 
+/// Renders the table of members. A *stack* is a box of the graph with several similar members. If the viewer has
+/// selected one, only its members are listed.
 pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
     let graph = &flow.graph;
     let stack = flow.member(cx, "stack").map(|at| &graph.nodes[graph.node_of[at]]);
@@ -102,6 +104,7 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
     card("Members", beside, body)
 }
 
+/// Renders the side panel for the member that the viewer has selected.
 pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
     let Some(member) = flow.member(cx, "member").map(|at| &flow.graph.members[at]) else { return html! {} };
     let id = member.execution_id;
@@ -111,6 +114,7 @@ pub(super) fn chosen(cx: &Cx, flow: &Flow) -> Markup {
             header {
                 (state_mark(member.public_state))
                 h2.wrap { (name(member)) }
+                // Ranks 0, 4 and 5 are the final states.
                 @if flow.may_replay(cx) && matches!(rank(member), 0 | 4 | 5) {
                     a.more href=(cx.links.flow(flow.header.flow_id).at("replay").with("member", id.plain()))
                         data-dialog {

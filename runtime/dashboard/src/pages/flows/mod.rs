@@ -47,6 +47,7 @@ pub(super) const fn flow_look(state: PublicFlowState) -> (&'static str, Tone, &'
 
 async fn list(cx: &Cx) -> Answer {
     let cursor = cx.query.parse::<FlowId>("after")?;
+    // The engine cannot apply the typed filter, so with a filter this page reads more flows and checks them itself.
     let sieve = WordFilter::read(cx);
     let limit = if sieve.is_set() { FILTERED_MAX as usize } else { PAGE };
     // The page is filtered here, because asking for a rare namespace would read the header of every flow.
@@ -64,6 +65,7 @@ async fn list(cx: &Cx) -> Answer {
         sieve.keeps(&[&flow.flow_kind, state, flow.namespace.as_str()]) || cx.query.get("q").is_some_and(is_id)
     });
     let flows: Vec<_> = kept.by_ref().take(PAGE).collect();
+    // If more of the flows that were read match, continue after the last one shown. Otherwise use the engine's cursor.
     let next = kept.next().and(flows.last()).map(|last| last.flow_id).or(page.next_cursor);
     let first = cx.here.clone().without("after");
 

@@ -46,11 +46,13 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     Page::new(Section::Flows, &header.flow_kind, body).every(pace).reply()
 }
 
+/// Renders the status card: how far the flow has come, the failure that matters most, and the Replay button.
 fn verdict(cx: &Cx, flow: &Flow) -> Markup {
     let header = &flow.header;
     let counts = &flow.header.counts;
     let id = flow.header.flow_id.to_string();
     let failures = u64::from(counts.of(PublicState::Failed) + counts.of(PublicState::Expired));
+    // `culprit` is a box of the graph, which can hold several members. Take the first that has failed (rank 0).
     let culprits = flow.graph.culprit().into_iter().flat_map(|at| &flow.graph.nodes[at].members);
     let first = culprits.map(|at| &flow.graph.members[*at]).find(|member| members::rank(member) == 0);
     let is_replayable =

@@ -1,4 +1,6 @@
-//! Renders the graph of a flow.
+//! Renders the graph of a flow as SVG. `graph.rs` chooses the boxes and arrows, and `layout.rs` positions them.
+//!
+//! A *node* here is a box. It holds one member, or a *stack* of similar members.
 
 use super::graph::{Arrow, Node};
 use super::layout::{HEIGHT, Layout, Shape, WIDTH};
@@ -20,6 +22,7 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
         return html! {};
     }
 
+    // Choose the boxes to show, and keep the arrows between them. From here on, an arrow's ends are indexes in `shown`.
     let chosen = flow.member(cx, "member").or_else(|| flow.member(cx, "stack")).map(|at| graph.node_of[at]);
     let shown = graph.shown(chosen);
     let place = |node: usize| shown.binary_search(&node).ok();
@@ -84,6 +87,9 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
 fn route(layout: &Layout, (from, to): (usize, usize), passes: &[(f64, f64)]) -> String {
     let mut x = layout.corners[from].0 + WIDTH;
     let mut y = layout.corners[from].1 + HEIGHT / 2.0;
+
+    // Each segment is a curve to the point (`left`, `next`), and then a horizontal line of length `straight`. The last
+    // one ends 2 pixels before the downstream box.
     let end = (layout.corners[to].0 - 8.0, layout.corners[to].1 + HEIGHT / 2.0, 6.0);
     let mut path = format!("M{x:.0} {y:.0}");
     for (left, next, straight) in passes.iter().map(|(x, y)| (x - WIDTH / 2.0, *y, WIDTH)).chain([end]) {
@@ -93,6 +99,8 @@ fn route(layout: &Layout, (from, to): (usize, usize), passes: &[(f64, f64)]) -> 
         x = left + straight;
         y = next;
     }
+
+    // Add the arrowhead.
     path + "m-4 -4l4 4l-4 4"
 }
 
@@ -105,9 +113,11 @@ fn fitted(text: &str, letters: usize) -> String {
     }
 }
 
+/// Renders one box at a position. The page's script scrolls to the box that has `is_centre`.
 fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, is_centre: bool) -> Markup {
     let members = || node.members.iter().map(|at| &flow.graph.members[*at]);
     let first = &flow.graph.members[node.members[0]];
+    // A stack takes the state of the member that most needs attention.
     let state = members().min_by_key(|member| rank(member)).map_or(first.public_state, |it| it.public_state);
     let (name_of_symbol, tone, word) = look(state);
     let is_stack = node.members.len() > 1;
@@ -144,6 +154,7 @@ fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, 
             // The nested `svg` clips text that is wider than estimated.
             svg width=(WIDTH - 6.0) height=(HEIGHT) {
                 g.mark { use href=(symbol(name_of_symbol)) x="12" y="10" width="16" height="16" {} }
+                // The numbers passed to `fitted` are the characters that each line has room for.
                 text.heading x="36" y="22.5" { (fitted(heading, 23 - times.chars().count())) tspan { (times) } }
                 text x=(if is_stack { 12 } else { 36 }) y="41" { (fitted(&note, if is_stack { 34 } else { 29 })) }
             }

@@ -9,6 +9,7 @@ use leasehold_core::state::PublicState;
 use std::sync::Arc;
 
 pub(super) struct Flow {
+    /// The flow's own data, such as its state and its counts of members.
     pub header: Arc<FlowSnapshot>,
     pub graph: Arc<Graph>,
 }
@@ -38,9 +39,11 @@ impl Flow {
         let id = id(cx)?;
         let describe = async {
             let header = cx.engine.describe_flow(id).await?.ok_or_else(not_found)?;
+            // Do not cache `edge_groups`, because each member brings its own.
             Ok(FlowSnapshot { edge_groups: Vec::new(), ..header })
         };
         let header = cx.cached(&id.to_string(), 1000, describe).await?;
+
         let read = async {
             let mut members = Vec::new();
             let mut cursor = None;

@@ -32,6 +32,7 @@ async fn list(cx: &Cx) -> Answer {
     let named = cx.cached("", SHARED_MS, async { cx.engine.list_lanes(None, LANES_READ as usize).await }).await?;
     let counted: BTreeSet<_> = lanes.iter().map(|lane| lane.id.clone()).collect();
     let is_chosen = |id: &LaneId| cx.namespace.as_ref().is_none_or(|name| lane_owner(id) == Some(name.as_str()));
+    // The counts cover only the first lanes by name. A lane beyond them may have work, so it must not be shown as idle.
     let is_counted = |id: &LaneId| facts.stats.next.as_ref().is_none_or(|last| id <= last);
     for id in named.lanes.iter().filter(|id| !counted.contains(*id) && is_chosen(id) && is_counted(id)) {
         let mut stats = LaneStats::default();
@@ -45,11 +46,14 @@ async fn list(cx: &Cx) -> Answer {
         @if let Some(name) = &cx.namespace { "These are the private lanes of " (name) "." }
         @else { "A paused lane accepts new work, but does not start it." }
     };
+
+    // Read the state, such as `paused`, only for the lanes on this page.
     let lanes = &mut lanes[shown];
     if facts.stats.exact {
         join_all(lanes.iter_mut().map(|lane| Box::pin(facts::read_state(cx, lane)))).await;
     }
 
+    // `table` explains the prefixes.
     let headings = [
         "Lane",
         "~>Oldest",
@@ -123,6 +127,7 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
     let state = lane.state.map_or(Some((Tone::Idle, "State unknown")), unusual);
 
     let list = |state| cx.links.executions().with("state", state).with("lane", &lane.id);
+    // Each badge has a number of executions that cannot start, a colour and a text.
     let stopped = [(in_states(stats, &[RateLimited]), Tone::Late, "at a limit"), (stats.held, Tone::Idle, "held")];
     let is_late = matches!(lane.trouble, Some(Trouble::NoWorker | Trouble::Behind));
 

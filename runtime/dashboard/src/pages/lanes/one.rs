@@ -20,6 +20,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let stats = cx.engine.read_stats(ReadStats { lane_id: Some(lane.clone()), ..ReadStats::default() }).await?;
     let mut minutes = ReadThroughput::default();
     minutes.lane_id = Some(lane.clone());
+    // Only the total is needed, so list no lanes.
     minutes.limit = Some(0);
     let args = DescribeLane { lane_id: lane.clone(), limit: Some(READY_MAX), wait_ms: None };
     let (series, about, listed) = futures::join!(
@@ -31,10 +32,12 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let about = about?;
     let total = &stats.total;
 
+    // `Trouble` sorts worst first, so this is the lane's worst finding.
     let found = facts::findings(cx, &stats).await?;
     let trouble =
         found.items.iter().filter(|found| found.lane_id.as_ref() == Some(&lane)).filter_map(Trouble::of).min();
 
+    // The figures at the top. Each has a label, a number that links to those executions, and a note.
     let cell = |label, number, state, note: Markup| {
         (
             label,
@@ -63,6 +66,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         ),
     ];
 
+    // The buttons: Pause or Resume, and a menu with the other states.
     let further = |text, state: LaneState| {
         html! {
             @if about.state != state {
@@ -77,6 +81,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         }
     };
 
+    // The workers that serve this lane. Taking one more than the maximum shows whether there are others.
     let serving = match &listed {
         Err(error) => failed(error),
         Ok(page) => {
@@ -175,6 +180,7 @@ fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
 
                 dt { "Open" }
                 dd { @match about.open { Some(open) => (plural(open, "execution")), None => "Still counting", } }
+                // The ready executions, grouped by the capabilities that they require of a worker.
                 @if about.groups.iter().any(|group| !group.requires.is_empty()) {
                     dt { "Required" }
                     dd {

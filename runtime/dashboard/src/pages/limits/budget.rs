@@ -1,4 +1,7 @@
 //! Shows a budget, changes its limits, and resets, stops or resumes it.
+//!
+//! A budget counts amounts in *dimensions*, such as tokens or cents. A dimension's *hard* limit holds work back, and
+//! its *soft* limit only warns.
 
 use super::{action, amount, ask_switch, is_changed, may_change, number, share};
 use crate::fields::refused;
@@ -41,6 +44,7 @@ fn usage(budget: &BudgetStatus, dimension: &str) -> Markup {
     )
 }
 
+/// Returns the icon, the colour and the text for a budget that is stopped or spent.
 const fn label(budget: &BudgetStatus) -> Option<(&'static str, Tone, &'static str)> {
     match budget.spent_dimension {
         _ if budget.stopped => Some(("suspended", Tone::Late, "Stopped")),
@@ -49,15 +53,18 @@ const fn label(budget: &BudgetStatus) -> Option<(&'static str, Tone, &'static st
     }
 }
 
+/// Renders a button that opens the confirmation of an action, if the caller may change limits.
 fn asks(cx: &Cx, budget: &BudgetStatus, text: &str, action: &str) -> Markup {
     html! { @if may_change(cx) { (ask(text, &cx.links.budget(budget.budget_id).at(action).back_to(&cx.here))) } }
 }
 
+/// Renders the number of executions that wait for the budget, as a link.
 fn waiting(cx: &Cx, budget: &BudgetStatus) -> Markup {
     let to = cx.links.executions().with("state", "open").with("budget", budget.budget_id);
     html! { a.late.toned[budget.waiting > 0] href=(to) { (count(budget.waiting)) } }
 }
 
+/// Renders the table of budgets for the page "Limits".
 pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
     let rows = html! {
         @for budget in budgets {
@@ -220,6 +227,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             };
             Confirm::new(format!("Reset {name}?"), "Reset", back, body).destroys().command(line)
         }
+        // The action is `stop` or `resume`.
         _ => ask_switch(&name, action, budget.waiting, back).command(line),
     };
 
@@ -229,7 +237,8 @@ pub(super) async fn question(cx: &Cx) -> Answer {
 /// Reads the limits that the viewer has changed or added.
 fn changes(cx: &Cx, budget_id: BudgetId) -> EngineResult<UpdateBudget> {
     let mut args = UpdateBudget::new(budget_id);
-    // A budget has at most 64 dimensions, each with two fields and their former values.
+    // The fields are named `hard DIMENSION` and `soft DIMENSION`, and each has a hidden field with its former value. A
+    // budget has at most 64 dimensions, which makes 256 fields.
     for (name, _) in cx.form.pairs().iter().take(256) {
         let Some((kind @ ("hard" | "soft"), dimension)) = name.split_once(' ') else { continue };
         if !is_changed(cx, name)? {
@@ -239,6 +248,7 @@ fn changes(cx: &Cx, budget_id: BudgetId) -> EngineResult<UpdateBudget> {
         match (kind, number(cx, name)?) {
             ("hard", None) => args.remove_hard_limits.push(dimension),
             ("hard", Some(limit)) => args.hard_limits.extend([(dimension, limit)]),
+            // The engine takes a soft limit of 0 as none, so an empty field is sent as 0.
             (_, Some(0)) => return Err(refused(name, &"enter at least 1, or nothing for no warning")),
             (_, limit) => args.soft_limits.extend([(dimension, limit.unwrap_or(0))]),
         }

@@ -1,4 +1,6 @@
-//! Sums the load of a quota policy over its keys. The policy's own counts cover only the work without a key.
+//! Adds up how much work is using a quota policy, for the list of limits and the page of a quota.
+//!
+//! The policy's own counts cover only the work without a quota key, so the counts of its keys are added to them.
 
 use crate::prelude::*;
 use leasehold_contract::{ListQuotaKeys, QuotaStatus};
@@ -6,6 +8,7 @@ use leasehold_contract::{ListQuotaKeys, QuotaStatus};
 /// The maximum number of keys of one policy that are read.
 const KEYS_MAX: u32 = 1000;
 
+/// The numbers of executions that are running, have started in the current rate window, and wait for the quota.
 #[derive(Clone, Default)]
 pub(super) struct Load {
     pub active: u64,
@@ -18,6 +21,7 @@ pub(super) struct Load {
 }
 
 impl Load {
+    /// Reads the sums. If some keys cannot be counted, the result records the reason instead of failing.
     pub async fn read(cx: &Cx, quota: &QuotaStatus) -> Self {
         let mut args = ListQuotaKeys::new(quota.quota_policy_id);
         args.limit = Some(KEYS_MAX);
@@ -30,6 +34,8 @@ impl Load {
             }
             Ok(load)
         };
+
+        // A caller who is confined to one namespace must not see the counts of quota keys.
         let unknown = |cause| Self { gap: Some(cause), ..Self::default() };
         let of_keys = if cx.is_confined() {
             unknown("Work with a quota key is not counted here, because it may belong to other customers.".to_owned())

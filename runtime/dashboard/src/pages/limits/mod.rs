@@ -31,7 +31,8 @@ pub(super) const ROUTES: &[Route] = &[
 
 const ROWS: u32 = 50;
 
-/// Returns true if the caller may change the terms of limits, which belong to no namespace.
+/// Returns true if the caller may change limits. Limits belong to no namespace, so a caller who is confined to one
+/// namespace may not.
 fn may_change(cx: &Cx) -> bool {
     cx.may(Scope::Operate) && !cx.is_confined()
 }
@@ -44,7 +45,7 @@ fn action<'a>(cx: &'a Cx, known: &[&str]) -> EngineResult<&'a str> {
     cx.path.one_of("action", known)
 }
 
-/// Renders an amount and its limit, with a warning colour from 90 %.
+/// Renders an amount and its limit, with a warning colour from 90 %. `is_bad` forces the colour for errors.
 fn share(used: u64, limit: Option<u64>, is_bad: bool) -> Markup {
     let Some(limit) = limit else { return html! { (count(used)) span.faint { " · no limit" } } };
     let tone = match u128::from(used) * 10 {
@@ -70,8 +71,9 @@ fn number(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
     })
 }
 
-/// Returns true if the viewer changed a number. Saving only those keeps an outdated form from undoing someone else's
-/// change to another number.
+/// Returns true if the viewer changed a number, by comparing it with the hidden field `was NAME` of [`amount`].
+///
+/// Only changed numbers are saved, so that an outdated form does not undo someone else's change to another number.
 fn is_changed(cx: &Cx, name: &str) -> EngineResult<bool> {
     Ok(number(cx, name)? != number(cx, &format!("was {name}"))?)
 }
@@ -108,6 +110,7 @@ fn ask_switch(name: &str, action: &str, waiting: u64, back: Link) -> Confirm {
 async fn list(cx: &Cx) -> Answer {
     let budgets = ListBudgets { cursor: cx.query.parse("budgets")?, limit: Some(ROWS) };
     let quotas = ListQuotaPolicies { cursor: cx.query.parse("quotas")?, limit: Some(ROWS) };
+    // Each page of a list is cached under its cursor.
     let of_budgets = format!("{:?}", budgets.cursor);
     let of_quotas = format!("{:?}", quotas.cursor);
     let (budgets, quotas) = futures::join!(
@@ -115,6 +118,7 @@ async fn list(cx: &Cx) -> Answer {
         Box::pin(cx.cached(&of_quotas, SHARED_MS, async { cx.engine.list_quota_policies(quotas).await })),
     );
 
+    // Renders an empty list. `word` is the query parameter of its cursor, and `what` explains this kind of limit.
     let none = |thing: &str, word: &str, has_next: bool, what: &str| {
         if has_next || cx.query.get(word).is_some() {
             empty(&format!("No {thing}s on this page."), html! {})

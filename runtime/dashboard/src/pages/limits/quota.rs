@@ -1,4 +1,7 @@
-//! Shows a quota policy with its keys.
+//! Renders the quota policies in the list of limits, and the page of one policy with its keys.
+//!
+//! A policy's limits apply to each quota key separately. A policy may also have a *total*: further limits on all its
+//! keys together.
 
 use super::{Load, ROWS, limited, may_change, share};
 use crate::parts::figures::figures;
@@ -16,7 +19,7 @@ fn window(seconds: u64) -> String {
     duration(seconds.saturating_mul(1000)).replace(".0 s", " s")
 }
 
-/// Shows the starts within a window. They are counted only under a rate limit.
+/// Shows the starts within a window. They are counted only under a rate limit, and `most` is 0 if there is none.
 fn rate(started: Markup, most: u64, seconds: u64) -> Markup {
     html! {
         @if most == 0 {
@@ -47,6 +50,7 @@ fn link(cx: &Cx, id: QuotaPolicyId, action: &str) -> Link {
     cx.links.quota(id).at(action).back_to(&cx.here)
 }
 
+/// Shows the number of waiting executions, as a link to the quota's open executions.
 fn waiting(cx: &Cx, quota: &QuotaStatus, load: &Load) -> Markup {
     let to = cx.links.executions().with("state", "open").with("quota", quota.quota_policy_id);
     html! { a.late.toned[load.waiting > 0] href=(to) { (load.show(load.waiting)) } }
@@ -111,6 +115,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         )
     };
 
+    // The figures are sums over all keys, while the policy's limits apply to each key. The notes say which it is.
     let load = Load::read(cx, &quota).await;
     let within = if load.is_keyless() && quota.total.is_none() { "of at most " } else { "each key up to " };
     let unbound = if quota.total.is_some() { "no limit for each key" } else { "without a limit" };

@@ -13,6 +13,7 @@ const ACTIONS: [&str; 5] = ["update", "stop", "resume", "set-key", "unset-key"];
 
 const UNCHANGED: &str = "No limit was changed.";
 
+/// Renders the fields for the limits of one key: `at_once` running, and `starts` within `seconds`. 0 means no limit.
 fn terms(at_once: u64, starts: u64, seconds: u64) -> Markup {
     html! {
         (amount("Concurrency limit", "max_concurrent", limited(at_once), "Empty means no limit."))
@@ -23,6 +24,7 @@ fn terms(at_once: u64, starts: u64, seconds: u64) -> Markup {
     }
 }
 
+/// Renders the fields for the *total*: the limits on all keys of the policy together.
 fn total_terms(quota: &QuotaStatus) -> Markup {
     let (at_once, starts, seconds) = quota.total.as_ref().map_or((0, 0, quota.window_seconds), |total| {
         (total.max_concurrent, total.max_requests_per_window, total.window_seconds)
@@ -40,6 +42,7 @@ fn key(cx: &Cx) -> EngineResult<&str> {
     cx.query.raw("key").or(cx.form.get("key")).ok_or_else(|| missing("key"))
 }
 
+/// Shows the form or the confirmation for the action in the path. [`change`] handles its `POST`.
 pub(super) async fn question(cx: &Cx) -> Answer {
     let action = action(cx, &ACTIONS)?;
     let quota = read(cx).await?;
@@ -85,7 +88,9 @@ pub(super) async fn question(cx: &Cx) -> Answer {
     question.reply(cx, Section::Limits)
 }
 
-/// Returns the number that a field shows, with 0 for no limit. A typed 0 is refused, because it would allow everything.
+/// Returns the number in a field, or 0 for an empty field, which means no limit.
+///
+/// A typed 0 is refused: the viewer may mean "allow nothing", but the engine would read it as "no limit".
 fn shown(cx: &Cx, name: &str) -> EngineResult<u64> {
     match number(cx, name)? {
         None | Some(0) if name.ends_with("window_seconds") => Err(refused(name, &"enter at least 1")),
@@ -108,7 +113,8 @@ async fn update(cx: &Cx, id: QuotaPolicyId) -> EngineResult<&'static str> {
     args.total_max_requests_per_window = changed(cx, "total_max_requests_per_window")?;
     args.total_window_seconds = changed(cx, "total_window_seconds")?;
 
-    // A total without its own window follows the quota's, which may differ from the one that the form shows.
+    // If the total has no window of its own, the engine uses the quota's window, which may differ from the one that the
+    // form shows for the total. So save the shown window when the quota's window or the total's rate changes.
     let affects_total = args.window_seconds.or(args.total_max_requests_per_window).is_some();
     if affects_total && shown(cx, "total_max_requests_per_window")? > 0 {
         args.total_window_seconds = Some(shown(cx, "total_window_seconds")?);
@@ -126,7 +132,8 @@ async fn update(cx: &Cx, id: QuotaPolicyId) -> EngineResult<&'static str> {
 async fn set_key(cx: &Cx, id: QuotaPolicyId) -> EngineResult<&'static str> {
     let key = key(cx)?;
     let present = cx.engine.read_quota_key(ReadQuotaKey::new(id, key)).await?;
-    // If the viewer typed the key, the form began with the quota's limits, and the key may have others.
+    // If the viewer typed the key, the form was prefilled with the quota's limits, and the key may have other ones. An
+    // untouched field must then be saved too, if it differs from the key's present limit.
     let is_typed = cx.query.raw("key").is_none();
     let saved = |name: &str, present: u64| -> EngineResult<Option<u64>> {
         let is_saved = is_changed(cx, name)? || (is_typed && shown(cx, name)? != present);

@@ -15,8 +15,9 @@ const ROWS_MAX: usize = 3;
 /// A deadline nearer than this is urgent.
 const SOON_MS: u64 = 3_600_000;
 
-/// Returns the period that the counts of finished work cover, as text and as a `since` filter. From 59 minutes on it is
-/// called an hour.
+/// Returns the period that the counts of finished work cover, as text and as a `since` filter.
+///
+/// The period is shorter than an hour if a node recently started or stopped. From 59 minutes on it is called an hour.
 fn window(facts: &Facts) -> (String, String) {
     match facts.stats.window_ms {
         3_540_000.. => ("the last hour".to_owned(), "1h".to_owned()),
@@ -24,7 +25,10 @@ fn window(facts: &Facts) -> (String, String) {
     }
 }
 
-/// Returns the reason if a count of zero could be wrong.
+/// Returns the reason if a count of zero could be wrong. The card then shows a dash and this reason.
+///
+/// The counts of a namespace cover only its private lanes. If it has none, or an error or a finding names another lane,
+/// the namespace may have work that is not counted.
 fn doubt(cx: &Cx, facts: &Facts) -> Option<&'static str> {
     let is_uncounted = |id: &LaneId| facts.lanes.iter().all(|lane| lane.id != *id);
     let failing =
@@ -36,6 +40,7 @@ fn doubt(cx: &Cx, facts: &Facts) -> Option<&'static str> {
     (!facts.stats.exact).then_some("not counted yet")
 }
 
+/// Renders the row of large numbers, one for each group of states.
 pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
     let total = &facts.stats.total;
     let (window, since) = window(facts);
@@ -68,6 +73,7 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
 
     let hour = total.last_hour;
     let doubt = doubt(cx, facts);
+    // Each cell has the state that gives it its icon and label, a number, a note and a link.
     let cells = [
         (
             Waiting,
@@ -167,6 +173,7 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
 }
 
 pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
+    // The time at which counting of errors began, if that was less than an hour ago.
     let late_start =
         facts.errors.as_ref().ok().map(|page| page.known_since_at.0).filter(|at| cx.now.since(*at) < 3_600_000);
 
@@ -223,6 +230,7 @@ fn approval(cx: &Cx, item: &PendingApproval) -> Markup {
         Some(ms) => (if ms < SOON_MS { Tone::Late } else { Tone::Idle }, format!("{} left", rough(ms))),
         None => (Tone::Idle, "No deadline".to_owned()),
     };
+    // `missing` is the number of votes still needed, and `waiting_for` lists those who can still vote.
     let joint = if item.missing as usize >= item.waiting_for.len() { " and " } else { " or " };
     html! {
         li {
@@ -237,6 +245,7 @@ fn approval(cx: &Cx, item: &PendingApproval) -> Markup {
     }
 }
 
+/// Renders the schedules that run next, or nothing if no schedule has a next run.
 pub(super) fn schedule(cx: &Cx, facts: &Facts) -> Markup {
     let body = match &facts.schedules {
         Err(error) => failed(error),

@@ -1,4 +1,6 @@
-//! Reads all that the overview shows. Counts come from the memory of the nodes; viewers share every read of the store.
+//! Reads the data that the overview shows.
+//!
+//! The counts come from the memory of the nodes. Reads of the store are cached, so that viewers share them.
 
 use crate::prelude::*;
 use futures::future::join_all;
@@ -48,11 +50,13 @@ impl Trouble {
     }
 }
 
+/// A lane with its counts, its workers' slots and its worst finding.
 pub(crate) struct Lane {
     pub id: LaneId,
     pub stats: LaneStats,
     /// Known only for the lanes that are shown.
     pub state: Option<LaneState>,
+    /// True if the lane lets fair keys take turns. Like `state`, it is read only for the lanes that are shown.
     pub is_fair: bool,
     /// The total slots of the lane's workers, or `None` if it has no registered worker.
     pub slots: Option<Slots>,
@@ -82,18 +86,20 @@ pub(crate) fn in_states(stats: &LaneStats, states: &[PublicState]) -> u64 {
     states.iter().filter_map(|state| stats.states.get(state)).sum()
 }
 
+/// The data of the overview. A part that could not be read keeps its error, so that the other parts are still shown.
 pub(crate) struct Facts {
-    /// The counts, whose lanes have moved into `lanes`.
+    /// The totals. Its list of lanes is empty, because they have been moved into `lanes`.
     pub stats: EngineStats,
     /// Worst first.
     pub lanes: Vec<Lane>,
     pub findings: EngineResult<Arc<FindingPage>>,
     pub series: EngineResult<ThroughputSeries>,
-    /// The groups of the last hour.
+    /// The errors of the last hour, in groups of similar ones.
     pub errors: EngineResult<ErrorPage>,
     pub workers: EngineResult<Arc<WorkerPage>>,
     pub approvals: EngineResult<Arc<ApprovalPage>>,
     pub schedules: EngineResult<Arc<SchedulePage>>,
+    /// True if the page is limited to one namespace.
     is_narrowed: bool,
 }
 
@@ -108,16 +114,20 @@ impl Facts {
             Box::pin(cx.approvals()),
             Box::pin(schedules(cx)),
         );
+
         let found = findings.as_ref().map_or(&[][..], |page| page.items.as_slice());
         let judged = |stats| lane(stats, workers.as_deref().ok(), found);
         let mut lanes: Vec<_> = std::mem::take(&mut stats.items).into_iter().filter_map(judged).collect();
         sort(&mut lanes);
-        // `describe_lane` would block until the partitions have been counted.
+
+        // Read the states of the shown lanes, and sort those again because the state affects the order. Skip this until
+        // the partitions have been counted (`exact`), because `describe_lane` would block until then.
         if stats.exact {
             join_all(lanes.iter_mut().take(LANES_SHOWN).map(|lane| Box::pin(read_state(cx, lane)))).await;
             let shown = lanes.len().min(LANES_SHOWN);
             sort(&mut lanes[..shown]);
         }
+
         let is_narrowed = cx.namespace.is_some();
         Ok(Self { stats, lanes, findings, series, errors, workers, approvals, schedules, is_narrowed })
     }
@@ -137,7 +147,7 @@ impl Facts {
         self.findings.as_ref().map_or(&[][..], |page| page.items.as_slice())
     }
 
-    /// Returns true if everything was checked.
+    /// Returns true if the engine ran all its checks for findings, and the workers and approvals could be read.
     pub fn is_whole(&self) -> bool {
         self.findings.as_ref().is_ok_and(|page| page.unchecked.is_empty())
             && self.workers.is_ok()
@@ -145,17 +155,21 @@ impl Facts {
     }
 }
 
-/// Reads the counts. They are kept by lane, not by namespace, so for a selected namespace this sums its private lanes.
-/// For a confined caller the guard has already done that.
+/// Reads the counts, for the selected namespace if there is one.
+///
+/// The engine counts by lane, not by namespace. So for a namespace this sums its private lanes, whose names begin with
+/// `NAMESPACE:`. For a caller who is confined to one namespace, the access guard has already done that.
 pub(crate) async fn stats(cx: &Cx) -> EngineResult<EngineStats> {
     let prefix = cx.namespace.as_ref().filter(|_| !cx.is_confined()).map(|name| format!("{name}:"));
     // Start just before the first lane with the prefix `NAME:`. `9` is the character before `:`, and `~` sorts last.
     let cursor = prefix.as_ref().and_then(|prefix| format!("{}9~", prefix.trim_end_matches(':')).parse().ok());
     let mut stats = cx.engine.read_stats(ReadStats { cursor, limit: Some(LANES_READ), ..ReadStats::default() }).await?;
+
     let Some(prefix) = prefix else { return Ok(stats) };
     let is_private = |lane: &LaneId| lane.as_str().starts_with(&prefix);
     stats.items.retain(|lane| lane.lane_id.as_ref().is_some_and(is_private));
     stats.next = stats.next.filter(is_private);
+
     let mut total = LaneStats::default();
     for lane in &stats.items {
         for (state, count) in &lane.states {
@@ -193,8 +207,10 @@ async fn schedules(cx: &Cx) -> EngineResult<Arc<SchedulePage>> {
     cx.cached("overview", SHARED_MS, async { cx.engine.list_schedules(args).await }).await
 }
 
-/// Reads the findings through the cache. The cache key includes the slowly changing counts that the findings must agree
-/// with.
+/// Reads the findings through the cache.
+///
+/// The cache key includes some counts that change slowly. When one of them changes, the findings are read again, so
+/// that they do not contradict the counts on the page.
 pub(crate) async fn findings(cx: &Cx, stats: &EngineStats) -> EngineResult<Arc<FindingPage>> {
     let mut args = ListFindings::default();
     args.namespace.clone_from(&cx.namespace);
@@ -203,6 +219,7 @@ pub(crate) async fn findings(cx: &Cx, stats: &EngineStats) -> EngineResult<Arc<F
     cx.cached(&key, FINDINGS_MS, async { cx.engine.list_findings(args).await }).await
 }
 
+/// Combines a lane's counts with its workers and findings. Returns `None` if the counts name no lane.
 pub(crate) fn lane(stats: LaneStats, workers: Option<&WorkerPage>, found: &[Finding]) -> Option<Lane> {
     let id = stats.lane_id.clone()?;
     let serving = workers.iter().flat_map(|page| &page.items).filter(|worker| worker.lanes.contains(&id));
@@ -216,7 +233,7 @@ pub(crate) fn lane(stats: LaneStats, workers: Option<&WorkerPage>, found: &[Find
     Some(Lane { id, stats, state: None, is_fair: false, slots, trouble })
 }
 
-/// Leaves the state unknown if it cannot be read.
+/// Fills in `state` and `is_fair`. Leaves the state unknown if it cannot be read.
 pub(crate) async fn read_state(cx: &Cx, lane: &mut Lane) {
     let args = DescribeLane { lane_id: lane.id.clone(), limit: Some(1), wait_ms: None };
     let read = async { cx.engine.describe_lane(args).await.map(|about| (about.state, about.fair)) };

@@ -10,7 +10,7 @@ use leasehold_core::state::PublicState;
 use leasehold_core::steps::UNDO_TAG;
 use std::collections::BTreeSet;
 
-/// The maximum number of findings with the same code, so that many of one kind cannot hide the others.
+/// The maximum number of findings with the same code that are shown at first, so that they cannot hide the others.
 const ALIKE_MAX: usize = 5;
 
 pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
@@ -37,6 +37,7 @@ pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
     }
 }
 
+/// Returns the number of findings, including those that the engine left out of its response.
 fn total(facts: &Facts) -> usize {
     facts.findings.as_ref().map_or(0, |page| page.items.len() + page.omitted as usize)
 }
@@ -73,7 +74,7 @@ fn summary(found: &Finding) -> Markup {
     }
 }
 
-/// Returns the page that helps, if the viewer may open it.
+/// Returns the text and the link of a button that leads to the relevant page, if the viewer may open that page.
 fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
     let links = &cx.links;
     let subject = found.subject.as_deref();
@@ -128,7 +129,8 @@ fn remedy(cx: &Cx, found: &Finding) -> Option<(&'static str, Link)> {
     })
 }
 
-/// Offers an operator to pause the lane of a failing kind, and to replay its group.
+/// Renders an operator's buttons for a `kind_failing` finding: pause its lane, and replay the executions with its
+/// error.
 fn of_failures(cx: &Cx, facts: &Facts, found: &Finding) -> Option<Markup> {
     let id = found.subject.as_ref().filter(|_| found.code == "kind_failing" && cx.may(Scope::Operate))?;
     let group = facts.errors.iter().flat_map(|page| &page.items).find(|group| group.id == *id)?;
@@ -160,6 +162,8 @@ fn counted(number: usize, thing: &str, one: &str, several: &str) -> String {
 pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
     let (notices, faults): (Vec<&Finding>, Vec<_>) =
         facts.found().iter().partition(|found| found.severity == Severity::Notice);
+    // The heading counts lanes only if every fault is about a lane and no finding was left out. This is `None` if any
+    // fault is not a lane's `Trouble`.
     let lanes: Option<BTreeSet<_>> =
         faults.iter().map(|found| Trouble::of(found).and(found.lane_id.as_ref())).collect();
     let heading = match (faults.len(), lanes.filter(|_| total(facts) == facts.found().len())) {

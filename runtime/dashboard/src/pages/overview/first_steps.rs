@@ -4,7 +4,9 @@ use super::facts::Facts;
 use crate::prelude::*;
 use leasehold_core::explain::quoted;
 
-/// A language: its word in the address, its name, and two steps with their code.
+/// A language: its value for the query parameter `tab`, its name, and two steps, each with a title and code.
+///
+/// In the code, [`show`] replaces `EXPORTS` with the environment variables, and `BEARER` with curl's API key header.
 type Language = (&'static str, &'static str, [(&'static str, &'static str); 2]);
 
 const LANGUAGES: [Language; 4] = [

@@ -26,6 +26,7 @@ pub(crate) fn trend(facts: &Facts, lane: &Lane, tone: Tone) -> Markup {
         let minutes = &all.items.iter().find(|item| item.lane_id == lane.id)?.minutes;
         // The current minute is incomplete, and would look like a drop.
         let known = minutes.get(all.unknown_minutes()..minutes.len().saturating_sub(1))?;
+        // Sum the minutes in groups of equal size. If some minutes are left over, the oldest are dropped.
         let parts = known.rchunks_exact(known.len() / POINTS_MAX + 1).rev();
         Some(parts.map(|part| part.iter().map(|minute| minute.completed).sum()).collect::<Vec<u64>>())
     });

@@ -6,8 +6,9 @@
 use crate::prelude::*;
 use leasehold_contract::ThroughputSeries;
 
-/// The height of the chart in pixels, and the width of one minute in `viewBox` units.
+/// The height of the chart in pixels.
 const HEIGHT: f64 = 138.0;
+/// The width of one minute in `viewBox` units.
 const STEP: usize = 12;
 
 pub(crate) fn show(cx: &Cx, series: &EngineResult<ThroughputSeries>) -> Markup {
@@ -31,32 +32,42 @@ fn rule_step(most: u64) -> u64 {
 
 fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
     let minutes = &series.total;
+    // The number of minutes at the start for which the nodes have no counts.
     let unknown = series.unknown_minutes();
     let step =
         rule_step(minutes.iter().map(|minute| minute.created.max(minute.completed + minute.failed)).max().unwrap_or(0));
+
+    // Three grid steps fill the height. A count above zero gets at least 1.5 pixels, so that it stays visible.
     let height = |count: u64| if count == 0 { 0.0 } else { (count as f64 * HEIGHT / (step * 3) as f64).max(1.5) };
     let pixels = |value: f64| format!("{value:.1}");
     let share = |index: f64| format!("{:.2}%", index * 100.0 / minutes.len() as f64);
     let start = |index: usize| series.start_at.0.plus(index as u64 * 60_000);
-    // The current minute is incomplete and would look like a drop, so it is drawn as a separate dash.
+
+    // The line shows the created executions. The current minute is incomplete and would look like a drop, so it is
+    // drawn as a separate dash.
     let line = (unknown..minutes.len().saturating_sub(1))
         .map(|index| format!("{},{:.1}", index * STEP + STEP / 2, HEIGHT - height(minutes[index].created)));
     let line: Vec<_> = line.collect();
+
     let (created, completed, failed) = minutes
         .iter()
         .fold((0, 0, 0), |sum, minute| (sum.0 + minute.created, sum.1 + minute.completed, sum.2 + minute.failed));
     let words = |created, completed, failed| {
         format!("{} created, {} completed, {} failed", grouped(created), grouped(completed), grouped(failed))
     };
+
     html! {
         div.plot {
             svg.minutes role="img"
                 aria-label={ "Executions per minute. In total: " (words(created, completed, failed)) "." } {
+                // The grid lines, with their labels.
                 @for rule in 0..=3_u64 {
                     @let y = HEIGHT - height(rule * step);
                     line.rule x2="100%" y1=(y + 0.5) y2=(y + 0.5) {}
                     text x="-8" y=(y + 4.0) text-anchor="end" { (short(rule * step)) }
                 }
+
+                // The minutes without counts are hatched.
                 @if unknown > 0 {
                     pattern #hatch width="7" height="7" patternUnits="userSpaceOnUse" patternTransform="rotate(45)" {
                         line.rule y2="7" stroke-width="2" {}
@@ -68,6 +79,8 @@ fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
                         }
                     }
                 }
+
+                // A time label every ten minutes. Phones show only every other one.
                 @for index in 1..minutes.len() {
                     @let time = cx.format(start(index), "%H:%M");
                     @if time.ends_with('0') {
@@ -76,6 +89,8 @@ fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
                         }
                     }
                 }
+
+                // One bar for each minute, with the failures on top of the completions.
                 svg height=(HEIGHT) viewBox={ "0 0 " (minutes.len() * STEP) " " (HEIGHT) } preserveAspectRatio="none" {
                     @for (index, minute) in minutes.iter().enumerate().skip(unknown) {
                         @let (x, done, lost) = (index * STEP, height(minute.completed), height(minute.failed));

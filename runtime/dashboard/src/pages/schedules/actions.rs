@@ -1,4 +1,6 @@
 //! Pauses, resumes, triggers, backfills and deletes a schedule.
+//!
+//! Each `ask_` function shows a confirmation, and the function without that prefix handles its `POST`.
 
 use crate::fields::refused;
 use crate::pages::executions::instant;
@@ -25,6 +27,7 @@ fn found(outcome: ScheduleOutcome) -> EngineResult<()> {
     if outcome == ScheduleOutcome::NotFound { Err(gone()) } else { Ok(()) }
 }
 
+/// Returns the schedule that the query names, and the rest of the engine's response, such as the upcoming times.
 pub(super) async fn read(cx: &Cx) -> EngineResult<(ScheduleView, ScheduleAnswer)> {
     let (namespace, name) = named(cx)?;
     let mut args = GetSchedule::new(name);
@@ -41,6 +44,7 @@ pub(super) fn link(cx: &Cx, schedule: &ScheduleView, action: &str) -> Link {
     page(cx, schedule).at(action).back_to(&cx.here)
 }
 
+/// Returns the `leasehold schedule` command that does the same as an action.
 pub(super) fn line(schedule: &ScheduleView, verb: &str, more: &[&str]) -> String {
     command(&[&["schedule", verb, &schedule.name, "--namespace", schedule.namespace.as_str()], more].concat())
 }
@@ -209,9 +213,11 @@ pub(super) async fn backfill(cx: &Cx) -> Answer {
     Reply::done(page(cx, &schedule), said)
 }
 
+/// Counts the scheduled times from `from` up to, but not including, `until`, within the schedule's own start and end.
 fn count_times(schedule: &ScheduleView, from: TimestampMs, until: TimestampMs) -> EngineResult<u64> {
     let start = schedule.starts_at.map(|at| at.0);
     let calendar = Calendar::new(schedule.cron.as_deref(), schedule.time_zone.as_deref(), schedule.every_ms, start)?;
+    // `count_between` excludes its start and includes its end, so both move back by one millisecond.
     let after = start.map_or(from, |start| start.max(from)).minus(1);
     let last = schedule.ends_at.map_or(until.minus(1), |end| end.0.min(until.minus(1)));
     Ok(if after < last { calendar.count_between(after, last) } else { 0 })

@@ -59,7 +59,7 @@ fn run_link(cx: &Cx, run: &ScheduleRun) -> Option<Link> {
     run.execution_id.map(|id| cx.links.execution(id)).or_else(|| run.flow_id.map(|id| cx.links.flow(id)))
 }
 
-/// Shows how a run has ended, as a link to it.
+/// Shows the state of a run, as a link to it.
 fn shown(cx: &Cx, run: &ScheduleRun, outcome: Outcome) -> Markup {
     html! {
         @match outcome.zip(run_link(cx, run)) {
@@ -81,6 +81,7 @@ fn zone(schedule: &ScheduleView) -> Option<&str> {
     schedule.cron.as_ref().map(|_| schedule.time_zone.as_deref().unwrap_or("UTC"))
 }
 
+/// Returns the symbol, the tone and the word of a schedule's badge, or `None` if it is active and has no problem.
 const fn label(schedule: &ScheduleView) -> Option<(&'static str, Tone, &'static str)> {
     match schedule.state {
         ScheduleState::Paused => Some(("suspended", Tone::Idle, "Paused")),
@@ -93,10 +94,14 @@ const fn label(schedule: &ScheduleView) -> Option<(&'static str, Tone, &'static 
 }
 
 /// A page of schedules, each with the outcome of its last run.
+///
+/// There are two levels of pages. The engine's pages are selected by a cursor. With a filter, one of them is much
+/// larger than the table, so its matches are split again into numbered pages.
 struct Listed {
     rows: Vec<(ScheduleView, Outcome)>,
     /// The number of schedules that the filter has kept, of which the rows are one page.
     kept: usize,
+    /// The cursor of the engine's next page.
     next: Option<String>,
 }
 

@@ -75,11 +75,13 @@ fn step(field: &str, period: u8, unit: &str) -> Option<String> {
     (period.checked_rem(step) == Some(0)).then(|| format!("Every {step} {unit}s"))
 }
 
+/// Describes the first three fields of a cron expression, such as `At 02:30` or `Every 5 minutes`.
 fn time(second: &str, minute: &str, hour: &str) -> Option<String> {
     if second != "0" {
         return step(second, 60, "second").filter(|_| (minute, hour) == ("*", "*"));
     }
 
+    // A step in the minutes, such as `*/5`, possibly limited to one hour or a range of hours.
     let range = hour.split_once('-').and_then(|(from, to)| Some((from.parse::<u8>().ok()?, to.parse::<u8>().ok()?)));
     let Some(minutes) = numbers(minute) else {
         let pace = step(minute, 60, "minute")?;
@@ -91,12 +93,14 @@ fn time(second: &str, minute: &str, hour: &str) -> Option<String> {
         };
     };
 
+    // Fixed minutes and fixed hours: list the times of day.
     if let Some(hours) = numbers(hour) {
         let times = hours.iter().flat_map(|hour| minutes.iter().map(move |minute| format!("{hour:02}:{minute:02}")));
         let times: Vec<_> = times.take(TIMES_MAX + 1).collect();
         return (times.len() <= TIMES_MAX).then(|| format!("At {}", listed(&times, "and")));
     }
 
+    // Fixed minutes, with a range or a step in the hours.
     match (range, &minutes[..]) {
         (Some((from, to)), [minute]) => Some(format!("Every hour from {from:02}:{minute:02} to {to:02}:{minute:02}")),
         (None, [0]) => step(hour, 24, "hour"),
@@ -116,6 +120,7 @@ fn days(field: &str) -> Option<String> {
     Some(format!("day {} of the month", listed(&days, "and")))
 }
 
+/// Describes the weekday field. `1#2` is the second Monday of the month, and `5L` is its last Friday.
 fn weekdays(field: &str) -> Option<String> {
     if let Some((day, place)) = field.split_once('#') {
         let place =
@@ -136,6 +141,7 @@ fn name(word: &str, names: &[&'static str], first: usize) -> Option<&'static str
     }
 }
 
+/// Describes a list of names and ranges, such as `1-5,0`: `Monday to Friday and Sunday`.
 fn spans(field: &str, names: &[&'static str], first: usize) -> Option<String> {
     let span = |part: &str| match part.split_once('-') {
         Some((from, to)) => {

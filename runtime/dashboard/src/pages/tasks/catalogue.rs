@@ -1,4 +1,6 @@
-//! Reads the task catalogue, and looks up an actor's methods and other declarations of the same kind.
+//! Reads the task catalogue, which lists the tasks that workers have declared.
+//!
+//! Pages also use it to find an actor's methods, and other namespaces that declare the same kind.
 
 use crate::prelude::*;
 use leasehold_contract::{ListTasks, MailboxView, TaskEntry, TaskPage};
@@ -38,6 +40,7 @@ pub(crate) async fn methods(cx: &Cx, mailbox: &MailboxView) -> EngineResult<Vec<
     let is_method = |task: &&TaskEntry| task.actor.as_ref().is_some_and(|actor| actor.name == mailbox.name);
 
     let mut found: Vec<_> = all.items.iter().filter(counts).filter(is_method).collect();
+    // If a method is declared several times, prefer the mailbox's namespace, and then the most workers.
     found.sort_by_key(|task| (&task.execution_kind, task.namespace != mailbox.namespace, Reverse(task.workers)));
     found.dedup_by(|later, first| later.execution_kind == first.execution_kind);
     Ok(found.into_iter().cloned().collect())
@@ -56,6 +59,7 @@ pub(crate) async fn other_declarations(cx: &Cx, task: &TaskEntry) -> Markup {
     if others.is_empty() {
         return html! {};
     }
+    // List the shared lanes before the private ones.
     others.sort_by_key(|other| lane_owner(&other.lane_id).is_some());
     let text = html! {
         "This form has the lane and the options that the namespace " b { (task.namespace) } " declares. "

@@ -59,6 +59,8 @@ pub(crate) fn about(task: &TaskEntry) -> Markup {
 }
 
 /// Returns the default or the example of a part of a JSON Schema, or else the empty value of its type.
+///
+/// `root` is the whole schema, in which a `$ref` is looked up. `room` is the number of parts that may still be visited.
 fn sample(root: &Value, part: &Value, room: &mut u32) -> Value {
     let Some(left) = room.checked_sub(1) else { return Value::Null };
     *room = left;

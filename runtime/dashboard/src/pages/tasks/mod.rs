@@ -36,7 +36,9 @@ struct Row<'a> {
     task: Option<&'a TaskEntry>,
 }
 
-/// Joins the declared tasks with the counts by kind. A task from outside the selected namespace gets no row of its own.
+/// Joins the declared tasks with the counts by kind.
+///
+/// A task that was declared outside the selected namespace (`chosen`) appears only if its kind and lane have a row.
 fn joined<'a>(chosen: Option<&Namespace>, tasks: &'a [TaskEntry], kinds: &'a [KindStats]) -> Vec<Row<'a>> {
     let mut rows = BTreeMap::<(&str, &LaneId), Row>::new();
     for stats in kinds {
@@ -48,6 +50,7 @@ fn joined<'a>(chosen: Option<&Namespace>, tasks: &'a [TaskEntry], kinds: &'a [Ki
         if rows.contains_key(&key) || chosen.is_none_or(|chosen| *chosen == task.namespace) {
             let stats = KindStats::new(task.namespace.clone(), task.execution_kind.clone(), task.lane_id.clone());
             let row = rows.entry(key).or_insert(Row { stats, task: None });
+            // Of several declarations, keep the one with the most workers.
             row.task = row.task.filter(|other| other.workers >= task.workers).or(Some(task));
         }
     }
@@ -133,6 +136,7 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
         None => kind.rsplit_once('.').filter(|_| lane.as_str().ends_with("leasehold.actors")).map(|(name, _)| name),
     };
 
+    // If the counts could not be read, show a dash instead of a zero.
     let known = |shown: Markup| if counted.is_some() { shown } else { dash() };
     html! {
         tr id={ "task-" (kind.len()) "-" (kind) "-" (lane) } {

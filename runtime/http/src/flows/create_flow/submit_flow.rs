@@ -3,7 +3,7 @@
 //! The caller names the `members`, and `edges` connect those names. A member's `after` is a short form for edges. If
 //! both connect the same two members, the entry in `edges` applies.
 //!
-//! Missing ids are derived from the flow's id. So if that is given, a repeated request describes the same flow.
+//! Missing ids of members and edges are derived from the flow's id. So a request that gives a flow id is safe to retry.
 
 use crate::api::Api;
 use crate::error::Refusal;
@@ -104,6 +104,7 @@ fn node(
     let payload =
         member.payload.or_base64(member.input_payload, member.payload_encoding, ["payload", "input_payload"])?;
 
+    // This policy is not the execution's. It says which of its dependencies the member waits for.
     let policy = match (member.run, member.join) {
         (None, join) => join,
         (Some(Run::Always), Some(join)) if join.kind != "all_of" => {

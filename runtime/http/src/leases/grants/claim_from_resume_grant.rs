@@ -1,6 +1,8 @@
-//! `POST /v1/executions/{execution_id}/claim-from-resume-grant`: as
-//! `claim-resumed`, with the grant as it was issued; 204 when the execution is
-//! no longer claimable.
+//! `POST /v1/executions/{execution_id}/claim-from-resume-grant`: claims an execution to continue an interrupted
+//! attempt.
+//!
+//! It works like the route `claim-resumed`, but the body repeats the fields of the [grant](super) as the worker
+//! received them. The response is 204 if the execution can no longer be claimed.
 
 use crate::answer::Maybe;
 use crate::api::Api;
@@ -18,6 +20,7 @@ pub(crate) async fn handle(
     target: Target,
     Body(request): Body<ClaimFromResumeGrantRequest>,
 ) -> Result<Maybe<ClaimAnswer>, Refusal> {
+    // The body may repeat the execution's id in `id` or in `execution_id`. Both must match the path.
     target.agreeing(request.id.as_deref())?;
     let token = ResumeToken {
         grant: ResumeGrant {

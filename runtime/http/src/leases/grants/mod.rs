@@ -1,4 +1,7 @@
-//! Routes of the grant cycle: a worker is first promised an execution, and then claims it.
+//! The routes for claiming in two steps.
+//!
+//! A worker first gets a *grant*, which permits it to claim one execution for a limited time. It then claims that
+//! execution with a second request.
 
 mod claim_from_resume_grant;
 
@@ -21,6 +24,7 @@ use leasehold_wire::{
 
 impl Requested for ClaimForWorkerRequest {}
 
+/// Finds a ready execution and issues a grant for it. Despite the name, it does not claim the execution.
 pub(crate) async fn claim_for_worker(
     State(api): State<Api>,
     Segments(worker_id): Segments<String>,

@@ -52,7 +52,7 @@ impl Bugs {
         self.forgotten.extend(self.stored.remove_entry(name));
     }
 
-    /// Applies a park for a misuse or a bug.
+    /// Applies the entry that parks the execution for a bug, or for a wrong use of steps.
     pub(super) fn park(&mut self) {
         self.parked.extend(self.forgotten.drain());
     }
@@ -62,7 +62,8 @@ impl Bugs {
 fn records_bug(entry: &StepEntry) -> bool {
     match entry.kind {
         EntryKind::Error => entry.reason.as_ref().is_some_and(|reason| reason.starts_with(BUG_PREFIX)),
-        // A choice stores the name of its branch, or `{"unreadable": …}` if it cannot decode its message.
+        // The result of `receive` or `first` is the name of the chosen branch. It is the object `{"unreadable": …}`
+        // instead if the step could not decode its message.
         EntryKind::Result => entry.of.is_some() && entry.bytes().is_some_and(|value| value.starts_with(b"{")),
         _ => false,
     }

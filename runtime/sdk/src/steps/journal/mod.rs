@@ -1,12 +1,15 @@
-//! Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing.
+//! Computes the current state of each step from the entries of a journal. It reads no clock and calls nothing.
 //!
 //! A journal is append-only, but a step needs to know its current state. Every SDK computes that state from the same
 //! entries, in which a `seq` is the position, counted from 1:
 //!
-//! `result`, `error`, `sleep`, `spawn` and `close` store a step. `message` and `ended` report a message and the end of
-//! a child. `gave_up` records that the handler dropped a step. `forget` cancels earlier entries, so that their steps
-//! run again, and with a `floor` it is a restart. An `error` without a name records a park for a mistake in the
-//! handler's code.
+//! * `result`, `error`, `sleep`, `spawn` and `close` store a step.
+//! * `message` and `ended` report a message and the end of a child.
+//! * `gave_up` records that the handler dropped a step.
+//! * `forget` cancels earlier entries, so that their steps are *forgotten* and run again. With a `floor` it is a
+//!   restart.
+//! * `kept` records that a step's undo has failed.
+//! * An `error` without a name records a park for a mistake in the handler's code.
 
 mod bugs;
 #[cfg(test)]
@@ -26,11 +29,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 /// The memory that an entry takes beside its texts and its value, roughly.
 const ENTRY_BYTES: usize = 128;
 
-/// The most forgotten steps whose frames are withdrawn at once. Each needs a marker frame, and more markers would push
-/// real output out of the bounded stream.
+/// The most forgotten steps whose streamed output is [withdrawn](super::retry_mark) at once. Each needs a marker in the
+/// output stream, and more markers would push real output out of that bounded stream.
 const VOID_MAX: usize = 1000;
 
-/// The state of one name.
+/// The state of one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Record {
     /// The worker's last entry of this name.
@@ -76,7 +79,7 @@ pub(super) struct Timer {
     pub ended_by: Option<u64>,
 }
 
-/// A `gave_up` that is in force. It hides the record of its step.
+/// A `gave_up` that no `forget` has cancelled. Its step stays pending, even if it has a stored outcome.
 #[derive(Clone, Debug)]
 pub(super) struct GivenUp {
     pub seq: u64,
@@ -105,6 +108,7 @@ pub(super) struct Journal {
     pub is_begun: bool,
     /// The parks for misuse or a bug since a step last succeeded or began to wait.
     pub misuses: u32,
+    /// The steps that have failed because of a bug.
     pub bugs: Bugs,
     /// The value of the last restart.
     pub carried: Option<Bytes>,
@@ -119,7 +123,7 @@ pub(super) struct Journal {
     pub given_up: HashMap<Name, GivenUp>,
     /// The `seq` of the `close` of each topic.
     pub closed: HashMap<Name, u64>,
-    /// The `seq` of each forgotten spawn whose child a new spawn may adopt.
+    /// The `seq` of each forgotten spawn. A new spawn of the same name may reuse (*adopt*) its child.
     pub orphans: HashMap<Name, u64>,
     /// The `seq` of each result that has an undo.
     pub undoable: BTreeSet<u64>,
@@ -198,7 +202,8 @@ impl Journal {
         self.forgotten.get(name).copied().unwrap_or(Generation { seq: self.restart, count: 0 })
     }
 
-    /// Returns the `correlation_id` of a step's frames. After a restart, a name stands for another step.
+    /// Returns the label (`correlation_id`) of the output that a step streams. It includes the last restart, because
+    /// after a restart the same name stands for another step.
     pub fn label(&self, name: &str) -> String {
         let mut label = if self.restart == 0 { name.to_owned() } else { format!("{}:{name}", self.restart) };
         label.truncate(label.floor_char_boundary(NAME_BYTES_MAX));
@@ -282,6 +287,8 @@ impl Journal {
         match (entry.kind, entry.name.as_deref()) {
             (EntryKind::Result, Some(name)) => {
                 self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));
+                // `names` lists the earlier steps that this one has reversed with `undoes`. Their undos no longer
+                // apply.
                 for reversed in entry.names.iter().flatten().filter_map(|name| self.records.get(name.as_str())) {
                     self.undoable.remove(&reversed.seq);
                     let first = self.reversals.entry(entry.seq).or_insert(reversed.seq);
@@ -314,6 +321,7 @@ impl Journal {
                 self.void.remove(name);
             }
             (EntryKind::GaveUp, Some(name)) => {
+                // Keep a timeout that the handler has seen, so that later runs get the same error.
                 let failure = match self.record(name) {
                     Some(Record { seq, stored: Stored::Failed(failure), .. }) if failure.category == STEP_TIMEOUT => {
                         Some((*seq, failure.clone()))
@@ -338,6 +346,8 @@ impl Journal {
                 self.untaken.insert((topic.clone(), entry.seq));
                 self.messages.insert(entry.seq, (topic, entry.bytes().cloned()));
             }
+            // A `forget` does one of three things. With `floor` it restarts, and with `of` it cancels one `gave_up`.
+            // Otherwise it forgets the steps in `names`, and all steps from the position `from` on, if that is set.
             (EntryKind::Forget, _) if entry.floor.is_some() => self.restart(entry),
             (EntryKind::Forget, _) if entry.of.is_some() => {
                 self.given_up.retain(|_, given_up| Some(given_up.seq) != entry.of);

@@ -1,7 +1,9 @@
 //! Steps that commit once in the application's own PostgreSQL or SQLite; see [`Steps::transact`](crate::Steps::transact).
 //!
-//! The engine cannot abort that transaction, so the proof lies in the same database. `leasehold_steps` has a row for
-//! each committed step. `leasehold_fences` has the highest lease epoch of each execution, and stops older workers.
+//! The engine cannot abort the application's transaction, so two tables in the same database prevent a second commit:
+//!
+//! * `leasehold_steps` has a row for each committed step. The row is written in the step's own transaction.
+//! * `leasehold_fences` has the highest lease epoch of each execution. It stops a worker whose lease is older.
 //!
 //! It needs the feature `transact-postgres` or `transact-sqlite`.
 

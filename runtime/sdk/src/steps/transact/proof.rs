@@ -3,8 +3,9 @@
 //! The row in `leasehold_steps` commits together with the body's changes, and so proves to a later try that they were
 //! made. A body that commits or rolls back by itself would break that proof, so this must be detected.
 //!
-//! PostgreSQL names a transaction by an id. On SQLite a savepoint shows that it is open, and a row under a random
-//! key shows that it has committed.
+//! On PostgreSQL, the transaction's id shows whether it is still open, and later whether it has committed. SQLite has
+//! no such id, so two markers are written before the body: a savepoint, which exists only while the transaction is
+//! open, and a row under a random key, which remains only if the body has committed.
 
 use super::database::Database;
 use super::sql;
@@ -47,6 +48,7 @@ impl Proof {
     pub async fn identify<DB: Database>(&mut self, on: &mut DB::Connection, idle_ms: u64) -> sqlx::Result<()> {
         let idle_ms = idle_ms.min(i32::MAX as u64).to_string();
         let facts = first::<DB>(on, sql::LIMIT_IDLE, &[&idle_ms, "leasehold_steps"]).await?.unwrap_or_default();
+        // The statement returns its three results as one text, separated by spaces.
         let [id, upserts, schema] = facts.splitn(3, ' ').collect::<Vec<_>>()[..] else {
             return Err(sqlx::Error::RowNotFound);
         };
@@ -59,7 +61,8 @@ impl Proof {
         if !self.upserts {
             return first::<DB>(on, sql::FIND_STEP, &[&self.execution, &self.key]).await;
         }
-        // The empty row is rolled back, because another worker would take it for a result if the body commits.
+        // If the step has no row, the upsert inserts an empty one. Roll that back, because another worker would take it
+        // for a result if the body commits by itself.
         first::<DB>(on, "SAVEPOINT leasehold_find", &[]).await?;
         let value = first::<DB>(on, sql::UPSERT_STEP, &[&self.execution, &self.key]).await?;
         first::<DB>(on, "ROLLBACK TO SAVEPOINT leasehold_find", &[]).await?;

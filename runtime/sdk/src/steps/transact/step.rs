@@ -32,7 +32,7 @@ const LOOK_PAUSE: Duration = Duration::from_secs(1);
 /// The number of repeats after which a conflict counts as a failed try, so that a permanent conflict is reported.
 const CONFLICTS_MAX: u32 = 100;
 
-/// Begins the row that the TypeScript SDK leaves if a body commits by itself.
+/// The prefix of the value in the row that the TypeScript SDK leaves if a body commits by itself.
 const UNFINISHED: &str = "unfinished ";
 
 /// The open transaction of a step. It derefs to the connection, so a query takes `&mut *tx`.
@@ -167,6 +167,7 @@ impl<DB: Database> Try<DB> {
         T: Serialize + DeserializeOwned,
         Fut: Future<Output = Result<T, HandlerError>>,
     {
+        // Begin the transaction, and look for the row of an earlier try.
         let (mut transaction, proof) = match self.find().await {
             Ok(Found::Open(transaction, proof)) if !self.site.run.context.is_lease_lost() => (transaction, proof),
             Ok(Found::Open(..) | Found::Fenced) => return Err(self.fenced()),
@@ -177,6 +178,7 @@ impl<DB: Database> Try<DB> {
             Err(error) => return Err(failed(&error)),
         };
 
+        // Run the body. It gets the transaction through a lock, so that this function can take it back afterwards.
         proof.mark::<DB>(&mut transaction).await.map_err(|error| failed(&error))?;
         let transaction = Arc::new(Mutex::new(transaction));
         self.trace("body");
@@ -198,6 +200,7 @@ impl<DB: Database> Try<DB> {
             return Err(HandlerError::transient("the handler was cancelled before the transaction committed"));
         }
 
+        // Insert the step's row, and commit. If the commit reports an error, it may still have succeeded.
         let json = storable(&value, &self.site.run.context.codec).map_err(|reason| {
             self.misuse(&format!("the transaction was rolled back, because its result cannot be stored: {reason}"))
         })?;
@@ -233,7 +236,9 @@ impl<DB: Database> Try<DB> {
         }
     }
 
-    /// Raises the fence, and reads the step's row. The fence first waits for any transaction that could still add it.
+    /// Begins a transaction, writes this lease's epoch to `leasehold_fences`, and reads the step's row.
+    ///
+    /// That write first waits for any other transaction of this execution, which could still add the row.
     async fn find(&self) -> sqlx::Result<Found<DB>> {
         let claimed = &self.site.run.task.claimed;
         let random = self.site.run.context.engine().entropy().uuid();
@@ -254,7 +259,7 @@ impl<DB: Database> Try<DB> {
 
         self.trace("find");
         let Some(json) = proof.find::<DB>(&mut transaction).await? else { return Ok(Found::Open(transaction, proof)) };
-        // Only the fence is at stake. An error here must not fail a step that has committed.
+        // This commit only stores the new epoch, so an error here must not fail a step that has committed.
         if let Err(error) = transaction.commit().await {
             tracing::warn!(
                 step = self.step.name(),
@@ -266,7 +271,8 @@ impl<DB: Database> Try<DB> {
         Ok(Found::Committed(json))
     }
 
-    /// Learns the outcome of a commit that has failed. No error is stored while it may have landed.
+    /// Finds out whether a commit that reported an error has succeeded. It keeps checking during an outage, because the
+    /// step must not be stored as failed if its changes were committed.
     async fn look_for_commit<T: DeserializeOwned>(&self, failure: HandlerError) -> Result<T, HandlerError> {
         let context = &self.site.run.context;
         loop {

@@ -9,7 +9,8 @@ use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use sqlx::Pool;
 
-/// The time for which the rows of a completed execution still stop a worker that was frozen.
+/// The time for which the rows of a completed execution are kept. Until then, they keep a frozen worker that resumes
+/// from committing a step again.
 const KEPT_MS: u64 = 24 * 3_600_000;
 
 /// Returns the value of the column `execution`. It includes the creation time, because an id can be used again after

@@ -32,9 +32,11 @@ impl Suspend {
         waits: &mut Waits,
         now: TimestampMs,
     ) -> Result<SuspendOutcome, EngineError> {
+        // Find this call's suspension: it is the current one, or was postponed, or else must be opened now.
         let mut is_new = waits.current.as_ref().is_none_or(|current| current.suspension_id != self.suspension_id);
         if is_new {
-            // The call that closes a cancelled wait may arrive after the next wait has started.
+            // A handler that cancels its wait sends `Failed`. That call may arrive after the handler has started its
+            // next wait, and must not close that one.
             let keeps_lease = notification == Notification::Failed && self.resume_policy.resume_delay_ms.is_none();
             let is_from_this_claim = |current: &Suspension| current.created_at >= held.claimed_at();
             if keeps_lease && waits.current.as_ref().is_some_and(is_from_this_claim) {
@@ -54,6 +56,8 @@ impl Suspend {
         let waitpoints = self.waitpoints_of(view, suspension)?;
         let details = details(self.suspension_id, &waitpoints)?;
         let has_several_waitpoints = waitpoints.len() > 1;
+
+        // The first call always leaves the worker its lease.
         if notification == Notification::Started {
             // If the handler has cancelled its wait, the second call may have overtaken this one.
             let is_abandoned = !suspension.is_open() && suspension.outcome_at().is_none();
@@ -61,7 +65,8 @@ impl Suspend {
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
 
-        // Also confirm a wait that has just ended. The worker reads its outcome next, so it must not be postponed.
+        // The second call marks the senders as notified, and suspends the execution if the wait is still open. A wait
+        // that has just ended is marked too, so that it is not postponed later: the worker reads its outcome next.
         let has_outcome = suspension.outcome_at().is_some();
         if suspension.is_open() || (has_outcome && notification == Notification::Sent) {
             confirm(suspension, &held.execution);
@@ -83,6 +88,7 @@ impl Suspend {
             return Ok(SuspendOutcome::AlreadySatisfied { details });
         }
 
+        // End the run by suspending the execution and resuming it in the same decision.
         let outcome = release_lease(view, held, suspension, details, now)?;
         let suspended = view.execution(self.execution_id)?;
         resume(view, &suspended, delay_ms, "", now);
@@ -115,7 +121,8 @@ fn keep_lease(
         next.extras.change(|extras| extras.gate.seated = false);
     }
 
-    // This makes the attempt's next task a resumed one, also after a give-back. Only such a task has the suspension.
+    // Only a resumed task tells its worker about the suspension. So mark the attempt as resumed, which its next task
+    // then is, even if this one is given back.
     if let Some(attempt) = &mut next.attempt {
         attempt.resumed_at.get_or_insert(now);
     }

@@ -26,7 +26,8 @@ impl Suspend {
         waits: &mut Waits,
         now: TimestampMs,
     ) -> Result<bool, EngineError> {
-        // Take this call's wait out first, so that the limits cannot close it.
+        // Take this call's wait out of the list first, because `add_current` closes the oldest waits if the list is
+        // full.
         let mut postponed = PostponedWaits::of(&held.execution)?;
         let own = postponed.0.iter().position(|wait| self.continues(wait)).map(|index| postponed.0.remove(index));
 
@@ -50,7 +51,7 @@ impl Suspend {
     /// Returns true if the current wait is unfinished, and the handler may still come back to it.
     fn postpones(&self, current: &Suspension, held: &Held) -> bool {
         let is_other_step = current.note.pointer.is_some() && !current.is_of_step(self.pointer());
-        // The worker has seen, and saved, any outcome from before its claim.
+        // The worker has seen, and saved, any outcome from before its claim. So only a later outcome must be kept.
         let is_unread = current.is_open() || current.outcome_at().is_some_and(|at| at >= held.claimed_at());
         current.is_notifying() && is_unread && is_other_step
     }
