@@ -4,7 +4,7 @@
 
 use crate::write::messages::PartitionHandle;
 use leasehold_core::partition::Partition;
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::RwLock;
 
 /// Handles of the partitions served by this node.
 pub struct Routes {
@@ -33,13 +33,9 @@ impl Routes {
         }
     }
 
-    fn table(&self) -> RwLockReadGuard<'_, Vec<Option<PartitionHandle>>> {
-        self.table.read()
-    }
-
     /// Returns the handle of a partition.
     pub fn get(&self, partition: Partition) -> Option<PartitionHandle> {
-        self.table()[self.position(partition)?].clone()
+        self.table.read()[self.position(partition)?].clone()
     }
 
     /// Sets or removes a route.
@@ -61,12 +57,12 @@ impl Routes {
 
     /// Returns the handles of all served partitions.
     pub fn served(&self) -> Vec<PartitionHandle> {
-        self.table().iter().flatten().cloned().collect()
+        self.table.read().iter().flatten().cloned().collect()
     }
 
     /// Returns the partitions without a route.
     pub fn unserved(&self) -> Vec<Partition> {
-        let table = self.table();
+        let table = self.table.read();
         self.partitions.iter().zip(table.iter()).filter(|(_, handle)| handle.is_none()).map(|(at, _)| *at).collect()
     }
 }
