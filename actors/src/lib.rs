@@ -1,6 +1,6 @@
 //! Runs the engine as a tree of actors that a node supervises.
 //!
-//! This crate is machinery of `leasehold`. Its docs show only what the stable crates need.
+//! This crate is an internal part of `leasehold`. Its docs show only what the stable crates need.
 //!
 //! # Model
 //!
@@ -21,7 +21,10 @@
 //! EngineHandle → Router → PartitionActor → Slot → committer → Backend
 //! ```
 //!
-//! A new incarnation means that the node registers again, under a new node id and with a new lease.
+//! A new incarnation means that the node registers again, under a new node id and with a new lease. The *census* counts
+//! the stored executions for the statistics. A worker's *credits* are the number of tasks that it has asked for. The
+//! *ownership term* is the period in which a node is certain to be a partition's only owner. A `Slot` buffers a
+//! partition's staged changes until a committer takes them.
 //!
 //! # Authority
 //!
@@ -62,3 +65,5 @@ pub use env::Auditor;
 pub use env::{EngineOptions, Env, WaitpointKey};
 pub use node::NodeStatus;
 pub use services::actors::check::mailbox_flaw;
+#[doc(hidden)]
+pub use services::actors::live_record::LiveRecord;

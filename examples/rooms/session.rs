@@ -4,8 +4,7 @@
 //! acknowledgement. After any failure the socket closes, and the browser reconnects with the number of its last line
 //! and sends its unacknowledged lines again.
 
-use crate::history::{History, NewLine};
-use crate::room::{EVENTS, Event, HEARTBEAT, HERE, Room, SAY};
+use crate::room::{EVENTS, Event, HEARTBEAT, HERE, LINES_AFTER, NewLine, Room, SAY};
 use axum::extract::ws::{Message, WebSocket};
 use axum::extract::{Query, State, WebSocketUpgrade};
 use axum::http::StatusCode;
@@ -15,14 +14,16 @@ use futures::{SinkExt, StreamExt};
 use leasehold::{Client, LiveActor, LiveHandle};
 use serde::Deserialize;
 
-const MESSAGE_BYTES_MAX: usize = 16 << 10;
+/// With these limits, all the lines that a room keeps fit into its stored state.
+const MESSAGE_BYTES_MAX: usize = 2 << 10;
+const NAME_BYTES_MAX: usize = 64;
 
 #[derive(Deserialize)]
 pub struct Join {
     room: String,
     name: String,
     /// The number of the last line that the browser has.
-    after: i64,
+    after: u64,
 }
 
 #[derive(Deserialize)]
@@ -31,17 +32,13 @@ struct Said {
     text: String,
 }
 
-pub async fn connect(
-    State((client, history)): State<(Client, History)>,
-    Query(join): Query<Join>,
-    upgrade: WebSocketUpgrade,
-) -> Response {
-    let is_valid = |name: &str| (1..=256).contains(&name.len()) && !name.contains('\0');
+pub async fn connect(State(client): State<Client>, Query(join): Query<Join>, upgrade: WebSocketUpgrade) -> Response {
+    let is_valid = |name: &str| (1..=NAME_BYTES_MAX).contains(&name.len());
     if !is_valid(&join.room) || !is_valid(&join.name) {
-        return (StatusCode::BAD_REQUEST, "the room and the name must have 1 to 256 bytes").into_response();
+        return (StatusCode::BAD_REQUEST, "the room and the name must have 1 to 64 bytes").into_response();
     }
 
-    let session = Session { room: client.live(Room::at(&join.room)), history, join };
+    let session = Session { room: client.live(Room::at(&join.room)), join };
     upgrade.max_message_size(MESSAGE_BYTES_MAX).on_upgrade(async move |socket| {
         let (outgoing, incoming) = socket.split();
         let ended = tokio::select! {
@@ -57,7 +54,6 @@ pub async fn connect(
 
 struct Session {
     room: LiveHandle<Room>,
-    history: History,
     join: Join,
 }
 
@@ -68,8 +64,6 @@ impl Session {
         while let Some(message) = incoming.next().await {
             if let Message::Text(json) = message? {
                 let Said { id, text } = serde_json::from_str(&json)?;
-                // PostgreSQL cannot store NUL, and would reject this line each time it is sent.
-                let [id, text] = [id, text].map(|text| text.replace('\0', ""));
                 self.room.ask(SAY, NewLine { id, name: self.join.name.clone(), text }).await?;
             }
         }
@@ -92,31 +86,26 @@ impl Session {
         while let Some(event) = events.next().await {
             match event {
                 Ok(Event::Line(line)) if line.number <= last => {}
-                Ok(Event::Line(line)) if line.number == last + 1 => {
+                Ok(Event::Line(line)) => {
                     last = line.number;
                     send(&mut outgoing, Event::Line(line)).await?;
                 }
                 Ok(members @ Event::Members(_)) => send(&mut outgoing, members).await?,
                 // The room has moved or restarted, or this session has fallen behind.
-                Ok(Event::Line(_)) | Err(_) => last = self.catch_up(&mut outgoing, last).await?,
+                Err(_gap) => last = self.catch_up(&mut outgoing, last).await?,
             }
         }
         Ok(())
     }
 
     /// Sends the members, and the stored lines after `last`. Returns the number of the newest line.
-    async fn catch_up(&self, outgoing: &mut Outgoing, mut last: i64) -> anyhow::Result<i64> {
+    async fn catch_up(&self, outgoing: &mut Outgoing, mut last: u64) -> anyhow::Result<u64> {
         send(outgoing, Event::Members(self.room.ask(HERE, self.join.name.clone()).await?)).await?;
-        loop {
-            let lines = self.history.lines_after(&self.join.room, last).await?;
-            if lines.is_empty() {
-                return Ok(last);
-            }
-            for line in lines {
-                last = line.number;
-                send(outgoing, Event::Line(line)).await?;
-            }
+        for line in self.room.ask(LINES_AFTER, last).await? {
+            last = line.number;
+            send(outgoing, Event::Line(line)).await?;
         }
+        Ok(last)
     }
 }
 

@@ -25,6 +25,7 @@ mod handles;
 mod journal;
 mod leases;
 mod limited;
+mod live_actors;
 mod maintenance;
 mod operator;
 mod purity;

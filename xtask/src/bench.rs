@@ -8,7 +8,7 @@ use crate::proofs;
 use crate::workspace::{Workspace, execute, profile};
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 24] = [
+const NAMES: [&str; 25] = [
     "throughput",
     "embedded",
     "latency",
@@ -29,6 +29,7 @@ const NAMES: [&str; 24] = [
     "keys",
     "actors",
     "idle-actors",
+    "stored",
     "spread",
     "fair",
     "suspend",

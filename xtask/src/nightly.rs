@@ -51,6 +51,7 @@ const STAGES: &[Stage] = &[
     ("full-rooms", full_rooms, "--test product stores::rooms -- --nocapture"),
     ("full-size", at_full_size, "--test access --test dashboard"),
     ("full-file", at_full_size, "--test product cli::files"),
+    ("full-subscriptions", at_full_size, "--test product with_many_subscriptions"),
     ("full-tags", at_full_size, "--test rules tags::"),
     // The simulation in each mode, and random programs on every store.
     ("sim", sim::run, "--seeds 2000 --from SEED"),
@@ -75,6 +76,7 @@ const STAGES: &[Stage] = &[
         proofs::run,
         "wallets --backend postgres --told --wallets 10 --circle 10 --transfers 1000 --faults 16",
     ),
+    ("players", proofs::run, "players --actors 40000"),
     ("failovers", proofs::run, "failovers"),
     ("failovers-alone", proofs::run, "failovers --alone --only postgres,sentinel,valkey-cluster,stalled-replica"),
     ("failovers-lossless", proofs::run, "failovers --lag-ms 0 --only postgres,sentinel,valkey-cluster"),

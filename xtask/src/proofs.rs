@@ -8,7 +8,7 @@ use crate::workspace::{Workspace, execute, profile};
 use crate::{services, upgrade};
 
 /// The subcommands of the program `proofs`.
-pub const NAMES: [&str; 14] = [
+pub const NAMES: [&str; 15] = [
     "kills",
     "faults",
     "cluster",
@@ -17,6 +17,7 @@ pub const NAMES: [&str; 14] = [
     "orders",
     "deploys",
     "wallets",
+    "players",
     "failovers",
     "follow-ups",
     "groups",

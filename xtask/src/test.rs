@@ -82,6 +82,7 @@ const ALL: [Phase; 3] = [
             "further-kills",
             "orders",
             "wallets",
+            "players",
             "restore",
             "killed-postgres",
             "stalled-postgres",
@@ -155,6 +156,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "orders" => run("proofs orders --backend sqlite --orders 48 --kills 3"),
         "restore" => run("proofs failovers --only restore --orders 8 --lag-ms 0 --partitions 16"),
         "wallets" => run("proofs wallets --backend sqlite --wallets 20 --transfers 200 --faults 4 --partitions 16"),
+        "players" => run("proofs players --backend postgres --only store-restart,kill,deploy"),
         "killed-postgres" => run("proofs faults --rounds 1 --seed 0 --only store-killed-on-postgres"),
         "stalled-postgres" => run("proofs faults --overload --only reads-over-a-stall"),
         // One store at a time, because nine unoptimised nodes can starve each other past the limit for a takeover.

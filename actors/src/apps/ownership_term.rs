@@ -50,6 +50,8 @@ pub struct Term {
     pub(crate) predecessors: Arc<Predecessors>,
     /// True while no partition actor on this node serves the partition.
     is_paused: AtomicBool,
+    /// Is notified when the term is resumed.
+    resumed: Notify,
     /// The number of leases that the node had lost when it last took the partition.
     lease_losses: AtomicU64,
 }
@@ -81,6 +83,7 @@ impl OwnershipTerm {
             departure: Departure::default(),
             predecessors,
             is_paused: AtomicBool::new(false),
+            resumed: Notify::new(),
         }))
     }
 
@@ -109,6 +112,18 @@ impl OwnershipTerm {
         self.lease.holds() && self.seems_to_hold()
     }
 
+    /// Waits until the term holds. Never returns once it has ended.
+    pub(crate) async fn until_holds(&self) {
+        loop {
+            self.lease.until_holds().await;
+            let resumed = self.resumed.notified();
+            if self.seems_to_hold() {
+                return;
+            }
+            resumed.await;
+        }
+    }
+
     /// Like [`Self::holds`], but reads no clock. So it misses an expired lease until the node has noticed that.
     pub(crate) fn seems_to_hold(&self) -> bool {
         !self.ended.is_set() && !self.is_paused.load(Ordering::Acquire) && !self.has_lost_a_lease()
@@ -125,8 +140,10 @@ pub(crate) struct Departure {
 pub(crate) struct DepartureTimes {
     /// The monotonic time until which the previous owner counts as still forwarding messages here.
     pub forwarding_until: Duration,
-    /// The time at which a move was first considered that cannot wait for ever, such as one that an operator asked for.
+    /// The time at which a required move, such as one that an operator asked for, was first considered.
     pub needed_since: Option<Duration>,
+    /// The monotonic time until which the partition counts as being released, after its move was allowed.
+    pub releasing_until: Duration,
 }
 
 impl Departure {
@@ -134,8 +151,9 @@ impl Departure {
         self.times.lock()
     }
 
-    /// Postpones any further move of the partition, because the previous owner has checked only that this node can
-    /// decode its messages.
+    /// Postpones any further move of the partition while the previous owner is forwarding messages here.
+    ///
+    /// That owner has checked that this node can decode them, but a third node might not be able to.
     pub fn note_forwarding(&self, now: Duration) {
         self.times().forwarding_until = now + FORWARDING_GAP;
     }
@@ -206,6 +224,7 @@ impl OwnershipTerms {
         let entry = entries.get_mut(&partition).filter(|entry| entry.holder == node)?;
         entry.issues += 1;
         entry.term.is_paused.store(false, Ordering::Release);
+        entry.term.resumed.notify_waiters();
         Some(Issued { term: entry.term.clone(), terms: self.clone(), number: entry.issues })
     }
 
@@ -217,6 +236,7 @@ impl OwnershipTerms {
             }
             entry.holder = node;
             entry.term.lease_losses.store(entry.term.lease.losses(), Ordering::Release);
+            entry.term.resumed.notify_waiters();
             false
         });
     }

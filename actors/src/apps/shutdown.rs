@@ -4,11 +4,11 @@
 //! other nodes. It then stops the live actors, waits for the calls in flight, and stops the engine. All phases share
 //! one grace period.
 
-use super::live::{self, Shutdown};
+use super::live::{self, Losses, Shutdown};
 use crate::engine::EngineHandle;
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use leasehold_contract::{EngineResult, Maintenance};
-use leasehold_fleet::DrainReport;
+use leasehold_fleet::{DrainReport, FleetHandle};
 use std::time::Duration;
 
 /// A longer grace period, such as `Duration::MAX`, would overflow the clock.
@@ -52,7 +52,7 @@ impl EngineHandle {
         let grace = grace.min(GRACE_MAX);
         let deadline = self.env.clock.monotonic() + grace;
 
-        let report = self.drain_fleets(grace).await;
+        let report = drain_fleets(&self.fleets(), grace).await;
         live::finish_messages(self, deadline.saturating_sub(self.env.clock.monotonic())).await;
         self.shutdown_prepare(grace).await?;
         Ok(report)
@@ -69,6 +69,27 @@ impl EngineHandle {
         let time_left = || deadline.saturating_sub(self.env.clock.monotonic()).max(PHASE_MIN.min(grace));
 
         let actors = Shutdown::begin(self);
+        // Stop hooks may call durable actors, so the fleets that run their methods only pause for now.
+        let has_live_actors = !self.node.kinds.names().is_empty();
+        let is_needed = |fleet: &FleetHandle| has_live_actors && fleet.serves_actors() && !fleet.is_paused();
+        let (method_fleets, task_fleets): (Vec<_>, Vec<_>) = self.fleets().into_iter().partition(is_needed);
+        method_fleets.iter().for_each(FleetHandle::pause);
+
+        // Resume those fleets as soon as a live actor calls the engine. Until then, wait for their running methods.
+        let resume_on_demand = async {
+            actors.calls_engine().await;
+            method_fleets.iter().for_each(FleetHandle::resume);
+            std::future::pending().await
+        };
+        let finish_methods = async {
+            tokio::select! {
+                biased;
+                _ = join_all(method_fleets.iter().map(|fleet| fleet.wait_for_handlers(grace))) => {}
+                () = actors.calls_engine() => {}
+            }
+        };
+
+        // Hand the partitions to other nodes, after giving the live actors some time for their queued messages.
         let leave = async {
             // Finishing is safer than forwarding: the next owner may run another version, or be stopping too.
             live::finish_messages(self, grace / 4).await;
@@ -80,24 +101,22 @@ impl EngineHandle {
                 );
             }
         };
-        let (fleets, ()) = join(self.drain_fleets(grace), leave).await;
-
         // Handlers may message actors, and actors may submit tasks. So actors stop after the fleets, before the engine.
-        let losses = actors.finish(time_left()).await;
-        if losses.messages > 0 {
-            tracing::warn!(
-                dropped = losses.messages,
-                ?grace,
-                "messages to live actors were dropped during the shutdown; allow a longer grace period"
-            );
-        }
-        if losses.stop_hooks > 0 {
-            tracing::warn!(
-                actors = losses.stop_hooks,
-                "stop hooks failed or did not finish during the shutdown; state that they had not saved is lost"
-            );
-        }
+        let stop = async {
+            let (tasks, (), ()) = join3(drain_fleets(&task_fleets, grace), finish_methods, leave).await;
+            (tasks, actors.finish(time_left()).await)
+        };
+        let (tasks, losses) = tokio::select! {
+            biased;
+            never = resume_on_demand => never,
+            stopped = stop => stopped,
+        };
 
+        // The live actors have stopped, so the fleets of durable actors are no longer needed.
+        let methods = drain_fleets(&method_fleets, time_left()).await;
+        warn_of_losses(losses, grace);
+
+        // Wait for the calls in flight, and stop the engine.
         if let Err(error) = self.shutdown_prepare(time_left()).await {
             tracing::warn!(
                 %error,
@@ -107,20 +126,35 @@ impl EngineHandle {
         }
         self.shutdown().await;
         ShutdownReport {
-            given_back: fleets.given_back,
-            stuck: fleets.stuck,
+            given_back: tasks.given_back + methods.given_back,
+            stuck: tasks.stuck + methods.stuck,
             dropped_messages: losses.messages,
             failed_stop_hooks: losses.stop_hooks,
         }
     }
+}
 
-    /// Drains all fleets concurrently, and sums their reports.
-    async fn drain_fleets(&self, grace: Duration) -> DrainReport {
-        let fleets = self.fleets();
-        let reports = join_all(fleets.iter().map(|fleet| fleet.drain(grace))).await;
-        DrainReport {
-            given_back: reports.iter().map(|report| report.given_back).sum(),
-            stuck: reports.iter().map(|report| report.stuck).sum(),
-        }
+fn warn_of_losses(losses: Losses, grace: Duration) {
+    if losses.messages > 0 {
+        tracing::warn!(
+            dropped = losses.messages,
+            ?grace,
+            "messages to live actors were dropped during the shutdown; allow a longer grace period"
+        );
+    }
+    if losses.stop_hooks > 0 {
+        tracing::warn!(
+            actors = losses.stop_hooks,
+            "stop hooks failed or did not finish during the shutdown; state that they had not saved is lost"
+        );
+    }
+}
+
+/// Drains fleets concurrently, and sums their reports.
+async fn drain_fleets(fleets: &[FleetHandle], grace: Duration) -> DrainReport {
+    let reports = join_all(fleets.iter().map(|fleet| fleet.drain(grace))).await;
+    DrainReport {
+        given_back: reports.iter().map(|report| report.given_back).sum(),
+        stuck: reports.iter().map(|report| report.stuck).sum(),
     }
 }

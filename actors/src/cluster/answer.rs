@@ -1,16 +1,16 @@
 //! Answers the requests of other nodes: checks the caller, and passes each request to its handler.
 //!
-//! `protocol.rs` defines the requests. Only nodes that are registered in this node's own store are served. That keeps
-//! out a node that runs on a copy of the store.
+//! `protocol.rs` defines the requests. Only nodes in the *roster*, the list of registered nodes in this node's own
+//! store, are served. That keeps out a node that runs on a copy of the store.
 
 use super::callers::NOT_A_MEMBER;
 use super::caused::{self, CAUSED_ROUTE};
 use super::member::Member;
 use super::peer::transport_error;
 use super::protocol::{
-    AwaitActors, COMMANDS_ROUTE, Call, CheckMessage, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, ListHung,
-    Listen, Offer, OpenFeed, OrderFleets, Ping, PingData, ReadHeads, Reload, Report, Request, Subscribe, ToActor, Want,
-    Watch,
+    AwaitActors, COMMANDS_ROUTE, Call, CheckMessage, Claim, ClaimedBefore, Ended, FollowLog, Go, HoldActor,
+    LeaseExpiry, ListHung, Listen, Offer, OpenFeed, OrderFleets, Ping, PingActors, PingData, ReadHeads, Reload, Report,
+    Request, Subscribe, ToActor, Want, Watch,
 };
 use super::{moves, peer_status, relay, remote_claims};
 use crate::apps::live;
@@ -35,7 +35,8 @@ pub(super) fn handler(member: Arc<Member>) -> Handler {
 
         // The caller may just have joined, so `answer_unknown` waits for a new roster. The transport must know now
         // whether the response is a stream, and only these routes have one.
-        let has_many = [Listen::ROUTE, FollowLog::ROUTE, OpenFeed::ROUTE, Subscribe::ROUTE].contains(&route);
+        let has_many =
+            [Listen::ROUTE, FollowLog::ROUTE, OpenFeed::ROUTE, Subscribe::ROUTE, HoldActor::ROUTE].contains(&route);
         let answers = answer_unknown(member.clone(), from, route.to_owned(), body).flatten_stream().boxed();
         if has_many {
             let item =
@@ -124,11 +125,13 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
 
     match route {
         COMMANDS_ROUTE | CAUSED_ROUTE => {
-            // These commands deliver an intent. They must commit only if the store still has the sender's commit.
+            // Commands on `CAUSED_ROUTE` deliver an intent, and `cause` is the sender's commit that stored it. They
+            // must commit only if the store still has that commit (`caused.rs`).
             let (commands, cause) = caused::decode(route, body)?;
             let router = cause.map(|cause| router.caused_by(cause)).unwrap_or(router);
             let decide = async move {
-                // The caller would take an error as "not decided". It takes an empty response as an unknown outcome.
+                // If the outcomes cannot be encoded, send an empty response, which the caller treats as an unknown
+                // outcome. An error would wrongly tell it that the commands were not decided.
                 let outcomes = router.decide_forwarded(&member.cluster, commands).await;
                 Ok(outcomes
                     .inspect_err(|error| tracing::error!(%error, "could not encode a response to another node"))
@@ -137,7 +140,7 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
             Ok(Answer::One(decide.boxed()))
         }
         Listen::ROUTE => many(body, |Listen {}| peer_status::stream_status(member, from)),
-        Ping::ROUTE | PingData::ROUTE => one(body, |Ping {}| ready(Ok(()))),
+        Ping::ROUTE | PingData::ROUTE | PingActors::ROUTE => one(body, |Ping {}| ready(Ok(()))),
         Want::ROUTE => one(body, |Want { lanes }| {
             router.read_lanes(&lanes);
             ready(Ok(()))
@@ -167,6 +170,7 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
             one(body, |request: AwaitActors| async move { Ok(live::await_actors(&member.engine, &request).await) })
         }
         Subscribe::ROUTE => many(body, |request: Subscribe| live::stream_topic(engine.clone(), request)),
+        HoldActor::ROUTE => many(body, |request: HoldActor| live::stream_hold(engine.clone(), request)),
         ListHung::ROUTE => one(body, |ListHung {}| ready(Ok(live::hung_actors(engine)))),
         OrderFleets::ROUTE => {
             one(

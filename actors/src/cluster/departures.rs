@@ -2,11 +2,12 @@
 //!
 //! A node counts as lost if it disappears from the store's list of registered nodes without having announced its
 //! shutdown. The store forgets such a node, so its peers remember it for a few minutes to explain what happened.
+//! They forget it as soon as its process registers again, as every process does after a restart of the store.
 
-use super::Cluster;
 use super::node_info::NodeInfo;
 use super::peer::Peer;
 use super::report::LostNode;
+use super::{Cluster, Departure};
 use crate::env::Env;
 use leasehold_core::ids::NodeId;
 use std::time::Duration;
@@ -32,13 +33,19 @@ impl Cluster {
             }
             let node =
                 LostNode { node: peer.node, label: info.label.clone(), address: info.address.clone(), ago_ms: 0 };
-            lost.push_back((node, env.clock.monotonic()));
+            lost.push_back(Departure { node, process: info.process, at: env.clock.monotonic() });
         }
+    }
+
+    /// Forgets the lost nodes whose process is a member again.
+    pub(super) fn forget_returned(&self) {
+        let processes: Vec<_> = self.directory().members.values().flatten().map(|info| info.process).collect();
+        self.lost.lock().retain(|departure| !processes.contains(&departure.process));
     }
 
     /// Lists the nodes that were lost in the last minutes.
     pub(super) fn lost_nodes(&self, now: Duration) -> Vec<LostNode> {
-        let aged = |(node, at): &(LostNode, Duration)| {
+        let aged = |Departure { node, at, .. }: &Departure| {
             let age = now.saturating_sub(*at);
             (age < REPORTED_FOR).then(|| LostNode { ago_ms: age.as_millis() as u64, ..node.clone() })
         };

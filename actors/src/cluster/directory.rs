@@ -56,6 +56,8 @@ pub(super) struct Directory {
     pub is_reached: bool,
     /// The monotonic time since which no partition owner has been reachable.
     pub ownerless_since: Option<Duration>,
+    /// The monotonic time since which this node has owned a partition that holds executions.
+    pub owner_since: Option<Duration>,
     /// True while this node has no lease, and a peer has shown that the store works for others.
     pub is_shut_out: bool,
     /// Tracks the roster reads that verify unknown calling nodes, and the callers that were rejected.
@@ -86,7 +88,8 @@ impl Directory {
     pub fn table(&self, config: &PartitionConfig) -> PlacementTable {
         let infos = self.members.iter().filter_map(|(node, info)| Some((*node, info.as_ref()?)));
         let owner_of = |partition| self.owners.get(&partition).map(|owner| owner.node);
-        PlacementTable::new(config, self.roles(), owner_of, placement::pins(&self.overrides, infos))
+        let process_of = |node| Some(self.members.get(&node)?.as_ref()?.process);
+        PlacementTable::new(config, self.roles(), owner_of, process_of, placement::pins(&self.overrides, infos))
     }
 
     /// Lists the partitions of a node.
@@ -149,6 +152,16 @@ impl Cluster {
     pub(crate) fn owner_of(&self, partition: Partition) -> Option<Arc<Peer>> {
         let directory = self.directory();
         directory.peers.get(&directory.owners.get(&partition)?.node).cloned()
+    }
+
+    /// Returns true if a peer has registered live actors with this name.
+    pub(crate) fn peer_has_kind(&self, name: &str) -> bool {
+        self.directory().peers.values().any(|peer| peer.kinds.lock().iter().any(|kind| kind == name))
+    }
+
+    /// Returns the node info of a member.
+    pub(crate) fn info_of(&self, node: NodeId) -> Option<NodeInfo> {
+        self.directory().members.get(&node)?.clone()
     }
 
     /// Lists all other members. Fails if this incarnation has not read the roster yet.

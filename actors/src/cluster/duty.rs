@@ -13,8 +13,8 @@ use crate::env::Env;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_backend::{StoreError, StoreResult};
-use leasehold_core::partition::Partition;
-use leasehold_link::Endpoint;
+use leasehold_core::ids::NodeId;
+use leasehold_link::{Connections, Endpoint};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -53,7 +53,8 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
     let run = async move {
         let cluster = engine.env.cluster.clone()?;
         let mut incarnations = cluster.incarnation.subscribe();
-        let mut former = None;
+        let mut former_ids = BTreeSet::new();
+        let mut connections = Connections::default();
         loop {
             let is_new = |incarnation: &Option<Incarnation>| {
                 incarnation.as_ref().is_some_and(|incarnation| !incarnation.ended.is_cancelled())
@@ -70,7 +71,9 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
             };
             let dispatcher = engine.node.dispatcher.get();
             let member = Member { engine: engine.clone(), cluster: cluster.clone(), incarnation, endpoint, dispatcher };
-            former = Some(run_incarnation(Arc::new(member), former).await);
+            let node = member.incarnation.node;
+            run_incarnation(Arc::new(member), former_ids.clone(), &mut connections).await;
+            former_ids.insert(node);
         }
     };
     run.map(|_: Option<()>| ()).boxed()
@@ -82,15 +85,14 @@ struct DirectoryGuard<'a>(&'a Cluster);
 impl Drop for DirectoryGuard<'_> {
     fn drop(&mut self) {
         let ended = std::mem::take(&mut *self.0.directory());
-        ended.peers.values().for_each(|peer| peer.link.reset());
+        ended.peers.values().for_each(|peer| peer.link.renew());
         self.0.homes.set(Vec::new());
         self.0.changed.notify_waiters();
     }
 }
 
-/// Runs until the incarnation ends. Returns the partitions that it owned, which the next one gets as `former` and tries
-/// to take back first.
-async fn run_incarnation(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> BTreeSet<Partition> {
+/// Runs until the incarnation ends. It takes back the partitions that the store lists under one of `former_ids`.
+async fn run_incarnation(member: Arc<Member>, former_ids: BTreeSet<NodeId>, connections: &mut Connections) {
     let cluster = &*member.cluster;
     let node = member.incarnation.node;
     *cluster.directory() = Directory { node: Some(node), ..Directory::default() };
@@ -99,13 +101,12 @@ async fn run_incarnation(member: Arc<Member>, former: Option<BTreeSet<Partition>
     tokio::select! {
         biased;
         () = member.incarnation.ended.cancelled() => {}
-        never = leasehold_link::serve(member.endpoint.clone(), answer::handler(member.clone())) => match never {},
+        never = connections.serve(member.endpoint.clone(), answer::handler(member.clone())) => match never {},
         () = remote_claims::run(&member) => {}
-        () = Rebalancer::new(member.clone(), former).run() => {}
+        () = Rebalancer::new(member.clone(), former_ids).run() => {}
     }
 
     // The cluster's throughput is only accurate from now on. The peers restart their measurement too, once this
     // incarnation disappears from the store's list of nodes.
     member.env().meters.restart_window(member.now());
-    cluster.directory().owned(node).map(|owner| owner.partition).collect()
 }

@@ -28,7 +28,8 @@ impl EngineHandle {
             (meters.forwarded_total(), meters.moved_total())
         };
 
-        let lost = cluster.lost_nodes(self.env.clock.monotonic());
+        let now = self.env.clock.monotonic();
+        let lost = cluster.lost_nodes(now);
         let actor_kinds = self.node.kinds.names();
         let singles = self.fleets().into_iter().filter(leasehold_fleet::FleetHandle::is_single);
         let single_fleets = singles.map(|fleet| fleet.options().worker_id.to_string()).collect();
@@ -56,7 +57,7 @@ impl EngineHandle {
             free: table.free().count(),
             unreachable: directory.members.keys().filter(is_out_of_reach).map(|node| table.owned(*node).count()).sum(),
             is_balanced: table.is_balanced(),
-            settles_in_ms: directory.settles_at.saturating_sub(self.env.clock.monotonic()).as_millis() as u64,
+            settles_in_ms: directory.settles_at.saturating_sub(now).as_millis() as u64,
             links: directory.peers.values().map(|peer| link((peer.node, peer.reach()))).collect(),
             rows,
             forwarded,
@@ -64,6 +65,7 @@ impl EngineHandle {
             commit_p99_us,
             lost,
             actor_kinds,
+            owner_for_ms: directory.owner_since.map(|since| now.saturating_sub(since).as_millis() as u64),
             single_fleets,
         })
     }

@@ -1,6 +1,6 @@
 //! Exports the cluster's metrics: the connections to peers, forwarded commands, and partitions that changed owner.
 //!
-//! Each peer has two connections: `control` for small, urgent requests, and `data` for the others.
+//! The label `link` names a peer's connection: `control` for small, urgent requests, and `data` for other commands.
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::SampleSet;

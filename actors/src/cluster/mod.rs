@@ -31,7 +31,8 @@
 //!
 //! A peer that misses three pings is unreachable: its callers wait, and nothing is taken from it. Once its lease has
 //! expired, another node marks it as dead, and its partitions become free. A request is sent again only if it was
-//! certainly not decided.
+//! certainly not decided. A node that reaches no peer for a whole lease gives its partitions up, if two others still
+//! reach each other.
 
 mod answer;
 mod callers;
@@ -58,6 +59,7 @@ pub(crate) mod relay;
 pub(crate) mod remote_claims;
 mod report;
 mod timeouts;
+mod unavailable;
 
 pub(crate) use duty::{duty, first_round};
 pub use node_info::{Hold, NodeInfo, PlacementOverrides, shared_secret};
@@ -89,7 +91,7 @@ pub struct ClusterOptions {
     pub address: String,
     /// The address of the node's public API, for people.
     pub http_address: String,
-    /// A name that outlives restarts. Pins refer to it.
+    /// A name that outlives restarts. Pins refer to it. If it is empty, the node uses its address.
     pub label: String,
     /// The node's zone. Its workers prefer the work of nodes in the same zone.
     pub zone: String,
@@ -104,11 +106,10 @@ pub struct ClusterOptions {
 impl ClusterOptions {
     /// Returns the default settings of a node at this address.
     pub fn new(network: Arc<dyn Network>, address: impl Into<String>) -> Self {
-        let address = address.into();
         Self {
             network,
-            label: address.clone(),
-            address,
+            address: address.into(),
+            label: String::new(),
             http_address: String::new(),
             zone: String::new(),
             weight: 1.0,
@@ -164,17 +165,27 @@ pub(crate) struct Cluster {
     doubts_owners: AtomicBool,
     /// True once the node has begun to hand its partitions over for a shutdown.
     is_leaving: AtomicBool,
+    /// True while the node takes no partitions, because it reaches no peer. It outlives the incarnation.
+    has_stepped_back: AtomicBool,
     /// Cancelled after the rebalancer's first round, whatever its result.
     has_begun: CancellationToken,
     /// True once the node has registered and read the owners.
     knows_owners: AtomicBool,
     /// Set when the node becomes ready, and cleared when it is found to be isolated.
     is_ready: AtomicBool,
-    /// The nodes that were declared dead without a graceful shutdown, with the monotonic time of that, oldest first.
-    lost: Mutex<VecDeque<(LostNode, Duration)>>,
+    /// The nodes that were declared dead without a graceful shutdown, oldest first.
+    lost: Mutex<VecDeque<Departure>>,
     /// The number of callers that wait for a partition to get a reachable owner.
     held: AtomicUsize,
     meters: Mutex<meters::Meters>,
+}
+
+/// A node that was declared dead without a graceful shutdown.
+struct Departure {
+    node: LostNode,
+    process: Uuid,
+    /// The monotonic time at which this node noticed it.
+    at: Duration,
 }
 
 impl Cluster {
@@ -182,7 +193,10 @@ impl Cluster {
         &self.options.label
     }
 
-    pub fn new(options: ClusterOptions, process: Uuid) -> Self {
+    pub fn new(mut options: ClusterOptions, process: Uuid) -> Self {
+        if options.label.is_empty() {
+            options.label.clone_from(&options.address);
+        }
         Self {
             options,
             process,
@@ -198,6 +212,7 @@ impl Cluster {
             doubts_roster: AtomicBool::new(false),
             doubts_owners: AtomicBool::new(false),
             is_leaving: AtomicBool::new(false),
+            has_stepped_back: AtomicBool::new(false),
             has_begun: CancellationToken::new(),
             knows_owners: AtomicBool::new(false),
             is_ready: AtomicBool::new(false),
@@ -232,6 +247,10 @@ impl Cluster {
     fn refresh_owners(&self) {
         self.doubts_owners.store(true, Ordering::Release);
         self.wake();
+    }
+
+    fn has_stepped_back(&self) -> bool {
+        self.has_stepped_back.load(Ordering::Acquire)
     }
 
     fn is_leaving(&self) -> bool {

@@ -48,6 +48,12 @@ pub struct NodeInfo {
     pub writes: u8,
     /// True once the process is shutting down.
     pub leaving: bool,
+    /// The members that the node cannot reach.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unreachable: BTreeSet<NodeId>,
+    /// True while the node takes no partitions, because it reaches no other node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stepped_back: bool,
 }
 
 impl NodeInfo {

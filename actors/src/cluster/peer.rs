@@ -1,7 +1,6 @@
 //! The client for another node: sends typed requests to it and tracks whether it is reachable.
 //!
-//! Each peer has two connections: `Control` for small, urgent requests, and `Data` for the others. A node that
-//! registers again under a new id is a new `Peer`.
+//! Each peer has a connection for each [`Channel`]. A node that registers again under a new id is a new `Peer`.
 
 use super::NodeInfo;
 use bytes::Bytes;
@@ -10,7 +9,7 @@ use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::NodeId;
 use leasehold_core::wire;
-use leasehold_link::{CALLS_MAX, Channel, Failure, Link};
+use leasehold_link::{Channel, Failure, Link, Pool};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -23,6 +22,8 @@ const BACKEND: &str = "cluster";
 pub(crate) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
     const ROUTE: &'static str;
     const CHANNEL: Channel;
+    /// The capacity that it uses while it is open. The cluster's own requests never compete with the application's.
+    const POOL: Pool = Pool::Requests;
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 }
 
@@ -46,6 +47,8 @@ pub(crate) struct Peer {
     pub(super) is_other_zone: bool,
     /// The connections to the peer.
     pub(super) link: Link,
+    /// The names of its live actors, from its last status update.
+    pub(super) kinds: Mutex<Vec<String>>,
     reach: Mutex<Reachability>,
     /// True if the peer has ever announced that it is leaving.
     has_left: AtomicBool,
@@ -54,9 +57,8 @@ pub(crate) struct Peer {
 /// Converts the failure of a request that got no response into an engine error.
 pub(super) fn unanswered(failure: Failure) -> EngineError {
     match failure {
-        // Too many calls to this peer are in flight.
-        Failure::Crowded => {
-            EngineError::ResourceExhausted { pool: "peer", max: CALLS_MAX as u64, retry_after_ms: Some(1000) }
+        Failure::Crowded(limit) => {
+            EngineError::ResourceExhausted { pool: limit.name(), max: limit.max() as u64, retry_after_ms: Some(1000) }
         }
         Failure::Refused(text) => {
             EngineError::invalid_input(format!("the node that owns the partition rejected the request: {text}"))
@@ -88,6 +90,7 @@ impl Peer {
             address: info.address.clone(),
             is_other_zone,
             link,
+            kinds: Mutex::default(),
             reach: Mutex::new(Reachability::Untried),
             has_left: AtomicBool::new(false),
         }
@@ -119,7 +122,11 @@ impl Peer {
 
     /// Sends a request and waits for the response. It fails at the latest when the peer is marked unreachable.
     pub async fn ask<R: Request>(&self, request: &R) -> EngineResult<R::Answer> {
-        let answer = self.link.call(R::CHANNEL, R::ROUTE, wire::encode(request)?).await;
+        let body = wire::encode(request)?;
+        let answer = match R::POOL {
+            Pool::Cluster => self.link.call_slow(R::CHANNEL, Pool::Cluster, R::ROUTE, body).await,
+            Pool::Requests | Pool::Subscriptions => self.link.call(R::CHANNEL, R::ROUTE, body).await,
+        };
         wire::decode_answer(&answer.map_err(unanswered)?)?
     }
 
@@ -127,7 +134,7 @@ impl Peer {
     ///
     /// It does not count toward the link's limit on calls, which slow application code would use up.
     pub async fn ask_once<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<R::Answer> {
-        decode_once(op, self.link.call_slow(R::CHANNEL, R::ROUTE, wire::encode(request)?).await)
+        decode_once(op, self.link.call_slow(R::CHANNEL, R::POOL, R::ROUTE, wire::encode(request)?).await)
     }
 
     /// Like [`Self::ask_once`], for a short request that waits for no application code.
@@ -137,7 +144,8 @@ impl Peer {
 
     /// Opens a streaming request, which stays open and can have many responses.
     pub async fn open<R: Request>(&self, request: &R) -> EngineResult<ResponseStream<R::Answer>> {
-        let answers = self.link.open(R::CHANNEL, R::ROUTE, wire::encode(request)?).await.map_err(unanswered)?;
+        let body = wire::encode(request)?;
+        let answers = self.link.open(R::CHANNEL, R::POOL, R::ROUTE, body).await.map_err(unanswered)?;
         let answers = stream::unfold(answers, |mut answers| async move { Some((answers.next().await?, answers)) });
         Ok(ResponseStream(answers.map(|answer| wire::decode_answer(&answer.map_err(unanswered)?)?).fuse().boxed()))
     }

@@ -13,6 +13,7 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig, PartitionFamily};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use uuid::Uuid;
 
 /// The version of this algorithm, published in the node info. The lowest version among the live nodes applies.
 pub const RULE: u32 = 1;
@@ -38,7 +39,8 @@ impl NodeRole {
     pub fn of(node: NodeId, info: Option<&NodeInfo>, overrides: &PlacementOverrides) -> Self {
         match info {
             None => Self::Fixed,
-            Some(info) if info.leaving || info.weight <= 0.0 || overrides.drained.contains(&node) => Self::Leaving,
+            Some(info) if info.leaving || info.stepped_back => Self::Leaving,
+            Some(info) if info.weight <= 0.0 || overrides.drained.contains(&node) => Self::Leaving,
             // Weights become integers in thousandths, so that all nodes compute exactly the same shares.
             Some(info) => Self::Sharing(((info.weight * 1000.0).round() as u32).max(1)),
         }
@@ -105,10 +107,14 @@ pub fn pins<'a>(
 
 impl PlacementTable {
     /// Computes the shares. A partition whose owner has no role is free.
+    ///
+    /// `process_of` returns a node's [`NodeInfo::process`], which breaks ties between equal shares. So a node keeps its
+    /// share when it registers under a new id.
     pub fn new(
         config: &PartitionConfig,
         roles: BTreeMap<NodeId, NodeRole>,
         owner_of: impl Fn(Partition) -> Option<NodeId>,
+        process_of: impl Fn(NodeId) -> Option<Uuid>,
         mut pins: BTreeMap<Partition, NodeId>,
     ) -> Self {
         let owners = config.all().map(|at| (at, owner_of(at).filter(|node| roles.contains_key(node)))).collect();
@@ -118,15 +124,15 @@ impl PlacementTable {
         // Each family breaks ties with its own seed, so that the remainders do not all go to the same node.
         // The seed takes the place of a partition number in the hash.
         for (number, family) in (1..).zip(FAMILIES) {
-            table.share_out(config, family, -number);
+            table.share_out(config, family, |node| score(process_of(node).map_or(node, NodeId::from_uuid), -number));
         }
         table
     }
 
     /// Computes `room` for one family with the Sainte-Laguë method, under which no share shrinks when a node leaves.
-    fn share_out(&mut self, config: &PartitionConfig, family: PartitionFamily, tie_seed: i32) {
+    fn share_out(&mut self, config: &PartitionConfig, family: PartitionFamily, rank: impl Fn(NodeId) -> u64) {
         let mut shares: Vec<_> = self.sharing().map(|(node, weight)| (node, u64::from(weight), 0_u64)).collect();
-        shares.sort_by_key(|(node, ..)| score(*node, tie_seed));
+        shares.sort_by_key(|(node, ..)| rank(*node));
 
         for partition in config.of_family(family).filter(|at| !self.pins.contains_key(at)) {
             if let Some(owner) = self.owners[&partition] {

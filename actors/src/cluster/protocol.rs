@@ -3,7 +3,8 @@
 //! A request with an unknown field is rejected, while unknown fields in a response are ignored. A new field must
 //! therefore be optional, and is sent only once the node info of every member lists a protocol version that has it.
 //!
-//! Each request names its connection: `Control` for small, urgent requests, and `Data` for the others. It also has a
+//! Each request names its connection: `Control` for small, urgent requests, `Actors` for the calls of live actors, and
+//! `Data` for the others. It also has a
 //! route, which is its name on the wire. `moves.rs` explains `Offer` and `Go`.
 
 pub(crate) use super::peer::Request;
@@ -19,8 +20,9 @@ use leasehold_core::log::LogEntry;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_core::time::TimestampMs;
+use leasehold_core::trace::TraceContext;
 use leasehold_core::wire;
-use leasehold_link::Channel;
+use leasehold_link::{Channel, Pool};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -39,9 +41,9 @@ pub(crate) struct HungActor {
     pub running_ms: u64,
 }
 
-/// Declares each request as `Connection Name(route) { fields } -> Response;`.
+/// Declares each request as `Connection Name(route) in Pool { fields } -> Response;`. The pool is optional.
 macro_rules! requests {
-    ($($(#[$doc:meta])* $channel:ident $name:ident($route:expr) {
+    ($($(#[$doc:meta])* $channel:ident $name:ident($route:expr) $(in $pool:ident)? {
         $($(#[$attribute:meta])* $field:ident: $type:ty),*
     } -> $answer:ty;)*) => {
         $(
@@ -52,6 +54,7 @@ macro_rules! requests {
             impl Request for $name {
                 const ROUTE: &'static str = $route;
                 const CHANNEL: Channel = Channel::$channel;
+                $(const POOL: Pool = Pool::$pool;)?
                 type Answer = $answer;
             }
         )*
@@ -64,18 +67,20 @@ macro_rules! requests {
 
 requests! {
     /// Streams the receiver's status, after each change and at least once per ping interval.
-    Control Listen("news") {} -> PeerStatus;
+    Control Listen("news") in Cluster {} -> PeerStatus;
     /// Checks that requests reach the peer. Its status updates prove only the other direction.
-    Control Ping("ping") {} -> ();
+    Control Ping("ping") in Cluster {} -> ();
     /// The same check for the data connection.
-    Data PingData("ping-data") {} -> ();
+    Data PingData("ping-data") in Cluster {} -> ();
+    /// The same check for the connection of live actors.
+    Actors PingActors("ping-actors") in Cluster {} -> ();
     /// Asks the receiver to load the queues of these lanes, because they have a worker.
-    Control Want("want") { lanes: Vec<LaneId> } -> ();
+    Control Want("want") in Cluster { lanes: Vec<LaneId> } -> ();
     /// Proposes a move. The response lists the accepted partitions. `is_needed` is false for mere rebalancing.
-    Control Offer("offer") { partitions: Vec<Partition>, is_needed: bool } -> Vec<Partition>;
+    Control Offer("offer") in Cluster { partitions: Vec<Partition>, is_needed: bool } -> Vec<Partition>;
     /// Permits the receiver to acquire released partitions. The response lists those it acquired, with their new
     /// epochs.
-    Control Go("go") { given: Vec<PartitionEpoch> } -> Vec<PartitionEpoch>;
+    Control Go("go") in Cluster { given: Vec<PartitionEpoch> } -> Vec<PartitionEpoch>;
     /// Claims ready work for a worker of the sender, without waiting for more.
     ///
     /// With `searches`, it tries each partition for one task and skips work that a budget or quota blocks. `credits` is
@@ -98,7 +103,7 @@ requests! {
     /// Reads the latest position (the head) of each event log that the receiver owns.
     Control ReadHeads("heads") {} -> Vec<(Partition, EventId)>;
     /// Streams the log entries that the receiver commits.
-    Data FollowLog("log") {} -> Logged;
+    Data FollowLog("log") in Cluster {} -> Logged;
     /// Runs an operation that needs the receiver's memory. Arguments and outcome have their public JSON form.
     Data Call("call") { name: String, arguments: Bytes } -> Bytes;
     /// The same for an operation that waits, or yields items over time.
@@ -107,18 +112,25 @@ requests! {
     /// not.
     ///
     /// `forwarded_from` is set if a previous owner passes a tell on. It is the epoch that first accepted the tell.
-    Data ToActor("actor") {
+    Actors ToActor("actor") {
         kind: String,
         key: String,
         call: MethodCall,
         is_ask: bool,
         #[serde(skip_serializing_if = "Option::is_none")]
-        forwarded_from: Option<u64>
+        forwarded_from: Option<u64>,
+        /// True if the argument and the reply are JSON, for a caller that is no node.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_json: bool,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        trace: Option<TraceContext>
     } -> Option<Bytes>;
+    /// Stops a live actor, and starts no instance while the request is open. The response is true if one was running.
+    Data HoldActor("hold-actor") { kind: String, key: String } -> bool;
     /// Waits until the receiver's live actors between two epochs have forwarded their messages, or have stopped.
     ///
     /// `actor` selects one kind and key. The response is true while any earlier actor of the partition is left.
-    Data AwaitActors("await-actors") {
+    Data AwaitActors("await-actors") in Cluster {
         partition: Partition,
         after_epoch: u64,
         before_epoch: u64,
@@ -126,9 +138,9 @@ requests! {
         until_stopped: bool
     } -> bool;
     /// Asks the owner of a partition whether it has a kind of live actors, and can decode a message for it.
-    Data CheckMessage("check-message") { partition: Partition, kind: String, call: MethodCall } -> bool;
+    Data CheckMessage("check-message") in Cluster { partition: Partition, kind: String, call: MethodCall } -> bool;
     /// Streams the items of a live actor's topic, where `None` is a gap. The first response confirms the subscription.
-    Data Subscribe("subscribe") { kind: String, key: String, topic: String } -> Vec<Option<Bytes>>;
+    Data Subscribe("subscribe") in Subscriptions { kind: String, key: String, topic: String } -> Vec<Option<Bytes>>;
     /// Lists the receiver's live actors whose call has run for too long.
     Control ListHung("hung-actors") {} -> Vec<HungActor>;
     /// Lists or changes the receiver's fleets of one name, or all.
@@ -161,6 +173,9 @@ pub(crate) struct PeerStatus {
     pub is_leaving: bool,
     /// All partitions of the node. Empty if it has neither gained one nor begun to leave since the last update.
     pub owned: Vec<PartitionEpoch>,
+    /// The names of its live actors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kinds: Vec<String>,
     /// Its unclaimed work.
     pub needs: Needs,
 }
@@ -178,6 +193,18 @@ pub(crate) struct Claimed {
 pub(crate) struct MethodCall {
     pub method: String,
     pub argument: Bytes,
+    /// The asks that wait for this call, the nearest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chain: Vec<WaitingAsk>,
+}
+
+/// An ask that a live actor's method or hook is waiting for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct WaitingAsk {
+    pub kind: String,
+    pub key: String,
+    pub epoch: u64,
+    pub number: u64,
 }
 
 /// The executions that are leased to one claim request.

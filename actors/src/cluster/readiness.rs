@@ -3,9 +3,10 @@
 //! A store outage that affects every node leaves them ready. Otherwise the load balancer would remove them all.
 //!
 //! An isolated node rejects workers' requests for tasks with the retryable error `partition_unavailable`, so that
-//! workers try another address. A node is isolated in two cases:
+//! workers try another address. A node is isolated in three cases:
 //!
 //! * It does not own a partition, and has been unable to reach any owner for longer than `node.lease_ms`.
+//! * It has stepped back, because it has reached no peer for `node.lease_ms` while two others reach each other.
 //! * Its own [lease](crate::node::lease) has expired, although other nodes can still use the store.
 //!
 //! In the `/healthz` response, `unreachable_partitions` counts the partitions whose owner does not respond.
@@ -22,6 +23,8 @@ const NOT_REACHED: &str = "no other node has reached this one yet, so it cannot 
                            cluster.advertise and the firewall, or run `leasehold cluster why`";
 const CUT_OFF: &str = "this node has not reached any node that owns partitions for longer than node.lease_ms; run \
                        `leasehold cluster why`";
+const STEPPED_BACK: &str = "this node has given up its partitions, because it reaches no other node while they reach \
+                            each other; check its network, or run `leasehold cluster why`";
 const SHUT_OUT: &str =
     "this node has lost its lease while other nodes still have theirs; check its connection to the store";
 
@@ -44,6 +47,9 @@ impl Cluster {
         let directory = self.directory();
         if directory.is_shut_out {
             return Some(SHUT_OUT);
+        }
+        if self.has_stepped_back() {
+            return Some(STEPPED_BACK);
         }
         let has_lasted = env.clock.monotonic() > directory.ownerless_since? + env.options.node_lease;
         (has_lasted && !directory.reaches_an_owner()).then_some(CUT_OFF)
@@ -83,8 +89,8 @@ impl EngineHandle {
         self.env.cluster.as_ref().map(|cluster| cluster.readiness(&self.env))
     }
 
-    /// Returns the reason if this node has reached no partition owner for longer than a node lease, or has lost the
-    /// store while other nodes still reach it.
+    /// Returns the reason if this node has reached no partition owner or no peer for longer than a node lease, or has
+    /// lost the store while other nodes still reach it.
     pub fn cluster_isolation(&self) -> Option<&'static str> {
         self.env.cluster.as_ref()?.isolation(&self.env)
     }

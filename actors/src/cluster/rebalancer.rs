@@ -9,26 +9,27 @@
 //! [lease](crate::node::lease) has expired, and `bury_node` records that in the store. The store's API calls `NodeInfo`
 //! a `card`, and `PlacementOverrides` `wishes`.
 
+mod step_back;
+mod takeover;
+
 use super::directory::Moving;
 use super::member::Member;
 use super::node_info::{NodeInfo, PlacementOverrides};
-use super::peer::{Peer, Reachability};
-use super::placement::{self, NodeRole, PlacementTable, TakeScope};
+use super::peer::Peer;
+use super::placement::{self, NodeRole, PlacementTable};
 use super::{moves, peer_status, timeouts};
 use crate::supervision::{Role, Task};
 use leasehold_backend::{NodeRow, Roster, StoreError, StoreResult, StretchedLeases};
 use leasehold_core::ids::NodeId;
-use leasehold_core::partition::Partition;
 use leasehold_link::Link;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use takeover::Takeover;
 
-/// Once partitions have been free for this long, any node below its share may take them.
-const SHARE_AFTER: Duration = Duration::from_millis(500);
-/// Once partitions have been free for this long, a node may exceed its share to take them.
-const ALL_AFTER: Duration = Duration::from_secs(2);
+/// The time that a new node has to publish its info.
+const PUBLISH_WITHIN: Duration = Duration::from_secs(2);
 /// The delay after a failed round, and the minimum interval between requested reads of the owners.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The interval at which the roster is read while an unreachable peer owns partitions.
@@ -37,22 +38,19 @@ const ROSTER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The state of the loop for one incarnation. All times are monotonic.
 pub(super) struct Rebalancer {
     member: Arc<Member>,
-    /// The partitions of the previous incarnation. The node takes these first.
-    former: Option<BTreeSet<Partition>>,
+    takeover: Takeover,
     /// The node info that was last written to the store.
     published: Option<NodeInfo>,
     /// Recognises dead nodes whose leases end far in the future, because the store's clock was set back.
     stretched_leases: StretchedLeases,
-    /// The start of this incarnation.
-    began: Duration,
     /// When the request for the last applied roster was sent. Older rosters are ignored.
     roster_sent: Duration,
     /// When the partition owners were last read. `None` forces a read.
     owners_read: Option<Duration>,
     /// The earliest time at which another node's lease can expire. The roster is read again then.
     next_expiry: Option<Duration>,
-    /// The time since which some partition has been free.
-    free_since: Option<Duration>,
+    /// The time since which every peer has been unreachable.
+    alone_since: Option<Duration>,
     /// The earliest time of the next attempt to acquire partitions.
     takes_again_at: Duration,
     /// The time of the next round.
@@ -67,18 +65,18 @@ pub(super) struct Rebalancer {
 }
 
 impl Rebalancer {
-    pub fn new(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> Self {
+    /// `former_ids` are the node ids of this process's earlier incarnations.
+    pub fn new(member: Arc<Member>, former_ids: BTreeSet<NodeId>) -> Self {
         let began = member.now();
         Self {
+            takeover: Takeover::new(&member, former_ids),
             member,
-            former,
             published: None,
             stretched_leases: StretchedLeases::default(),
-            began,
             roster_sent: began,
             owners_read: None,
             next_expiry: Some(began),
-            free_since: None,
+            alone_since: None,
             takes_again_at: began,
             alarm: None,
             roles: BTreeMap::new(),
@@ -139,17 +137,24 @@ impl Rebalancer {
             cluster.knows_owners.store(true, Ordering::Release);
         }
 
+        self.step_back_or_return();
         let table = self.table();
         self.take(&table).await?;
         self.give(&table);
         Ok(())
     }
 
-    /// Writes this node's info to the store: at the start, and again when the node begins to leave.
+    /// Writes this node's info to the store: at the start, and again when its state changes.
     async fn publish(&mut self) -> StoreResult<()> {
         let cluster = &self.member.cluster;
         let env = self.member.env();
-        if self.published.as_ref().is_some_and(|info| info.leaving == cluster.is_leaving()) {
+        let leaving = cluster.is_leaving();
+        let stepped_back = cluster.has_stepped_back();
+        let unreachable = cluster.directory().unreachable_peers();
+        let is_current = |info: &NodeInfo| {
+            info.leaving == leaving && info.stepped_back == stepped_back && info.unreachable == unreachable
+        };
+        if self.published.as_ref().is_some_and(is_current) {
             return Ok(());
         }
 
@@ -168,7 +173,9 @@ impl Rebalancer {
             rule: placement::RULE,
             record: leasehold_core::codec::RECORD_VERSION,
             writes: leasehold_core::codec::RECORD_VERSION,
-            leaving: cluster.is_leaving(),
+            leaving,
+            unreachable,
+            stepped_back,
         };
 
         self.member.store().publish_card(self.member.incarnation.node, &info.encode()).await?;
@@ -182,16 +189,17 @@ impl Rebalancer {
         let member = self.member.clone();
         let cluster = &*member.cluster;
 
-        let from_heartbeat = cluster.heard.lock().take().filter(|(_, sent, _)| *sent > self.roster_sent);
+        let from_heartbeat = cluster.heard.lock().take();
         if let Some((roster, sent, received)) = from_heartbeat {
-            self.apply_roster(roster, sent, received).await?;
+            self.takeover.note_heartbeat(&member, sent, received);
+            if sent > self.roster_sent && self.apply_roster(roster, sent, received).await? {
+                self.takeover.confirm_departures(&member);
+            }
         }
 
         let has_unreachable_owner = {
             let directory = cluster.directory();
-            let mut unreachable =
-                directory.peers.values().filter(|peer| matches!(peer.reach(), Reachability::Unreachable(_)));
-            unreachable.any(|peer| directory.owned(peer.node).next().is_some())
+            directory.unreachable_peers().into_iter().any(|node| directory.owned(node).next().is_some())
         };
         // Requested roster reads are not throttled, because a new peer's partitions must be reachable immediately.
         if cluster.doubts_roster.swap(false, Ordering::AcqRel)
@@ -203,7 +211,9 @@ impl Rebalancer {
             let roster = member.store().roster().await?;
             // Use the store's time in the roster to correct this node's own.
             member.env().time.measured(sent, roster.now);
-            self.apply_roster(roster, sent, member.now()).await?;
+            if self.apply_roster(roster, sent, member.now()).await? {
+                self.takeover.note_departure(&member);
+            }
             cluster.finish_roster(number);
             // The next round sets the alarms that follow from this roster.
             cluster.wake();
@@ -211,8 +221,9 @@ impl Rebalancer {
         Ok(())
     }
 
-    /// Removes the nodes whose lease has expired from the store, and puts the others into the directory.
-    async fn apply_roster(&mut self, roster: Roster, sent: Duration, received: Duration) -> StoreResult<()> {
+    /// Removes the nodes whose lease has expired from the store, and puts the others into the directory. Returns
+    /// true if a member has gone.
+    async fn apply_roster(&mut self, roster: Roster, sent: Duration, received: Duration) -> StoreResult<bool> {
         let member = self.member.clone();
         let env = member.env();
         let own = member.incarnation.node;
@@ -248,8 +259,9 @@ impl Rebalancer {
         let overrides =
             PlacementOverrides::decode(roster.wishes.as_deref()).inspect_err(|error| env.store_health.note(error));
         self.warn_of_missing_info(&members);
+        let has_departure = member.cluster.directory().members.keys().any(|node| !members.contains_key(node));
         self.update_members(members, overrides.unwrap_or_default());
-        Ok(())
+        Ok(has_departure)
     }
 
     /// Warns once about each node that uses the store but has not joined the cluster.
@@ -259,7 +271,7 @@ impl Rebalancer {
         for (node, _) in members.iter().filter(|(_, info)| info.is_none()) {
             // Allow some time, because a new node publishes its info just after it registers.
             let first_seen = self.without_info.entry(*node).or_insert(Some(now));
-            if first_seen.take_if(|since| now >= *since + ALL_AFTER).is_some() {
+            if first_seen.take_if(|since| now >= *since + PUBLISH_WITHIN).is_some() {
                 tracing::warn!(
                     %node,
                     "a node on this store is outside the cluster, so its partitions cannot be reached from here; it \
@@ -315,10 +327,11 @@ impl Rebalancer {
                 member.cluster.note_gone(member.env(), &peer, info);
             }
             self.listeners.remove(&node);
-            peer.link.reset();
+            peer.link.renew();
             member.dispatcher.forget_needs(node);
             member.cluster.changed.notify_waiters();
         }
+        member.cluster.forget_returned();
     }
 
     /// Builds the current placement table. Any change of the members or their roles postpones rebalancing.
@@ -328,6 +341,8 @@ impl Rebalancer {
         let mut directory = cluster.directory();
         directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited { until, .. } if *until <= now));
         directory.ownerless_since = (!directory.reaches_an_owner()).then(|| directory.ownerless_since.unwrap_or(now));
+        let is_owner = directory.owned(self.member.incarnation.node).any(|owner| owner.partition.holds_executions());
+        directory.owner_since = is_owner.then(|| directory.owner_since.unwrap_or(now));
 
         let roles = directory.roles();
         if roles != self.roles {
@@ -336,38 +351,6 @@ impl Rebalancer {
             cluster.changed.notify_waiters();
         }
         directory.table(&self.member.env().options.partitions)
-    }
-
-    /// Chooses the free partitions to acquire now. The longer they stay free, the more of them this node takes.
-    fn free_to_take(&mut self, table: &PlacementTable) -> Vec<Partition> {
-        let node = self.member.incarnation.node;
-        let now = self.member.now();
-        if table.free().next().is_none() {
-            self.free_since = None;
-            self.former = None;
-            return Vec::new();
-        }
-
-        let since = *self.free_since.get_or_insert(now);
-        let is_cut_off = {
-            let directory = self.member.cluster.directory();
-            !directory.is_reached && !directory.peers.is_empty()
-        };
-        if self.is_due(since + ALL_AFTER) {
-            return table.to_take(node, TakeScope::All);
-        }
-
-        // After a store outage all nodes register again at about the same time, and each takes back what it owned.
-        let is_returning = self.former.is_some() && !self.is_due(self.began + SHARE_AFTER);
-        if let Some(former) = self.former.as_ref().filter(|_| is_returning) {
-            return table.to_take(node, TakeScope::All).into_iter().filter(|at| former.contains(at)).collect();
-        }
-
-        // No peer has connected to this node yet, so partitions taken here might be unreachable for them.
-        if is_cut_off {
-            return Vec::new();
-        }
-        table.to_take(node, if self.is_due(since + SHARE_AFTER) { TakeScope::Share } else { TakeScope::Own })
     }
 
     /// Acquires free partitions. Also re-acquires this node's own that have no actor, for example after a failed move.

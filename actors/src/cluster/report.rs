@@ -74,6 +74,9 @@ pub struct ClusterReport {
     pub lost: Vec<LostNode>,
     /// The kinds of live actors that it has registered.
     pub actor_kinds: Vec<String>,
+    /// The time for which it has owned partitions that hold executions and live actors, or `None` if it owns none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner_for_ms: Option<u64>,
     /// The names of its `single` fleets, which claim on only one node at a time.
     pub single_fleets: Vec<String>,
 }

@@ -1,15 +1,18 @@
 //! Implements the engine's traits from the table in `runtime/operations`.
 //!
-//! A row of the kind `command` goes straight to its execution's partition. Any other row calls the function of the same
-//! name in the service for its topic, which is its concern unless the row has `topic(..)`.
+//! Each row of the table describes one operation. The rows are grouped by *concern*, and each concern is one trait.
+//!
+//! * A row of the kind `command` goes straight to its execution's partition.
+//! * Any other row calls the function of the same name in a module of `services`. That module is named after the row's
+//!   concern, unless the attribute `topic(..)` names another.
 
 use super::EngineHandle;
 // Each topic of the table of operations, under its name there.
 use crate::services::limits::{budgets, quotas};
 use crate::services::workers::tasks;
 use crate::services::{
-    access, actors, bulk, erase, events, groups, lanes as controls, retention, schedules, search as looking, stats,
-    steps, streams, upkeep, workers,
+    access, actors, bulk, erase, events, groups, lanes as controls, live_actors, retention, schedules,
+    search as looking, stats, steps, streams, upkeep, workers,
 };
 use leasehold_backend::urgency;
 use leasehold_contract::table_prelude::*;

@@ -9,6 +9,7 @@ use crate::write::dispatcher::CurrentDispatcher;
 use leasehold_fleet::Fleets;
 use ractor::ActorRef;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use tokio_util::sync::CancellationToken;
 
 /// The parts of a node that the engine's handle uses.
@@ -26,6 +27,8 @@ pub struct Node {
     pub(crate) fleets: Arc<Fleets>,
     /// The registered kinds of live actors.
     pub(crate) kinds: Arc<crate::apps::live::Kinds>,
+    /// True once a worker with a codec has started here. Live actors then need one to store their state.
+    pub(crate) has_worker_codec: Arc<AtomicBool>,
     /// Cancelled when the node ends.
     pub(crate) stopped: CancellationToken,
 }

@@ -12,7 +12,7 @@ use super::remote_calls::{
 };
 use crate::cluster::protocol::{Call, OpenFeed, arguments_from_json, to_json};
 use crate::services::stats::findings::{overdue, progress, waits};
-use crate::services::{actors, erase, retention, stats, streams};
+use crate::services::{actors, erase, live_actors, retention, stats, streams};
 use bytes::Bytes;
 use futures::future::ready;
 use futures::stream::{self, BoxStream, StreamExt};
@@ -37,6 +37,8 @@ pub(crate) async fn answer(engine: EngineHandle, Call { name, arguments }: Call)
         overdue::READ_TIMES => to_json(&overdue::times_here(&engine, &arguments_from_json(&arguments)?)),
         progress::CALL => to_json(&progress::here(&engine, &arguments_from_json(&arguments)?)),
         waits::CALL => to_json(&waits::here(&engine, &arguments_from_json(&arguments)?)),
+        live_actors::LIST => to_json(&live_actors::list_here(&engine, &arguments_from_json(&arguments)?)),
+        live_actors::DESCRIBE => to_json(&live_actors::describe_here(&engine, &arguments_from_json(&arguments)?)?),
         NEWEST_FLOWS => to_json(&engine.newest_flows_here(&arguments_from_json(&arguments)?).await?),
         READ_LANE_DEMAND => to_json(&stats::demand_here(&engine, &arguments_from_json(&arguments)?).await),
         READ_LIMITED => to_json(&stats::blocked::limited_here(&engine, &arguments_from_json(&arguments)?)),

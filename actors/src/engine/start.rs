@@ -38,7 +38,7 @@ impl EngineHandle {
         let routes = Arc::new(Routes::new(env.options.partitions.all()));
         let dispatcher = Arc::new(CurrentDispatcher::default());
         let identity = Arc::new(Identity::default());
-        let router = Router::new(env.clone(), routes.clone());
+        let router = Router::new(env.clone(), routes.clone(), crate::apps::live::before_call);
         // In a cluster, the node also distrusts its lease after the machine may have been paused.
         let lease = Arc::new(if env.cluster.is_some() { NodeLease::wary } else { NodeLease::new }(env.clock.clone()));
         let args = NodeArgs {

@@ -40,6 +40,17 @@ pub(super) async fn register(env: &Arc<Env>, node: NodeId) -> StoreResult<()> {
     env.backend.register_node(node, ttl_ms).await
 }
 
+/// Marks an incarnation that has stopped as dead, so that other nodes need not wait for its lease to expire.
+pub(super) async fn release(env: &Env, node: NodeId) {
+    if let Err(error) = env.tasks.guard(Role::Ownership, env.backend.bury_node(node, true)).await {
+        tracing::warn!(
+            %error,
+            "could not release the node's lease; other nodes can take over this node's partitions only after the \
+             lease expires"
+        );
+    }
+}
+
 /// Marks the nodes that are gone as dead, and takes those of `partitions` that are free. A cluster has
 /// its rebalancer for this instead.
 pub(super) async fn take(

@@ -38,6 +38,8 @@ pub struct NodeLease {
     sent_lead_ms: AtomicI64,
     /// Notified to request an early heartbeat.
     pub(crate) doubted: Notify,
+    /// Wakes the tasks that wait for the lease to hold.
+    renewed: Notify,
 }
 
 fn ms(duration: Duration) -> u64 {
@@ -55,6 +57,7 @@ impl NodeLease {
             trusted_lead_ms: None,
             sent_lead_ms: AtomicI64::new(0),
             doubted: Notify::new(),
+            renewed: Notify::new(),
         }
     }
 
@@ -80,11 +83,17 @@ impl NodeLease {
         if let Some(trusted) = &self.trusted_lead_ms {
             trusted.store(self.sent_lead_ms.load(Ordering::Acquire), Ordering::Release);
         }
+        self.renewed.notify_waiters();
     }
 
-    /// Keeps the lease however long the next heartbeat waits. That suits a working store that no other node can open.
+    /// While this is set, the lease does not expire, however late a heartbeat is.
+    ///
+    /// It is meant for a working store that no other node can open.
     pub(crate) fn set_unrivalled(&self, is_unrivalled: bool) {
         self.is_unrivalled.store(is_unrivalled, Ordering::Release);
+        if is_unrivalled {
+            self.renewed.notify_waiters();
+        }
     }
 
     /// Records that the lease is lost.
@@ -113,10 +122,45 @@ impl NodeLease {
         !self.left().is_zero()
     }
 
+    /// Waits until the lease is valid.
+    pub async fn until_holds(&self) {
+        loop {
+            // Subscribe first, so that a renewal right after the check is not missed.
+            let renewed = self.renewed.notified();
+            if self.holds() {
+                return;
+            }
+            renewed.await;
+        }
+    }
+
     /// Returns the remaining time of the lease.
     pub fn left(&self) -> Duration {
         let until = self.valid_until_ms.load(Ordering::Acquire);
         let least = if self.is_unrivalled.load(Ordering::Acquire) { UNRIVALLED_MS } else { 0 };
         Duration::from_millis(until.saturating_sub(ms(self.clock.uptime())).max(least))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use leasehold_backend::ManualClock;
+    use leasehold_core::time::TimestampMs;
+
+    #[test]
+    fn a_wait_for_the_lease_ends_only_with_a_renewal_that_is_still_valid() {
+        let clock = Arc::new(ManualClock::new(TimestampMs(0)));
+        let lease = NodeLease::new(clock.clone());
+        let mut waiting = Box::pin(lease.until_holds());
+        assert!((&mut waiting).now_or_never().is_none());
+
+        let sent = lease.sending();
+        clock.advance(2000);
+        lease.extend(sent, Duration::from_secs(1));
+        assert!((&mut waiting).now_or_never().is_none());
+        lease.extend(sent, Duration::from_secs(3));
+        assert!(waiting.now_or_never().is_some());
     }
 }

@@ -99,6 +99,8 @@ pub enum NodeMsg {
     },
     /// A task of this incarnation has panicked, such as a committer.
     TaskFailed(NodeId),
+    /// Frees all partitions of this incarnation for other nodes, and begins the next one.
+    EndLease(NodeId),
     /// The pause after the failure of a partition is over.
     Retake,
     /// Starts these duties.
@@ -231,6 +233,11 @@ impl NodeState {
                     self.incarnation_failed(myself);
                 }
             }
+            NodeMsg::EndLease(node) => {
+                if self.node_id() == Some(node) {
+                    self.end_lease(myself, node);
+                }
+            }
             NodeMsg::Retake => {
                 if let Some(node) = self.node_id() {
                     self.retake(myself, node);
@@ -256,18 +263,24 @@ impl NodeState {
         let env = self.args.env.clone();
         let myself = myself.clone();
         self.tasks.spawn(Role::Ownership, async move {
-            if let Some(node) = node
-                && let Err(error) = env.tasks.guard(Role::Ownership, env.backend.bury_node(node, true)).await
-            {
-                tracing::warn!(
-                    %error,
-                    "could not release the node's lease; other nodes can take over this node's partitions \
-                     only after the lease expires"
-                );
+            if let Some(node) = node {
+                incarnation::release(&env, node).await;
             }
             // The caller may have stopped waiting.
             reply_to.send(()).unwrap_or(());
             myself.stop(None);
+        });
+    }
+
+    /// Stops the incarnation, marks it as dead, and registers again.
+    fn end_lease(&mut self, myself: &ActorRef<NodeMsg>, node: NodeId) {
+        self.end_incarnation();
+
+        let env = self.args.env.clone();
+        let myself = myself.clone();
+        self.tasks.spawn(Role::Ownership, async move {
+            incarnation::release(&env, node).await;
+            drop(myself.cast(NodeMsg::Begin(None)));
         });
     }
 

@@ -26,6 +26,7 @@ pub(crate) mod inbox;
 pub(crate) mod lanes;
 pub(crate) mod leases;
 pub(crate) mod limits;
+pub(crate) mod live_actors;
 mod maintenance;
 mod repairs;
 pub(crate) mod retention;

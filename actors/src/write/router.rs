@@ -49,7 +49,12 @@ struct Inner {
     /// Notified when the last call in flight ends.
     quiet: Notify,
     namespaces: NamespacePermits,
+    before_call: BeforeCall,
 }
+
+/// Returns the wait that must precede the current task's commands, if any. A live actor's commands wait for its stored
+/// state.
+pub type BeforeCall = fn() -> Option<futures::future::BoxFuture<'static, EngineResult<()>>>;
 
 /// Counts a call as in flight until it is dropped. [`Router::drain`] waits for these calls.
 pub(crate) struct InFlightGuard<'a>(&'a Inner);
@@ -64,7 +69,7 @@ impl Drop for InFlightGuard<'_> {
 
 impl Router {
     /// A router over a route table.
-    pub fn new(env: Arc<Env>, routes: Arc<Routes>) -> Self {
+    pub fn new(env: Arc<Env>, routes: Arc<Routes>, before_call: BeforeCall) -> Self {
         let namespaces = NamespacePermits::new(env.options.permits_namespace, env.options.permit_wait);
         let inner = Inner {
             env,
@@ -73,6 +78,7 @@ impl Router {
             under_way: AtomicUsize::new(0),
             quiet: Notify::new(),
             namespaces,
+            before_call,
         };
         Self { inner: Arc::new(inner), cause: None }
     }
@@ -122,11 +128,16 @@ impl Router {
         self.inner.routes.get(partition).ok_or(unserved(partition))
     }
 
+    /// Returns true while the node rejects new work, because it is about to stop.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.inner.draining.load(Ordering::Acquire)
+    }
+
     /// Returns the command's class of permits. Rejects a command that is new work during a drain, or that adds work to
     /// a full store.
     fn admit(&self, command: &Command) -> EngineResult<permits::Class> {
         let class = permits::class(command);
-        if class == permits::Class::Outside && self.inner.draining.load(Ordering::Acquire) {
+        if class == permits::Class::Outside && self.is_draining() {
             let partition = self.partition_of(command);
             return Err(EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 1000 });
         }
@@ -149,6 +160,11 @@ impl Router {
     /// Like [`Router::submit`], for a command of any type. `minted` is [`Operation::MINTED`]: it is true if the
     /// command's ids were just generated, so that the partition need not look them up.
     pub async fn submit_command(&self, command: Command, minted: bool) -> EngineResult<Reply> {
+        // If the caller is a live actor with stored state, commit its changes first, so that this command reveals
+        // nothing that could still be lost.
+        if let Some(stored) = (self.inner.before_call)() {
+            stored.await?;
+        }
         let _under_way = self.enter();
         let op = command.name();
         let (reply_to, reply) = oneshot::channel();
@@ -178,7 +194,7 @@ impl Router {
     ///
     /// `resource_exhausted` of the pool `draining`, and `partition_unavailable` on an isolated node of a cluster.
     pub fn admit_claims(&self) -> EngineResult<()> {
-        if self.inner.draining.load(Ordering::Acquire) {
+        if self.is_draining() {
             return Err(EngineError::ResourceExhausted { pool: "draining", max: 0, retry_after_ms: Some(1000) });
         }
         // Fail instead of returning no tasks, so that the worker tries another node.
@@ -212,8 +228,10 @@ impl Router {
         }
     }
 
-    /// Admits commands of one partition, which begin with `first`. Returns their actor and their permits,
-    /// or `None` if the cluster has to find their owner.
+    /// Checks that commands of one partition may be sent, and acquires their permits. `first` is the first of them, and
+    /// stands for all in the checks.
+    ///
+    /// Returns their actor and their permits, or `None` if the cluster has to find their owner.
     pub(crate) async fn clear<'c>(
         &self,
         first: &Command,
@@ -315,6 +333,13 @@ impl Router {
         deadline: Option<Duration>,
     ) -> Vec<EngineResult<Reply>> {
         let count = commands.len();
+        // As in `submit_command`, a live actor's state is stored first.
+        if let Some(stored) = (self.inner.before_call)()
+            && let Err(error) = stored.await
+        {
+            return commands.iter().map(|_| Err(error.clone())).collect();
+        }
+
         let mut by_partition: BTreeMap<Partition, Vec<_>> = BTreeMap::new();
         for (index, command) in commands.into_iter().enumerate() {
             by_partition.entry(self.partition_of(&command.0)).or_default().push((index, command));

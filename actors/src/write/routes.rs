@@ -5,6 +5,7 @@
 use crate::write::messages::PartitionHandle;
 use leasehold_core::partition::Partition;
 use parking_lot::RwLock;
+use tokio::sync::Notify;
 
 /// Handles of the partitions served by this node.
 pub struct Routes {
@@ -12,6 +13,8 @@ pub struct Routes {
     partitions: Vec<Partition>,
     /// One entry for each of `partitions`, in the same order.
     table: RwLock<Vec<Option<PartitionHandle>>>,
+    /// For each of `partitions`, is notified when its route changes.
+    changed: Vec<Notify>,
 }
 
 impl Routes {
@@ -19,7 +22,8 @@ impl Routes {
     pub fn new(partitions: impl IntoIterator<Item = Partition>) -> Self {
         let mut partitions = Vec::from_iter(partitions);
         partitions.sort_unstable();
-        Self { table: RwLock::new(vec![None; partitions.len()]), partitions }
+        let changed = partitions.iter().map(|_| Notify::new()).collect();
+        Self { table: RwLock::new(vec![None; partitions.len()]), changed, partitions }
     }
 
     /// Returns a partition's index in `table`.
@@ -42,6 +46,19 @@ impl Routes {
     pub fn set(&self, partition: Partition, handle: Option<PartitionHandle>) {
         if let Some(at) = self.position(partition) {
             self.table.write()[at] = handle;
+            self.changed[at].notify_waiters();
+        }
+    }
+
+    /// Waits until this node serves a partition.
+    pub async fn until_served(&self, partition: Partition) {
+        let Some(at) = self.position(partition) else { return std::future::pending().await };
+        loop {
+            let changed = self.changed[at].notified();
+            if self.table.read()[at].is_some() {
+                return;
+            }
+            changed.await;
         }
     }
 

@@ -1,4 +1,4 @@
-//! The errors of subcommands.
+//! Defines the errors of CLI commands, and prints them as text or as JSON.
 
 use crate::output;
 use crate::refusal::{ClientError, Refusal};
@@ -24,7 +24,7 @@ pub enum CliError {
         /// The error of the read.
         source: std::io::Error,
     },
-    /// The execution that was waited for ended otherwise than well.
+    /// The execution that the command waited for has ended without completing.
     #[error("{execution_id} ended as {public_state}")]
     EndedOtherwise {
         /// The execution.
@@ -32,7 +32,7 @@ pub enum CliError {
         /// The terminal state.
         public_state: String,
     },
-    /// The wait for an end was given up. The work itself goes on.
+    /// The command stopped waiting for an outcome. The work itself continues.
     #[error("stopped waiting, so the outcome is unknown: {cause}; wait again with `leasehold {command}`")]
     EndUnknown {
         /// The last error.
@@ -52,7 +52,8 @@ pub(crate) fn invalid(argument: &str, cause: impl std::fmt::Display) -> CliError
 
 impl From<EngineError> for CliError {
     fn from(error: EngineError) -> Self {
-        // A refusal of access has its code as the context. The typed client has kept nothing else of the envelope.
+        // The HTTP client reports a denied call as a validation error whose context is the denial's code, a single
+        // word. It keeps nothing else of the response, so rebuild the status and the JSON body here.
         if let EngineError::Contextual { source, context } = &error
             && let EngineError::Validation { kind, detail, .. } = &**source
             && !context.contains(' ')
@@ -77,7 +78,23 @@ impl CliError {
         self.refusal().is_some_and(|refusal| refusal.status == StatusCode::FORBIDDEN)
     }
 
-    /// Words the refusal of an API key for people. The usual remedy would send them to the server's own token.
+    /// Returns true if a response leaves it open whether the request took effect.
+    pub(crate) fn may_have_taken_effect(&self) -> bool {
+        match self {
+            Self::Client(ClientError::Refused(refusal)) => match refusal.code() {
+                "timeout" | "outcome_unknown" => true,
+                // A proxy has answered.
+                "" => refusal.status.is_server_error(),
+                _ => false,
+            },
+            Self::Refused(error) => matches!(error.code(), "timeout" | "outcome_unknown"),
+            // The texts of a late response and of a broken connection say so themselves.
+            _ => false,
+        }
+    }
+
+    /// Rewords the error for a rejected API key, whose secret begins with `lh_`. The usual message would tell the user
+    /// to pass the server's root token.
     pub(crate) fn about_token(self, token: Option<&str>) -> Self {
         let is_unknown = match &self {
             Self::Refused(error) => error.code() == "unauthorized",
@@ -91,20 +108,21 @@ impl CliError {
         Self::Failed(text.to_owned())
     }
 
-    /// Shows it as the error of one among many ids.
+    /// Prints the error for one id of a command that handles many.
     pub(crate) fn show_about(&self, id: &str, json: bool) {
         let mut envelope = self.envelope();
         envelope["id"] = id.into();
         output::note(&if json { envelope.to_string() } else { output::printable(&format!("error: {id}: {self}")) });
     }
 
-    /// The envelope programs read.
+    /// Returns the JSON object that `--json` prints for this error.
     fn envelope(&self) -> Value {
         match self {
             Self::Client(ClientError::Refused(refusal)) if refusal.envelope.is_object() => refusal.envelope.clone(),
             Self::Refused(error) => {
                 let message = error.to_string();
-                // As the server puts it, so that it is the same wherever it was refused.
+                // Use the server's format, so that the output is the same whether the CLI or the server refused the
+                // call.
                 let name = match &**error {
                     EngineError::Validation { kind, detail, .. } => format!("{}: {detail}", kind.code()),
                     _ => message.clone(),
@@ -119,11 +137,12 @@ impl CliError {
         }
     }
 
+    /// Returns 3 if the command stopped waiting with an unknown outcome, and otherwise 1.
     pub(crate) const fn exit_code(&self) -> u8 {
         if matches!(self, Self::EndUnknown { .. }) { 3 } else { 1 }
     }
 
-    /// Shows it on the standard error output.
+    /// Prints the error to stderr.
     pub fn show(&self, json: bool) {
         if json {
             output::note(&self.envelope().to_string());

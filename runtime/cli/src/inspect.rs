@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The time for which `--watch` shows the same limits while the state stays.
+/// The time for which `--watch` reuses the budgets and quotas that it has read, unless the execution's state changes.
 const LIMITS_LAST: Duration = Duration::from_secs(30);
 
 /// The maximum number of characters of a result in output for people.
@@ -41,7 +41,8 @@ pub struct InspectArgs {
     known: Mutex<Option<KnownLimits>>,
 }
 
-/// The limits that an earlier round of `--watch` has read. Their read may look at every partition.
+/// The budgets and quotas from an earlier refresh of `--watch`. They are cached because reading them may touch every
+/// partition.
 #[derive(Debug)]
 struct KnownLimits {
     id: ExecutionId,
@@ -95,6 +96,7 @@ impl InspectArgs {
             return Ok(());
         }
 
+        // A delayed execution may be a parked workflow, so ask what it is waiting for.
         let wait = match state {
             PublicState::Delayed => {
                 server.ask(server.engine.explain_execution(ExplainExecution::new(id))).await?.waiting
@@ -188,6 +190,7 @@ impl Facts {
         }
     }
 
+    /// Adds the options that the execution was submitted with, and the retries and replays that it has used.
     fn add_terms(&mut self, terms: &ExecutionTerms) -> Result<(), CliError> {
         self.add("parent", &terms.parent_id.map(|id| id.plain()).unwrap_or_default());
         self.add("idempotency key", terms.idempotency_key.as_deref().unwrap_or_default());
@@ -235,6 +238,8 @@ fn attempts_table(attempts: &[AttemptView]) -> Table {
     let mut table = Table::new(["ATTEMPT", "TYPE", "STATE", "WORKER", "STARTED", "ENDED", "FAILURE"]);
     for attempt in attempts {
         let reason = attempt.failure_reason.as_deref().map_or("", readable);
+
+        // Leave the category out if the reason already begins with it.
         let category = attempt.failure_category.as_deref().filter(|name| reason.split(':').next() != Some(name));
         let failure: Vec<_> =
             category.into_iter().chain(reason.lines().next()).filter(|part| !part.is_empty()).collect();

@@ -166,7 +166,7 @@ pub enum ClientCommand {
     Steps(steps::StepsArgs),
     /// Send a message to a workflow.
     Send(send::SendArgs),
-    /// Call durable actors, and manage their states and mailboxes.
+    /// Call durable and live actors, and manage their states and mailboxes.
     Actor(actor::ActorArgs),
     /// Cancel, replay or reprioritise all executions that match a filter.
     ///

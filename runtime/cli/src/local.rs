@@ -21,8 +21,8 @@ pub enum LocalCommand {
     /// profiles, because they open the configured store directly.
     ///
     /// A profile's token is sent only to that profile's URL. A profile without a token uses `LEASEHOLD_TOKEN`, unless
-    /// `LEASEHOLD_URL` is set. If you bypass a profile that has a codec with --url or `LEASEHOLD_URL`, the command
-    /// sends payloads unencrypted and warns you.
+    /// `LEASEHOLD_URL` is set. With --url or `LEASEHOLD_URL`, a profile's codec still applies if `LEASEHOLD_PROFILE`
+    /// names the profile, or if the default profile has the same URL.
     Profile(ProfileArgs),
     /// Print a shell completion script.
     #[command(
@@ -41,7 +41,7 @@ pub enum LocalCommand {
 }
 
 impl LocalCommand {
-    /// Carries it out.
+    /// Runs the command, prints any error, and returns the exit code.
     pub fn run(&self) -> ExitCode {
         let ended = match self {
             Self::Profile(args) => args.run(),

@@ -1,4 +1,5 @@
-//! Calls a server through the typed client, and keeps the server's own words of a refusal.
+//! Defines `Server`, through which commands call a server. A failed call is reported with the server's own error
+//! message.
 //!
 //! With several addresses, a command uses the first node that passes a health check within 2 s. If a call fails, the
 //! command tries the next node, as long as the call definitely had no effect or is safe to retry. `doctor` checks every
@@ -25,26 +26,30 @@ use std::time::Duration;
 /// The maximum number of entries in a page from the server.
 pub(crate) const PAGE_MAX: usize = 1000;
 
-/// The time within which the opening of a feed, or a page of long work, is tried again.
+/// The time for which the `patient` engine retries a call.
 const FEED_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The time after which a silent address loses its place in front of others.
+/// The time that an address has to answer the health check before the next address is preferred.
 const CHOICE_DEADLINE: Duration = Duration::from_secs(2);
 
 tokio::task_local! {
-    /// The failure of the current call in the terms of HTTP. An `EngineError` lacks the status and the envelope.
+    /// The HTTP details of the current call's failure. An `EngineError` has neither the status nor the response body,
+    /// so the engine's error hook stores them here, and `complete` reads them.
     static CAUSE: Cell<Option<ClientError>>;
 }
 
 /// The server of a command, under one address or several. Clones share their connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Server {
-    /// At least one.
+    /// One client for each address. There is at least one.
     clients: Vec<Client>,
-    /// Its calls go through [`Self::ask`].
+    /// The engine for ordinary calls. Await them with [`Self::ask`], which reports their errors.
     pub engine: HttpEngine,
+    /// Like `engine`, but retries during a short outage.
     patient: HttpEngine,
+    /// Like `engine`, but never uses the profile's codec, so encrypted values stay encrypted.
     stored: HttpEngine,
+    /// Detects a frozen server while a call is open.
     watch: Option<Watch>,
     overload_limit: Duration,
 }
@@ -52,7 +57,8 @@ pub(crate) struct Server {
 impl Server {
     /// Takes addresses with commas between them.
     pub fn new(urls: &str, token: Option<&str>) -> Result<Self, ClientError> {
-        // An address with a password or a query is refused whole, so that its refusal hides all of the secret.
+        // Do not split a URL with a password or a query. The secret may contain a comma, and the error could then show
+        // a part of it.
         let parts = urls.split(|c| c == ',' && !urls.contains(['@', '?'])).enumerate();
         let parts = parts.filter(|(place, url)| *place == 0 || !url.trim().is_empty());
         let clients: Result<_, _> = parts.map(|(_, url)| Client::new(url, token)).collect();
@@ -63,7 +69,8 @@ impl Server {
         let url = clients.iter().map(Client::url).collect::<Vec<_>>().join(" or ");
         let engine = clients[1..].iter().cloned().fold(HttpEngine::new(clients[0].clone()), HttpEngine::or);
         let engine = engine.patience(Duration::ZERO).deadline(DEADLINE_DEFAULT).map_errors(move |_, cause, error| {
-            // An address that got no request says less than an earlier one, which may have carried it out.
+            // If this address could not be reached, keep the failure of an earlier one. That failure matters more,
+            // because the earlier address may have carried the request out.
             let is_unsent = matches!(cause, Cause::Unanswered(Error::Connect(_)));
             let note = |noted: &Cell<Option<ClientError>>| {
                 noted.set(noted.take().filter(|_| is_unsent).or_else(|| Some(ClientError::of_cause(&url, cause))));
@@ -146,7 +153,7 @@ impl Server {
         self.patient.clone()
     }
 
-    /// Returns an engine for the pages of long work, which a short trouble of the server must not end.
+    /// Returns an engine that retries during a short outage, for commands that make a long series of calls.
     pub const fn patient(&self) -> &HttpEngine {
         &self.patient
     }
@@ -185,10 +192,12 @@ impl Server {
         }
     }
 
+    /// Awaits a call, and replaces its error with the HTTP details in `CAUSE`, if there are any.
     async fn complete(&self, call: BoxFuture<'_, EngineResult<()>>) -> Result<(), CliError> {
         let explained = CAUSE.scope(Cell::new(None), async {
             Ok(call.await.map_err(|error| match (CAUSE.with(Cell::take), error) {
-                // The refusal that led to the version check would hide its remedy.
+                // Prefer this error, which says to upgrade the server, to the HTTP error that prompted the version
+                // check.
                 (_, error) if error.code() == "server_too_old" => CliError::from(error),
                 (Some(cause), _) => cause.into(),
                 (None, EngineError::Transport { message, .. }) => ClientError::Garbled(message).into(),

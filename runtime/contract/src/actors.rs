@@ -82,9 +82,13 @@ addressed! {
         pub schema: Option<u32>,
         /// The version to replace. Without one, the actor must have no state.
         pub if_version: Option<Uuid>,
-        /// True to edit although the first message has a lease or finished steps.
+        /// True to edit although the first message has a lease or finished steps, or although a live actor changes
+        /// its state while it stops.
         #[serde(default)]
         pub force: bool,
+        /// True if `state` is the stored value under another encryption key. A live actor then keeps running.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub reencrypts: bool,
     }
     /// Arguments of `delete_actor`. Refused with `invalid_input` for another version, and while messages are open.
     #[derive(Default)]
@@ -128,7 +132,7 @@ impl PutActor {
     pub fn new(name: impl Into<String>, key: impl Into<String>, state: JsonText) -> Self {
         let name = name.into();
         let key = key.into();
-        Self { name, key, namespace: None, state, schema: None, if_version: None, force: false }
+        Self { name, key, namespace: None, state, schema: None, if_version: None, force: false, reencrypts: false }
     }
 }
 
@@ -189,6 +193,9 @@ pub struct ListActors {
     /// Lists only states with a lower schema than this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schema_below: Option<u32>,
+    /// True to leave out the names that have states of live actors.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub durable_only: bool,
 }
 
 impl ListActors {

@@ -1,4 +1,4 @@
-//! The contract of the engine: one trait per concern, object safe.
+//! The API of the engine: its operations as object-safe traits, one for each topic, with their arguments and outcomes.
 //!
 //! Code asks for the narrowest trait it needs; [`Engine`] is all of them. The traits are meant to be called, and not
 //! implemented: a release may add methods to them.
@@ -27,6 +27,7 @@ mod flows;
 mod groups;
 mod keystore;
 mod leases;
+mod live_actors;
 mod looking;
 mod lookups;
 mod maintenance;
@@ -81,6 +82,7 @@ pub use leases::{
     ClaimForWorker, ClaimGrant, ClaimPolicy, Claimed, ExpiredLeaseEntry, ExpiredLeasesPage, FailureReason, GrantKey,
     ListExpiredLeases, ReclaimClaim, ReclaimGrant, ReclaimGrantOutcome, ResumeGrant, ResumeToken,
 };
+pub use live_actors::*;
 pub use looking::*;
 pub use lookups::*;
 pub use maintenance::{Capabilities, Identity, Prepared, Supports, Version};

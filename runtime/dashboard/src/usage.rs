@@ -4,6 +4,7 @@
 //! section that was found in use is not checked again for up to an hour. If a check fails or takes too long, the
 //! section is shown.
 
+use crate::pages::actors::live;
 use crate::prelude::*;
 use futures::future::join_all;
 use leasehold_contract::{ListActors, ListBudgets, ListBulks, ListQuotaPolicies, ListSchedules};
@@ -13,7 +14,7 @@ use std::time::Duration;
 const OPTIONAL: [Section; 6] =
     [Section::Flows, Section::Actors, Section::Schedules, Section::Approvals, Section::Limits, Section::Bulk];
 
-/// The cache lifetime for the list of used sections. It also keeps Approvals in place after the last vote.
+/// The cache lifetime for the list of used sections. So Approvals also stays in the side bar after the last vote.
 const USED_MS: u64 = 3_600_000;
 
 /// The interval between checks that scan every partition.
@@ -31,6 +32,8 @@ enum Usage {
 
 /// Returns the sections to leave out. The caller needs the `read` scope.
 pub(crate) async fn unused_sections(cx: &Cx) -> Vec<Section> {
+    // The cache holds a shared list of the sections that are known to be in use. It starts empty, and each page adds
+    // the sections that it finds in use.
     let empty = async { Ok(Mutex::new(Vec::<Section>::new())) };
     let Ok(shared) = cx.cached_across_changes("used sections", USED_MS, empty).await else { return Vec::new() };
     let used = || shared.lock();
@@ -79,7 +82,7 @@ async fn usage(cx: &Cx, section: Section) -> EngineResult<Usage> {
             let mut args = ListActors::default();
             args.limit = Some(1);
             let page = cx.engine.list_actors(args).await?;
-            !page.items.is_empty() || page.next.is_some()
+            !page.items.is_empty() || page.next.is_some() || !live::kinds(cx).await?.items.is_empty()
         }
         Section::Schedules => {
             let mut args = ListSchedules::default();

@@ -68,7 +68,7 @@ async fn supervise(running: Running) {
     pool.over.run_until_cancelled(pool.host.stopped()).await;
 }
 
-/// Runs a loop, and runs it again after each panic.
+/// Runs a loop, and runs it again after each panic. `which` names the loop in logs, and `clean_up` runs after a panic.
 async fn restarting<F: Future<Output = ()>>(
     pool: Arc<Pool>,
     which: &str,
@@ -84,6 +84,7 @@ async fn restarting<F: Future<Output = ()>>(
              claiming tasks"
         );
         clean_up(&pool);
+        // `record` returns false once the loop has failed too often.
         if !failures.record(pool.host.clock().monotonic()) {
             // Only claiming stops. Running handlers still need their renewals.
             pool.give_up();
@@ -197,6 +198,16 @@ impl FleetHandle {
     /// Returns true while a single fleet leaves the claims to another node.
     pub fn is_on_standby(&self) -> bool {
         self.pool.halts().is_on_standby
+    }
+
+    /// Returns true if the fleet runs the methods of durable actors.
+    pub fn serves_actors(&self) -> bool {
+        !self.pool.profile.actors.is_empty()
+    }
+
+    /// Waits up to `time` until no handler runs.
+    pub async fn wait_for_handlers(&self, time: Duration) {
+        wait_for_idle(&self.pool, time).await;
     }
 
     /// Waits until the fleet has stopped.

@@ -33,7 +33,8 @@
 //! A task that cannot start in time, or finish before a shutdown, is *given back* to its queue without using a retry.
 //! If its handler had started, that run is *cut off*, and the next is a *rerun*.
 //!
-//! A task waits while all slots run handlers. It is renewed meanwhile, and goes back when the fleet stops claiming.
+//! A prefetched task waits while all slots run handlers. Its lease is renewed meanwhile, and the task is given back
+//! when the fleet stops claiming.
 //!
 //! A handler that suspends its execution ends its run at that call. Once the suspension is
 //! durable, its future is dropped and its slot is free. A write of steps that parks the execution does the same.
@@ -67,9 +68,10 @@
 //! A stop cancels the tokens after its grace period. A handler that then fails, or that could read its token, may have
 //! stopped halfway, so its task is given back.
 //!
-//! After a cancel or an expiry the fleet gives the lease back once the handler has ended. Undos wait for that.
-//! So do the retry of a message or of a task with a quota, the next message and the quota's slot, also after a timeout.
-//! The fleet prolongs that wait up to its `cancel_grace`, and at least for one lease.
+//! After a cancel or an expiry, the fleet gives the lease back once the handler has ended, and the execution's undos
+//! wait for that. For a mailbox's message or a task with a quota, the engine also waits after a timeout: it holds back
+//! the retry, the mailbox's next message and the quota's slot. The fleet prolongs that wait up to its `cancel_grace`,
+//! and at least for one lease.
 //!
 //! An outcome or a write of steps is retried until the engine responds, however long an outage lasts.
 //! A handler that still runs when its lease runs out may stop halfway, so its task is given back instead.
@@ -121,7 +123,7 @@ pub use pausing::{Asking, Pause, Pausing, SuspendError};
 pub use reclaims::is_suspect;
 pub use trace::{TraceBridge, set_trace_bridge};
 #[doc(hidden)]
-pub use trace::{current_trace, mark_failed, step_span};
+pub use trace::{current_trace, mark_failed, remote_call_span, step_span};
 #[doc(hidden)]
 pub use {registry::Fleets, run::panic_message, timing::POLL_WAIT_MS};
 

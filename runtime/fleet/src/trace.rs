@@ -67,6 +67,14 @@ pub(crate) fn run_span(task: &Task, lease: &Lease) -> Span {
     span
 }
 
+/// Opens the span of a call from another node, as a child of the caller's. A call without a trace gets none.
+pub fn remote_call_span(caller: Option<&TraceContext>) -> Span {
+    let Some((bridge, caller)) = BRIDGE.get().zip(caller) else { return Span::none() };
+    let span = tracing::info_span!(parent: None, "remote_call", otel.kind = "server");
+    bridge.set_parent(&span, caller);
+    span
+}
+
 /// Opens the span of one try of a step.
 pub fn step_span(name: &str) -> Span {
     tracing::info_span!("step", otel.name = exported_name("step", name), otel.status_code = Empty, name)

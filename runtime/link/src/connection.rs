@@ -1,4 +1,4 @@
-//! Opens the HTTP/2 connection of one of a [`Link`](crate::Link)'s two channels, and replaces it when it ends.
+//! Opens the HTTP/2 connection of one of a [`Link`](crate::Link)'s channels, and replaces it when it ends.
 //!
 //! Concurrent callers share one attempt to connect. A successful attempt stays in use until it is retired. A failed one
 //! gives its error to all callers for [`RETRY_PAUSE`], and is then replaced.

@@ -3,6 +3,7 @@
 //! A command must not take effect twice, so the caller needs to know whether the other node's handler may have seen the
 //! request.
 
+use crate::Limit;
 use h2::Reason;
 use thiserror::Error;
 
@@ -12,9 +13,9 @@ pub enum Failure {
     /// The request certainly never reached the handler. The text names cause and remedy.
     #[error("{0}")]
     Unsent(String),
-    /// The connection to that node had too many requests in flight, and none ended in time. The request was not sent.
-    #[error("too many calls to the other node are pending; try again later")]
-    Crowded,
+    /// The connection to that node has reached this limit. The request was not sent.
+    #[error("the connection to the other node has reached its limit {} of {}; try again later", .0.name(), .0.max())]
+    Crowded(Limit),
     /// The handler answered with this error, or the request is over the size limit.
     #[error("{0}")]
     Refused(String),

@@ -1,10 +1,11 @@
 //! Carries calls between the nodes of a cluster.
 //!
-//! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
+//! This crate is internal to `leasehold`. Applications should use only the items that the stable crates expose.
 //!
 //! ```text
 //!  Link ── control connection ──▶ serve ──▶ Handler
 //!       ── data connection ─────▶
+//!       ── actors connection ───▶
 //!
 //!  a connection:  Network (TCP, TLS or pipes) → proof of the secret → HTTP/2
 //! ```
@@ -16,13 +17,15 @@
 //! [`Answers`]. An [`Endpoint`] belongs to one *incarnation* of a node: the period in which the node has one id and one
 //! lease.
 //!
-//! Time and randomness come from the [`Endpoint`]. On [`Pipes`] and one thread, a seed repeats a run.
+//! Time and randomness come from the [`Endpoint`]. So a test that runs on one thread over [`Pipes`], the in-memory
+//! network, can be reproduced from its seed.
 
 mod answers;
 mod capacity;
 mod connection;
 mod endpoint;
 mod failure;
+mod limit;
 mod link;
 mod message;
 mod network;
@@ -35,14 +38,16 @@ mod settings;
 mod tcp;
 
 pub use answers::Answers;
+pub use capacity::Pool;
 pub use endpoint::Endpoint;
 pub use failure::Failure;
+pub use limit::Limit;
 pub use link::{Channel, Link};
 pub use network::{Duplex, Incoming, Network};
 pub use pipes::Pipes;
 pub use respond::{Answer, Handler};
-pub use serve::serve;
-pub use settings::{CALL_BYTES_MAX, CALLS_MAX, MESSAGE_BYTES_MAX, QUESTIONS_MAX};
+pub use serve::{Connections, serve};
+pub use settings::{CALL_BYTES_MAX, CALLS_MAX, MESSAGE_BYTES_MAX, QUESTIONS_MAX, SUBSCRIPTIONS_MAX};
 #[cfg(feature = "tcp")]
 pub use tcp::Reloading;
 #[cfg(feature = "tcp")]

@@ -5,8 +5,8 @@
 
 use crate::capacity::{Capacity, Permit};
 use crate::connection::{Connection, Ends};
-use crate::message::{self, ITEMS, Kind, MSGPACK, PATH_PREFIX};
-use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX};
+use crate::message::{self, ITEMS, Kind, LASTING, MSGPACK, PATH_PREFIX};
+use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX, Pool};
 use bytes::Bytes;
 use h2::RecvStream;
 use h2::client::ResponseFuture;
@@ -20,16 +20,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use std::{fmt, mem};
 
-/// One of the two connections of a link. Each has its own bounds.
+/// One of the three connections of a link. Each has its own bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Channel {
     /// Small messages that a payload must never delay.
     Control,
     /// Messages with payloads.
     Data,
+    /// The calls of live actors, which cannot be repeated. Those that are under way when a node gets a new id, as after
+    /// a restart of the store, still get their answers. See [`Link::renew`] and [`Connections`](crate::Connections).
+    Actors,
 }
 
-/// The connections to one incarnation of another node. Dropping the link closes them.
+/// The connections to another node, for as long as it keeps its node id. Dropping the link closes them.
 ///
 /// The first request of a channel opens its connection, and concurrent callers share that attempt.
 /// For 100 ms after a failed attempt, callers get its error at once.
@@ -38,7 +41,7 @@ pub struct Link {
     ends: Arc<Ends>,
     /// The longest time that a call waits for room in its channel.
     wait: Duration,
-    channels: [Mutex<Arc<ChannelState>>; 2],
+    channels: [Mutex<Arc<ChannelState>>; 3],
 }
 
 /// The state of a channel between two resets.
@@ -52,7 +55,7 @@ struct ChannelState {
 impl Link {
     /// Creates a link without connecting. A call waits at most `wait` for room in its channel.
     pub fn new(endpoint: Endpoint, peer: NodeId, address: String, wait: Duration) -> Self {
-        let channels = [ChannelState::new(), ChannelState::new()].map(Mutex::new);
+        let channels = std::array::from_fn(|_| Mutex::new(ChannelState::new()));
         let ends = Ends { endpoint, peer, address, is_replaced: false.into(), background: Background::current() };
         Self { ends: Arc::new(ends), wait, channels }
     }
@@ -66,28 +69,40 @@ impl Link {
         let state = self.state(channel);
         let _waiting = Waiting::count(&state.waiting);
         let permit = state.capacity.for_call(body.len(), &self.ends.endpoint, self.wait).await?;
-        let response = self.send(&state, route, MSGPACK, body, &permit).await?;
+        let response = self.send(&state, channel, route, MSGPACK, body, &permit).await?;
         read_outcome(response.await.map_err(Failure::unanswered)?).await
     }
 
     /// Like [`Self::call`], for a handler that may take long. It counts as a standing question, and not as a call.
-    pub async fn call_slow(&self, channel: Channel, route: &'static str, body: Bytes) -> Result<Bytes, Failure> {
+    pub async fn call_slow(
+        &self,
+        channel: Channel,
+        pool: Pool,
+        route: &'static str,
+        body: Bytes,
+    ) -> Result<Bytes, Failure> {
         check_size(&body)?;
         let state = self.state(channel);
-        let permit = state.capacity.for_question()?;
-        let response = self.send(&state, route, MSGPACK, body, &permit).await?;
+        let permit = state.capacity.for_question(pool)?;
+        let response = self.send(&state, channel, route, MSGPACK, body, &permit).await?;
         read_outcome(response.await.map_err(Failure::unanswered)?).await
     }
 
     /// Sends a standing question, and returns when the handler has taken it.
     ///
     /// A refusal that the handler has ready is returned here; a later one comes from [`Answers::next`].
-    /// Questions do not count as calls. Beyond [`QUESTIONS_MAX`](crate::QUESTIONS_MAX) they fail at once.
-    pub async fn open(&self, channel: Channel, route: &'static str, body: Bytes) -> Result<Answers, Failure> {
+    /// Questions do not count as calls. Beyond the limit of their [`Pool`] they fail at once.
+    pub async fn open(
+        &self,
+        channel: Channel,
+        pool: Pool,
+        route: &'static str,
+        body: Bytes,
+    ) -> Result<Answers, Failure> {
         check_size(&body)?;
         let state = self.state(channel);
-        let permit = state.capacity.for_question()?;
-        let response = self.send(&state, route, ITEMS, body, &permit).await?;
+        let permit = state.capacity.for_question(pool)?;
+        let response = self.send(&state, channel, route, ITEMS, body, &permit).await?;
         let response = response.await.map_err(Failure::unanswered)?;
         if response.status() == StatusCode::OK {
             return Ok(Answers::new(response.into_body(), permit));
@@ -95,7 +110,7 @@ impl Link {
         Err(read_outcome(response).await.expect_err("only status 200 carries an answer"))
     }
 
-    /// Closes both connections without waiting for the peer. Later requests connect anew.
+    /// Closes all connections without waiting for the peer. Later requests connect anew.
     ///
     /// Sent requests end with [`Failure::Broken`]. Those that wait for room or a connection end with
     /// [`Failure::Unsent`].
@@ -105,6 +120,15 @@ impl Link {
             state.capacity.close();
             state.connection.close();
         }
+    }
+
+    /// Like [`Self::reset`], but the pending calls of [`Channel::Actors`] keep their connection until they are answered.
+    ///
+    /// Nothing checks that connection any more. So use this only if the peer has not stopped responding.
+    pub fn renew(&self) {
+        // The pending calls hold the other references to the old state.
+        *self.channels[Channel::Actors as usize].lock() = ChannelState::new();
+        self.reset();
     }
 
     /// Returns the number of unanswered calls, including those that wait for room or a connection.
@@ -126,6 +150,7 @@ impl Link {
     async fn send(
         &self,
         state: &ChannelState,
+        channel: Channel,
         route: &str,
         accept: &'static str,
         body: Bytes,
@@ -134,7 +159,10 @@ impl Link {
         // Try twice. A connection that has ended, or has used up its stream ids, rejects the request before it is sent,
         // and is then replaced.
         for _ in 0..2 {
-            let request = request(route, accept)?;
+            let mut request = request(route, accept)?;
+            if channel == Channel::Actors {
+                request.headers_mut().insert(LASTING, HeaderValue::from_static("1"));
+            }
             let (number, mut sender) = state.connection.sender(&self.ends).await?;
             let Ok((response, mut stream)) = sender.send_request(request, false) else {
                 state.connection.retire(number);

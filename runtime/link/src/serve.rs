@@ -4,6 +4,7 @@
 //! Anybody who can reach the port can connect. So the number and the duration of unproven connections are limited, and
 //! so is the logging of their refusals.
 
+use crate::message::LASTING;
 use crate::proof::{self, Refusal};
 use crate::respond::respond;
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
@@ -15,7 +16,9 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::mem::{self, Discriminant};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// The number of connections that may be waiting to authenticate. One more closes the oldest, so silent connections
@@ -24,39 +27,56 @@ const UNPROVEN_MAX: usize = 256;
 /// The least time between two log lines for one kind of refusal.
 const LOG_PAUSE: Duration = Duration::from_secs(10);
 
-/// Accepts connections and answers their requests until it is dropped.
-///
-/// Dropping it aborts its tasks, which closes every connection and drops every [`Answer`](crate::Answer).
-/// Each request runs in a task of its own, so a handler's panic breaks only that request.
+/// The longest time for which a connection of live actors outlasts the incarnation that has accepted it. Its caller
+/// normally closes it much earlier.
+const LASTING_MAX: Duration = Duration::from_mins(10);
+
+/// The connections that a process has accepted. Dropping this closes them all, and drops every
+/// [`Answer`](crate::Answer).
+#[derive(Debug, Default)]
+pub struct Connections(JoinSet<()>);
+
+/// Like [`Connections::serve`], but closes every connection when it is dropped.
 pub async fn serve(endpoint: Endpoint, handler: Handler) -> Infallible {
-    let server = Arc::new(Server { endpoint, handler, logged: Mutex::default() });
-    let mut connections = JoinSet::new();
-    // Dropping a sender closes its connection, unless that is proven.
-    let mut unproven: VecDeque<oneshot::Sender<Infallible>> = VecDeque::new();
-    loop {
-        let accepted = server.endpoint.network.accept().await;
-        // Remove the tasks that have ended.
-        while connections.try_join_next().is_some() {}
-        match accepted {
-            Ok(incoming) => {
-                // A connection drops its receiver once its proof has succeeded or failed, and then no longer counts.
-                unproven.retain(|keep_open| !keep_open.is_canceled());
-                if unproven.len() == UNPROVEN_MAX {
-                    unproven.pop_front();
+    Connections::default().serve(endpoint, handler).await
+}
+
+impl Connections {
+    /// Accepts connections for one incarnation, and answers their requests until the future is dropped.
+    ///
+    /// That closes its connections, except those of [`Channel::Actors`](crate::Channel::Actors).
+    /// Each request runs in a task of its own, so a handler's panic breaks only that request.
+    pub async fn serve(&mut self, endpoint: Endpoint, handler: Handler) -> Infallible {
+        let server = Arc::new(Server { endpoint, handler, logged: Mutex::default() });
+        // The connections see the sender being dropped.
+        let (_is_serving, ended) = watch::channel(());
+        // Dropping a sender closes its connection, unless that is proven.
+        let mut unproven: VecDeque<oneshot::Sender<Infallible>> = VecDeque::new();
+        loop {
+            let accepted = server.endpoint.network.accept().await;
+            // Remove the tasks that have ended.
+            while self.0.try_join_next().is_some() {}
+            match accepted {
+                Ok(incoming) => {
+                    // A connection drops its receiver once its proof has succeeded or failed, and then no longer counts.
+                    unproven.retain(|keep_open| !keep_open.is_canceled());
+                    if unproven.len() == UNPROVEN_MAX {
+                        unproven.pop_front();
+                    }
+                    let (keep_open, evicted) = oneshot::channel();
+                    unproven.push_back(keep_open);
+                    self.0.spawn(server.clone().run(incoming, evicted, ended.clone()));
                 }
-                let (keep_open, evicted) = oneshot::channel();
-                unproven.push_back(keep_open);
-                connections.spawn(server.clone().run(incoming, evicted));
-            }
-            Err(error) => {
-                if let Some(unlogged) = server.may_log(None) {
-                    tracing::warn!(
-                        %error,
-                        unlogged,
-                        "cannot accept connections from other nodes; the node keeps retrying"
-                    );
+                Err(error) => {
+                    if let Some(unlogged) = server.may_log(None) {
+                        tracing::warn!(
+                            %error,
+                            unlogged,
+                            "cannot accept connections from other nodes; the node keeps retrying"
+                        );
+                    }
+                    server.endpoint.clock.sleep(RETRY_PAUSE).await;
                 }
-                server.endpoint.clock.sleep(RETRY_PAUSE).await;
             }
         }
     }
@@ -79,8 +99,29 @@ struct Logged {
 }
 
 impl Server {
+    /// Serves one connection until it ends, or until the incarnation has `ended`.
+    async fn run(
+        self: Arc<Self>,
+        incoming: Incoming,
+        evicted: oneshot::Receiver<Infallible>,
+        mut ended: watch::Receiver<()>,
+    ) {
+        let is_lasting = AtomicBool::new(false);
+        let closing = async {
+            while ended.changed().await.is_ok() {}
+            if is_lasting.load(Ordering::Relaxed) {
+                self.endpoint.clock.sleep(LASTING_MAX).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = closing => {}
+            () = self.admit(incoming, evicted, &is_lasting) => {}
+        }
+    }
+
     /// Authenticates one connection and serves it. `evicted` resolves if newer unproven connections have displaced it.
-    async fn run(self: Arc<Self>, incoming: Incoming, evicted: oneshot::Receiver<Infallible>) {
+    async fn admit(&self, incoming: Incoming, evicted: oneshot::Receiver<Infallible>, is_lasting: &AtomicBool) {
         // This is the cause to log if the time limit ends the proof.
         let mut refusal = Refusal::Silence;
         let proven = tokio::select! {
@@ -92,7 +133,7 @@ impl Server {
             }
         };
         if let Some((caller, io)) = proven {
-            if let Err(error) = self.answer(caller, io).await {
+            if let Err(error) = self.answer(caller, io, is_lasting).await {
                 tracing::debug!(%caller, %error, "a connection from another node ended");
             }
         } else if let Some(unlogged) = self.may_log(Some(mem::discriminant(&refusal))) {
@@ -115,11 +156,12 @@ impl Server {
     }
 
     /// Starts HTTP/2 on a proven connection, and answers each request in a task of its own.
-    async fn answer(&self, caller: NodeId, io: Box<dyn Duplex>) -> Result<(), h2::Error> {
+    async fn answer(&self, caller: NodeId, io: Box<dyn Duplex>, is_lasting: &AtomicBool) -> Result<(), h2::Error> {
         let mut connection = settings::server().handshake(io).await?;
         let mut requests = JoinSet::new();
         while let Some((request, reply)) = connection.accept().await.transpose()? {
             while requests.try_join_next().is_some() {}
+            is_lasting.store(request.headers().contains_key(LASTING), Ordering::Relaxed);
             requests.spawn(respond(self.handler.clone(), caller, request, reply));
         }
         Ok(())

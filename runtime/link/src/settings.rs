@@ -1,7 +1,7 @@
 //! Defines the limits of a [`Link`](crate::Link) from one node to another, and the HTTP/2 settings that follow from
 //! them.
 //!
-//! The limits keep a slow node from exhausting the caller's memory. Each of a link's two channels is one connection,
+//! The limits keep a slow node from exhausting the caller's memory. Each of a link's channels is one connection,
 //! which carries calls and [standing questions](crate) once both nodes have proved that they know the cluster's secret.
 
 use std::time::Duration;
@@ -10,8 +10,11 @@ use std::time::Duration;
 pub const CALLS_MAX: usize = 1024;
 /// The bytes of the unanswered calls of one channel. One larger request may go alone.
 pub const CALL_BYTES_MAX: usize = 16 << 20;
-/// The standing questions of one channel.
+/// The standing questions of one channel in [`Pool::Requests`](crate::Pool::Requests).
 pub const QUESTIONS_MAX: usize = 32_768;
+/// The standing questions of one channel in [`Pool::Subscriptions`](crate::Pool::Subscriptions). That is one for each
+/// actor of 16 kinds, at the default limit of a kind.
+pub const SUBSCRIPTIONS_MAX: usize = 1 << 20;
 /// The bytes of one request or answer.
 pub const MESSAGE_BYTES_MAX: usize = 128 << 20;
 
@@ -28,9 +31,9 @@ const REQUEST_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
 const FRAME_BYTES: u32 = 128 << 10;
 const HEADER_BYTES: u32 = 16 << 10;
-/// The most open streams of a connection. It is twice the number of requests, to leave room for streams whose reset is
-/// still on its way.
-const STREAMS_MAX: u32 = 2 * (CALLS_MAX + QUESTIONS_MAX) as u32;
+/// The most open streams of a connection. It is twice the number of limited requests, to leave room for the cluster's
+/// own, and for streams whose reset is still on its way.
+const STREAMS_MAX: u32 = 2 * (CALLS_MAX + QUESTIONS_MAX + SUBSCRIPTIONS_MAX) as u32;
 /// The reset streams that a connection remembers. A late frame of a forgotten one costs one more reset.
 const RESETS_KEPT: usize = 1024;
 

@@ -33,15 +33,15 @@
 //!   have expired, it runs the copy as a separate cluster.
 //! * If its clock is more than 2 s off the store's, it logs the offset and uses the store's clock.
 //!
-//! Each connection between nodes is limited to 1,024 pending calls or 16 MiB. Additional calls fail with
-//! `resource_exhausted`.
+//! Each connection between nodes is limited to 1,024 pending calls or 16 MiB. Calls to live actors and subscriptions
+//! have their own limits. Additional calls fail with `resource_exhausted`.
 //!
 //! A node that joins a running cluster becomes ready only after another node has connected to it, unless its weight is
-//! 0. Each node opens up to two connections to every other node. A rebalance moves up to 8 partitions at a time from
+//! 0. Each node opens up to three connections to every other node. A rebalance moves up to 8 partitions at a time from
 //! each node.
 //!
 //! Calls to a crashed node's partitions wait up to 2 s, or 20 s on a slow store, and then get a retryable error. The
-//! embedded `Client` retries the submit of an ordinary task for up to 30 s.
+//! embedded `Client` retries a submit for up to 30 s.
 
 pub use leasehold_actors::cluster::{ClusterOptions, ClusterReport, LinkReport, LostNode};
 pub use leasehold_link::{Network, Pipes, Tcp, Tls};
@@ -95,9 +95,6 @@ pub(crate) async fn complete(mut options: ClusterOptions, store_url: Option<Stri
                 "only nodes on this machine can reach this node, because it advertises a loopback address; set \
                  cluster.advertise to an address that other machines can reach"
             );
-        }
-        if options.label == options.address {
-            options.label.clone_from(&address);
         }
         options.address = address;
     }

@@ -182,7 +182,7 @@ pub use leasehold_postgres::PostgresOptions;
 pub use leasehold_redis::RedisOptions;
 #[cfg(feature = "anyhow")]
 pub use leasehold_sdk::ErrorContext;
-pub use leasehold_sdk::live::{Later, Live, LiveActor, LiveContext, LiveError, LiveHandle, Topic};
+pub use leasehold_sdk::live::{Later, Live, LiveActor, LiveContext, LiveError, LiveHandle, StopReason, Stored, Topic};
 pub use leasehold_sdk::{ActorHandle, Address, AskError, DurableActor, HookError, Me, Method, Remind};
 pub use leasehold_sdk::{Budget, Quota, StopWork};
 pub use leasehold_sdk::{Cancel, Data, Frames, HandlerError, Spend, TaskInfo, Worker, WorkerBuilder};

@@ -1,6 +1,6 @@
-//! The table of operations: each is declared here once.
+//! Declares every operation of the engine's API once, as a row of one table.
 //!
-//! This crate is machinery of `leasehold`. Only what the stable crates need of it is meant for applications.
+//! This crate is internal to `leasehold`. Applications should use only the items that the stable crates expose.
 //!
 //! The engine's traits, the access guard, the routes and the Rust client are generated from it, and so are permits,
 //! capabilities and `docs/openapi.json`. `table.rs` has the rows and explains them.
@@ -45,7 +45,7 @@ macro_rules! row {
         compile_error!(concat!("the attributes of `", stringify!($name), "` must begin with `needs(Scope, Subject)`"))
     };
 
-    // Only the access guard reads the names.
+    // The `@set` arms apply one attribute each. `names` and `names_from` set nothing: only the access guard reads them.
     (@set $row:ident names $names:tt) => { $row };
     (@set $row:ident names_from $names:tt) => { $row };
     (@set $row:ident topic($topic:ident)) => { $row.topic(stringify!($topic)) };
@@ -53,7 +53,7 @@ macro_rules! row {
     (@set $row:ident $key:ident($($value:literal)?)) => { $row.$key($($value)?) };
 }
 
-/// Adds the JSON form of a row to its [`Operation`].
+/// Records a row's JSON form, such as `json(..)` or `by_hand`, in its [`Operation`]. `table.rs` explains the forms.
 macro_rules! with_form {
     ($row:expr, $(sent_by_hand)?) => {
         $row
@@ -66,6 +66,7 @@ macro_rules! with_form {
     };
 }
 
+/// Receives the whole table, and turns it into a slice of [`Operation`].
 macro_rules! rows {
     ($($(#[$about:meta])+ $concern:ident: $trait:ident {$(
         #[doc = $summary:literal] $(#[doc = $line:literal])* $(#[doc(hidden)])?
@@ -86,7 +87,9 @@ macro_rules! rows {
 
 const ROWS: &[Operation] = operations!(rows);
 
-/// Commands that only the engine sends.
+/// Commands that only the engine sends. They have no route.
+///
+/// `free` and `holder` select a [`Class`] of permits. The other methods set the [`Operation`] field of the same name.
 const INTERNAL: &[Operation] = &[
     Operation::internal("settle").touches_flow(),
     Operation::internal("store_renewal"),
@@ -109,6 +112,7 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("advance_journal").touches_flow(),
     Operation::internal("start_hook").grows(),
     Operation::internal("tend_mailbox"),
+    Operation::internal("keep_live_state").holder(),
     Operation::internal("note_loss"),
     Operation::internal("change_schedule"),
     Operation::internal("fire_schedule").grows().touches_flow(),
@@ -158,7 +162,7 @@ pub fn scopes_of_route(method: &str, path: &str) -> Vec<Scope> {
     scopes
 }
 
-/// The operations that a read token opens, each for its one execution or actor.
+/// The operations that a read token may call. Such a token lets a browser read one execution or one actor.
 pub const OF_READ_TOKEN: [&str; 8] = [
     "follow_execution",
     "read_stream",

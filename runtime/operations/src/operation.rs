@@ -1,5 +1,7 @@
-//! Defines `Operation`, one row of the table. Each attribute in a row calls the builder method of the same name, which
-//! sets the field that documents it.
+//! Defines [`Operation`], which holds one row of the table of operations (`table.rs`) as data.
+//!
+//! Each attribute in a row, such as `grows`, calls the builder method of the same name. The method sets a field of
+//! `Operation`, and that field's doc comment explains the attribute.
 
 use crate::{Scope, Subject};
 
@@ -25,7 +27,7 @@ pub enum Tier {
     Manual,
 }
 
-/// The arguments that name a lease. Over HTTP a `handle` may stand for them.
+/// The arguments that identify a lease. An HTTP request may send the `handle` that came with its task instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseFields {
     /// `execution_id` and `fence`.
@@ -57,9 +59,9 @@ pub struct Operation {
     pub repeatable: bool,
     /// True if it may change the header, the graph or a join of a flow.
     pub touches_flow: bool,
-    /// True if it mints waitpoint tokens, so that its partition needs a key.
+    /// True if it issues waitpoint tokens, so that its partition needs a signing key.
     pub mints: bool,
-    /// Its place in lists for people.
+    /// Says how often people need it, which decides its position in lists of operations.
     pub tier: Tier,
     /// One sentence in the imperative, with its full stop.
     pub summary: &'static str,
@@ -83,11 +85,11 @@ pub struct Operation {
     pub scope: Scope,
     /// The thing that it is about, for a caller who is confined to a namespace.
     pub subject: Subject,
-    /// The scope that some arguments need in place of [`scope`](Self::scope), such as an end without a fence.
+    /// The scope that some calls need in place of [`scope`](Self::scope), such as completing without a lease.
     pub or_scope: Option<Scope>,
     /// A second scope that its caller always needs.
     pub and_scope: Option<Scope>,
-    /// True if a caller without `payloads` gets the answer without the users' values in it.
+    /// True if user data is left out of the response for a caller without the scope `payloads`.
     pub redacts: bool,
     /// True if the handler of another route may call this read internally without its scope. It returns no user's
     /// value.
@@ -96,6 +98,7 @@ pub struct Operation {
     pub issues_key: bool,
     /// Overrides whether calls are audited, which otherwise follows from the scope.
     audit: Option<bool>,
+    /// See [`Self::topic_name`].
     topic: &'static str,
 }
 
@@ -126,13 +129,15 @@ impl Operation {
         }
     }
 
-    /// Returns true if the audit records a call under this scope, before it is made.
+    /// Returns true if a call under this scope is written to the audit log before it runs.
     ///
     /// # Panics
     ///
-    /// Panics for a change under `submit` whose row does not say. In a constant this is a compile error.
+    /// Panics for the scope `submit` if the row has neither `audited` nor `unaudited`. In a constant this is a compile
+    /// error.
     pub const fn is_audited(&self, scope: Scope) -> bool {
         match (self.audit, scope) {
+            // The row's own setting applies only to its main scope.
             (Some(said), _) if scope as u8 == self.scope as u8 => said,
             (None, Scope::Submit) => panic!("a row under `submit` needs `audited` or `unaudited`"),
             (_, Scope::Approve | Scope::Operate | Scope::Admin) => !self.reads,
@@ -140,7 +145,8 @@ impl Operation {
         }
     }
 
-    /// Returns true for a write, and for a read that running work depends on. Neither is shed when the store is busy.
+    /// Returns true for a write, and for a read that running work depends on. A busy store may reject other calls to
+    /// reduce its load, but not these.
     pub fn is_needed(&self) -> bool {
         !self.reads || self.scope == Scope::Work || matches!(self.name, "list_steps" | "read_actor" | "read_suspension")
     }
@@ -221,7 +227,8 @@ impl Operation {
         Self { audit: Some(false), ..self }
     }
 
-    /// Marks a declaration that programs repeat. The guard audits it afterwards, if it has changed something.
+    /// Marks a declaration that programs send repeatedly. It is not audited before it runs. The access guard audits it
+    /// afterwards, and only if it has changed something.
     pub(crate) const fn declares(self) -> Self {
         self.unaudited()
     }

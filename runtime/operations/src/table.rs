@@ -943,6 +943,29 @@ macro_rules! operations { ($then:ident) => { $then! {
         /// It changes nothing. Repeat with `next` until it is absent.
         call check_mailboxes(args: CheckMailboxes) -> IndexReconciled:
             POST "/v1/admin/check-mailboxes" [needs(Admin, Server), topic(actors), reads];
+        /// Count the running instances of each live actor on each node.
+        call list_live_actors(args: ListLiveActors) -> LiveActorPage:
+            GET "/v1/live-actors" [needs(Read, Server), topic(live_actors)];
+        /// Show the node of a live actor, and the age, the queue and the running method of its instance.
+        ///
+        /// It starts no instance. `read_actor` shows the stored state.
+        call describe_live_actor(args: DescribeLiveActor) -> LiveActorView:
+            GET "/v1/live-actors/{name}/instance" [needs(Read, Server), topic(live_actors)];
+        /// Stop the instance of a live actor, and wait for its stop hook and its writes.
+        ///
+        /// The stored state stays. A queued or later message starts a new instance.
+        call stop_live_actor(args: StopLiveActor) -> LiveActorStopped:
+            POST "/v1/live-actors/{name}/stop"
+            [needs(Operate, Server), topic(live_actors), cli("actor stop"),
+             names(Label(&args.name), Label(&args.key))];
+        /// Call an exposed method of a live actor, and optionally wait for its result.
+        ///
+        /// An ask also needs the scope `payloads`. A method's error or panic is an outcome. After the errors `timeout`
+        /// and `outcome_unknown` the method may have run, so do not retry them blindly. After any other error it has
+        /// not run.
+        call call_live_actor(args: CallLiveActor) -> LiveActorCalled:
+            POST "/v1/live-actors/{name}/calls" sent_by_hand
+            [needs(Submit, Server), unaudited, topic(live_actors), verbatim, body_kib(1536)];
     }
 
     /// Retention of finished executions, flows and events.

@@ -19,6 +19,7 @@ import {
   figures,
   finish,
   held,
+  payload,
   wants,
   warmCalls,
   warmUp,
@@ -82,12 +83,23 @@ async function settled(jobs) {
   });
 }
 
+/** The text of a new state. A handler that runs again must store the same. */
+const firstText = payload();
+
+/** @typedef {Payload & { count: number }} Profile */
+
 const counter = {
   /** @type {(context: { get(name: string): Promise<number | null>, set(name: string, to: number): void }) => Promise<number>} */
   add: async (context) => {
     const next = ((await context.get("count")) ?? 0) + 1;
     context.set("count", next);
     return next;
+  },
+  /** @type {(context: { get(name: string): Promise<Profile | null>, set(name: string, to: Profile): void }) => Promise<number>} */
+  update: async (context) => {
+    const profile = (await context.get("profile")) ?? { ...firstText, count: 0 };
+    context.set("profile", { ...profile, count: profile.count + 1 });
+    return profile.count + 1;
   },
   hold: () => held.promise,
 };
@@ -126,6 +138,21 @@ async function submitAndDrain() {
   figures.drain = { finished: figures.submit.finished, seconds: (lastEntry - began) / 1000 };
 }
 
+/**
+ * Measures updates of one key with a state of 1 KiB, and checks its count.
+ * @param {string} key
+ * @param {number} callers
+ */
+async function updates(key, callers) {
+  const update = () => post(`${ingress}/counter/${key}/update`, null);
+  const warm = await calls(warmUp, update, 1000, callers);
+  const figure = await calls(count, update, undefined, callers);
+  assert.equal(Number(await update()), warm.finished + figure.finished + 1);
+  return figure;
+}
+
+if (wants("update")) figures.update = await updates("update", 1);
+if (wants("updates")) figures.updates = await updates("updates", 64);
 if (wants("steps")) figures.steps = await warmCalls(ten);
 if (wants("submit", "drain")) await (fastest ? submitAndDrain() : submitOnly());
 if (wants("ask", "hot", "keys")) {

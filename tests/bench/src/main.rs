@@ -113,6 +113,7 @@ async fn run(options: Options) -> BenchResult<()> {
         Command::Keys(args) => keys::run(args).await,
         Command::Actors(args) => Box::pin(actors::run(args)).await,
         Command::IdleActors(args) => Box::pin(actors::idle::run(args)).await,
+        Command::Stored(args) => Box::pin(actors::stored::run(args)).await,
         Command::Spread(args) => Box::pin(spread::run(args)).await,
         Command::Fair(args) => Box::pin(fair::run(args)).await,
         Command::Suspend(args) => suspend::run(args).await,

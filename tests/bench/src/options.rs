@@ -65,6 +65,8 @@ pub(super) enum Command {
     Actors(super::actors::Args),
     /// Very many actors at rest.
     IdleActors(super::actors::idle::Args),
+    /// Durable updates of a live actor, beside a durable actor's asks.
+    Stored(super::actors::stored::Args),
     /// Very many children that spread over the partitions.
     Spread(super::spread::Args),
     /// Small keys beside a flood, and backlogs with weights.

@@ -15,6 +15,7 @@ mod kills;
 mod older;
 mod options;
 mod orders;
+mod players;
 mod proxies;
 pub mod report;
 pub mod rig;
@@ -43,6 +44,8 @@ pub fn run(proof: &Proof) -> Fallible {
         Proof::DeployWorker { url, release } => block_on(deploys::worker::run(url, *release)),
         Proof::Wallets(args) => block_on(wallets::run(args)),
         Proof::WalletWorker { is_new, urls } => block_on(wallets::worker::run(*is_new, urls)),
+        Proof::Players(args) => block_on(players::run(args)),
+        Proof::PlayerNode(args) => block_on(players::node::run(args)),
         Proof::Failovers(args) => block_on(failovers::run(args)),
         Proof::Groups(args) => block_on(groups::run(args)),
         Proof::FollowUps(args) => block_on(follow_ups::run(args)),

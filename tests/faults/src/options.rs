@@ -1,7 +1,7 @@
 //! The command line of the proofs.
 
 use crate::rig::options::{BackendName, Server, Setup, Shape};
-use clap::{Args, Parser, ValueEnum, value_parser};
+use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -56,6 +56,11 @@ pub enum Proof {
         #[arg(required = true)]
         urls: Vec<String>,
     },
+    /// Kills, freezes, deploys and scales embedded nodes under live actors, and accounts for every move of a player.
+    Players(Players),
+    /// One node process of `players`.
+    #[command(hide = true)]
+    PlayerNode(PlayerNode),
     /// Runs orders and wallets through a restore, and through failovers to a replica that lags.
     Failovers(Failovers),
     /// Runs a long chain of detached children, and one message with many tells through kills of the node.
@@ -303,6 +308,54 @@ pub struct Wallets {
     /// Faults. In turn, a worker is killed, a node is killed, a worker is frozen and a node is frozen.
     #[arg(long, default_value = "50", value_parser = value_parser!(u32).range(4..))]
     pub faults: u32,
+}
+
+#[derive(Debug, Args)]
+pub struct Players {
+    /// The stores, one after the other.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis")]
+    pub backend: Vec<Server>,
+    /// The scenes. They always run in the order of the default.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "store-restart,kill,freeze,deploy,scale,join")]
+    pub only: Vec<Scene>,
+    /// The number of actors on the node that another one joins.
+    #[arg(long, default_value = "4000", value_parser = value_parser!(u32).range(200..=65_536))]
+    pub actors: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Scene {
+    /// The store restarts.
+    StoreRestart,
+    /// A node is killed while it has moves that are not stored.
+    Kill,
+    /// A node is frozen for 20 seconds.
+    Freeze,
+    /// All nodes are replaced in turn, by a release with a new field in the state and in an argument.
+    Deploy,
+    /// The cluster grows from three nodes to five, and shrinks to two.
+    Scale,
+    /// A node joins one that has many actors with slow stop hooks.
+    Join,
+}
+
+#[derive(Debug, Args)]
+pub struct PlayerNode {
+    /// The URL of the store.
+    pub store: String,
+    pub number: usize,
+    #[command(subcommand)]
+    pub role: Role,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Role {
+    /// Runs and calls the players of the first release.
+    OldPlayers,
+    /// Runs and calls the players of the second release.
+    NewPlayers,
+    /// Runs the actors of the scene `join`, which save their counts in this PostgreSQL database.
+    Visitors { database: String },
 }
 
 #[derive(Debug, Args)]

@@ -18,9 +18,12 @@ const KEPT: &[(&str, &str)] = &[
     ("backends/sqlite/src/write/rows.rs", "backends/sqlite/src/write/"),
     // The engine holds its kinds of live actors, and their methods call the engine.
     ("actors/src/engine/parts.rs", "actors/src/apps/live/kinds.rs"),
-    // A kind holds its mailboxes, and a mailbox its envelopes. Both point back, so that a message needs no lookup.
-    ("actors/src/apps/live/mailbox.rs", "actors/src/apps/live/kind.rs"),
-    ("actors/src/apps/live/mailbox.rs", "actors/src/apps/live/envelope.rs"),
+    // A kind holds its mailboxes, and a mailbox its envelopes, commits and outbox. All point back, so that a message
+    // needs no lookup.
+    ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/kind.rs"),
+    ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/envelope.rs"),
+    ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/commits.rs"),
+    ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/outbox.rs"),
     // An actor's hooks take its context, which is generic over the actor.
     ("runtime/sdk/src/live/actor.rs", "runtime/sdk/src/live/context.rs"),
     // Users match on the edge or the execution that a conflict is about, so the error keeps their types.

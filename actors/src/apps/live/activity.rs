@@ -2,10 +2,16 @@
 //!
 //! When a partition moves, each of its actors forwards its queued messages to the next owner, and then runs its stop
 //! hook. The next owner waits until no actor of the old [ownership term](crate::apps::ownership_term) is registered
-//! here. Replies that are still being computed after their method has returned are counted separately, as `LATE`.
+//! here.
+//!
+//! A method may return first, and compute its reply afterwards in a separate task. Such *late replies* are counted
+//! apart from the pending messages. The [parent module](crate::apps::live) explains asks, tells and hooks.
 
 use super::mailbox::{Mailbox, Progress};
 use crate::apps::flag::Flag;
+use crate::apps::ownership_term::OwnershipTerm;
+use crate::shared::meters::Histogram;
+use crate::shared::meters::table::Metric;
 use leasehold_backend::Clock;
 use leasehold_core::partition::Partition;
 use parking_lot::{Mutex, MutexGuard};
@@ -32,14 +38,17 @@ pub(super) struct Phases {
     pub expired: Flag,
     /// Whatever still runs is dropped.
     pub aborted: Flag,
+    /// Not a phase: an actor has called the engine during the shutdown, so it may be waiting for a durable actor.
+    pub calls_engine: Flag,
 }
 
 impl Phases {
-    /// Waits for a time limit. A shutdown extends it until the actors are aborted.
-    pub async fn time_limit(&self, clock: &dyn Clock, limit: Duration) {
-        // The test kit's clock would jump over the limit while a hook does real I/O.
+    /// Waits until `limit` completes. If a shutdown has begun by then, waits for the `aborted` phase instead.
+    pub async fn time_limit(&self, clock: &dyn Clock, limit: impl Future<Output = ()>) {
+        // The test kit's clock skips ahead, and would pass the limit while a hook does real I/O. So only an abort ends
+        // the wait there.
         if !clock.skips() {
-            clock.sleep(limit).await;
+            limit.await;
             if !self.begun.is_set() {
                 return;
             }
@@ -54,13 +63,18 @@ pub(super) struct Counters {
     /// The pending messages in the low 32 bits and the late replies in the high 32 bits, so that one atomic operation
     /// reads both.
     messages: AtomicU64,
-    /// The pending tells that are being sent to the next owner. They do not count toward `messages_max`.
-    pub forwarding: AtomicU64,
+    /// The pending tells that are in an outbox, or are being sent to the next owner. They do not count toward
+    /// `messages_max`.
+    pub outgoing: AtomicU64,
+    /// The number of the next ask that an actor of this kind makes.
+    pub asks: AtomicU64,
+    /// The calls that have returned.
+    pub calls: Mutex<Calls>,
     /// Actors whose start hook has ended and whose stop hook has not.
     pub started: AtomicU64,
     /// The panics in this kind's methods and hooks.
     pub panics: AtomicU64,
-    /// Singletons that have not yet tried to start.
+    /// The number of always-running actors (`singleton.rs`) that have not yet tried to start.
     pub unstarted_singletons: AtomicU64,
 }
 
@@ -70,10 +84,9 @@ impl Counters {
     /// A message whose method has ended, and whose reply is still being computed.
     pub const LATE: u64 = 1 << 32;
 
-    /// Adds [`Self::PENDING`] or [`Self::LATE`]. Returns the previous number of pending and late messages together.
+    /// Adds [`Self::PENDING`] or [`Self::LATE`]. Returns the previous number of pending messages.
     pub fn add(&self, weight: u64) -> u64 {
-        let before = self.messages.fetch_add(weight, Ordering::SeqCst);
-        before % Self::LATE + before / Self::LATE
+        self.messages.fetch_add(weight, Ordering::SeqCst) % Self::LATE
     }
 
     /// Subtracts what [`Self::add`] has added.
@@ -91,6 +104,39 @@ impl Counters {
     }
 }
 
+/// The outcomes and durations of calls. The outcome of a late reply is counted in `State::events` instead.
+#[derive(Default)]
+pub(super) struct Calls {
+    pub ok: u64,
+    pub failed: u64,
+    pub durations: Histogram,
+}
+
+impl Calls {
+    pub fn merge(&mut self, other: &Self) {
+        self.ok += other.ok;
+        self.failed += other.failed;
+        self.durations.merge(&other.durations);
+    }
+}
+
+/// A moving average of the time by which one more stop hook delays the end of all others.
+#[derive(Default)]
+pub(super) struct StopTime(Option<Duration>);
+
+impl StopTime {
+    /// Records a hook that took `time`, and was one of `concurrent` hooks when it began.
+    pub fn observe(&mut self, time: Duration, concurrent: usize) {
+        let delay = time / concurrent.max(1) as u32;
+        self.0 = Some(self.0.map_or(delay, |average| (average * 63 + delay) / 64));
+    }
+
+    /// Estimates how long this number of hooks will take. Returns `Duration::MAX` until a hook has been measured.
+    pub fn expected(&self, hooks: u32) -> Duration {
+        self.0.map_or(Duration::MAX, |average| average * hooks)
+    }
+}
+
 /// The registered actors and the totals, under one lock.
 #[derive(Default)]
 pub(super) struct State {
@@ -105,6 +151,9 @@ pub(super) struct State {
     pub awaited_stop_hooks: u64,
     /// The time until which actors may postpone the moves of a leaving node.
     pub leave_by: Option<Duration>,
+    pub stop_time: StopTime,
+    /// The counts of rarer events for the metrics, by metric, kind and the value of the second label.
+    pub events: BTreeMap<(Metric, Arc<str>, &'static str), u64>,
 }
 
 impl State {
@@ -144,6 +193,13 @@ impl State {
         self.actors.range((partition, first)..(partition, epochs.end)).map(|(_, actors)| actors)
     }
 
+    /// Counts the actors in the ownership terms that `matches` accepts.
+    pub fn count_actors(&self, matches: impl Fn(&OwnershipTerm) -> bool) -> u32 {
+        let is_counted =
+            |actors: &&BTreeMap<Name, Arc<Mailbox>>| actors.values().next().is_some_and(|one| matches(&one.term));
+        self.actors.values().filter(is_counted).map(|actors| actors.len() as u32).sum()
+    }
+
     pub fn mailboxes(&self) -> Vec<Arc<Mailbox>> {
         self.actors.values().flat_map(BTreeMap::values).cloned().collect()
     }
@@ -162,6 +218,11 @@ pub(super) struct Activity {
 impl Activity {
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
+    }
+
+    /// Counts an event for the metrics. `label` is empty if the metric has only the kind as its label.
+    pub fn count(&self, metric: Metric, kind: &Arc<str>, label: &'static str) {
+        *self.lock().events.entry((metric, kind.clone(), label)).or_default() += 1;
     }
 
     /// Waits for a condition, which is checked whenever a message or an epoch's last actor ends.

@@ -22,7 +22,7 @@ pub fn check_encoding<T: Serialize>(
     decode: fn(&[u8]) -> EngineResult<T>,
 ) {
     if engine.node.kinds.checks_encoding.load(Ordering::Relaxed)
-        && let Err(error) = wire::encode(value).and_then(|bytes| decode(&bytes))
+        && let Err(error) = wire::encode_value(value).and_then(|bytes| decode(&bytes))
     {
         warn_of_encoding(kind, type_name::<T>(), &error);
     }

@@ -12,7 +12,7 @@ use super::payload::{Message, Payload};
 use leasehold_contract::EngineResult;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tokio::sync::oneshot;
+use tokio::sync::{SemaphorePermit, oneshot};
 use tracing::Span;
 
 /// The outcome of a message on this node.
@@ -33,7 +33,8 @@ pub(super) struct Envelope {
 }
 
 impl Envelope {
-    /// Returns an ask to its caller, who looks for the next owner. A tell has no caller, so it stays.
+    /// Sends an ask back to its caller, who looks for the next owner. A tell has no caller, so it is returned as
+    /// `Some`.
     pub fn return_ask(self) -> Option<Self> {
         if self.receipt.reply_to.is_none() {
             return Some(self);
@@ -48,6 +49,8 @@ pub(super) struct Receipt {
     /// `None` for a tell.
     pub reply_to: Option<ReplyChannel>,
     pub permit: MessagePermit,
+    /// Only for a method that may reply late.
+    pub later: Option<LaterSlot>,
 }
 
 impl Receipt {
@@ -61,7 +64,36 @@ impl Receipt {
     pub fn respond(self, outcome: EngineResult<Delivery>) {
         // Release the permit first, because the caller may need it for its next message.
         self.permit.settle();
+        drop(self.later);
         drop(self.reply_to.map(|reply_to| reply_to.send(outcome)));
+    }
+}
+
+/// Counts a call toward its actor's limit on *late* replies, which are computed after their method has returned.
+///
+/// The sender takes the slot before it queues the message. So at the limit the sender gets an error, and the actor
+/// never has to wait.
+pub(super) struct LaterSlot {
+    mailbox: Arc<Mailbox>,
+    /// Set if a periodic timer made the call. The timer skips its ticks for as long as this reference exists.
+    pub tick: Option<Arc<()>>,
+}
+
+impl LaterSlot {
+    /// Takes over a permit of the mailbox's `later_room`.
+    pub fn new(mailbox: &Arc<Mailbox>, permit: SemaphorePermit<'_>) -> Self {
+        permit.forget();
+        Self { mailbox: mailbox.clone(), tick: None }
+    }
+
+    pub fn try_take(mailbox: &Arc<Mailbox>) -> Option<Self> {
+        mailbox.later_room.try_acquire().ok().map(|permit| Self::new(mailbox, permit))
+    }
+}
+
+impl Drop for LaterSlot {
+    fn drop(&mut self) {
+        self.mailbox.later_room.add_permits(1);
     }
 }
 
@@ -73,6 +105,8 @@ pub(super) struct MessagePermit {
     /// True from the time that the mailbox accepts the message until it is settled. If the permit is dropped in
     /// between, the message counts as lost.
     is_owed: bool,
+    /// True if it is counted in `Counters::outgoing`.
+    is_outgoing: bool,
 }
 
 impl MessagePermit {
@@ -80,14 +114,27 @@ impl MessagePermit {
     #[inline]
     pub fn take(mailbox: Arc<Mailbox>) -> EngineResult<Self> {
         let kind = &mailbox.kind;
-        let taken = kind.counters.add(Counters::PENDING);
         let max = kind.options.messages_max;
-        // Messages that are being forwarded to the key's next owner do not count toward the limit.
-        let is_full = taken >= max as u64 + kind.counters.forwarding.load(Ordering::Relaxed);
+        let is_full =
+            kind.counters.add(Counters::PENDING) >= max as u64 + kind.counters.outgoing.load(Ordering::Relaxed);
 
         // Create the permit even at the limit, because dropping it undoes the count.
-        let permit = Self { mailbox, weight: Counters::PENDING, is_owed: false };
+        let permit = Self { mailbox, weight: Counters::PENDING, is_owed: false, is_outgoing: false };
         if is_full { Err(full("actor_messages", max)) } else { Ok(permit) }
+    }
+
+    /// Returns a permit whatever the limit, for a call that has another bound.
+    pub fn unbounded(mailbox: Arc<Mailbox>) -> Self {
+        mailbox.kind.counters.add(Counters::PENDING);
+        Self { mailbox, weight: Counters::PENDING, is_owed: false, is_outgoing: false }
+    }
+
+    /// Returns the permit of a message in an outbox, which takes no room from the messages to the sender's kind.
+    pub fn outgoing(mailbox: Arc<Mailbox>) -> Self {
+        mailbox.kind.counters.outgoing.fetch_add(1, Ordering::Relaxed);
+        let mut permit = Self::unbounded(mailbox);
+        permit.is_outgoing = true;
+        permit
     }
 
     /// Records that the mailbox has accepted the message.
@@ -116,6 +163,9 @@ impl Drop for MessagePermit {
         // A shutdown reads both numbers under this lock, and must count the message exactly once.
         let state = self.is_owed.then(|| kind.activity.lock());
         kind.counters.remove(self.weight);
+        if self.is_outgoing {
+            kind.counters.outgoing.fetch_sub(1, Ordering::Relaxed);
+        }
         if let Some(mut state) = state {
             state.dropped += 1;
         }

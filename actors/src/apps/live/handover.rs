@@ -13,8 +13,9 @@
 //! The two waits are separate, so an old actor can still send messages, even to itself. The partition moves at once,
 //! and a slow hook delays only its own key.
 //!
-//! If a key moves from A to B to C while A is still forwarding, B holds A's oldest messages, and A sends the rest to C.
-//! To keep their order, a forwarded message waits until the actors of all epochs after its own have forwarded theirs.
+//! Suppose that a key moves from A to B, and on to C while A is still forwarding. B then has A's oldest messages, and A
+//! sends the rest straight to C. Those must not overtake the ones at B. So a forwarded message waits until the actors
+//! of all later epochs than its sender's have forwarded their own queues.
 
 use super::activity::Name;
 use super::mailbox::Mailbox;
@@ -39,14 +40,15 @@ const FORWARDING_MAX: Duration = Duration::from_secs(65);
 /// The step that the earlier actors must have finished. `Stopped` means that all have run their stop hooks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Until {
-    /// Those after this epoch have forwarded their queued messages.
+    /// The actors of all epochs after `after_epoch` have forwarded their queued messages. With 0, that is all actors.
     Forwarded {
         after_epoch: u64,
     },
     Stopped,
 }
 
-/// Waits for the earlier actors of a kind and key, or for all in the partition.
+/// Waits for the earlier actors of `actor`, a kind and a key. With `None`, waits for all those of the partition.
+///
 /// Returns early if the ownership term ends.
 pub(super) async fn wait(engine: &EngineHandle, term: &OwnershipTerm, actor: Option<(&str, &str)>, until: Until) {
     if !term.predecessors.are_gone.load(Ordering::Acquire) {
@@ -115,6 +117,7 @@ async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, reque
         match response {
             // The awaited actors are done, but the peer has others of this partition.
             Ok(true) => return,
+            // The peer has no earlier actor of this partition left.
             Ok(false) => break,
             Err(EngineError::ResourceExhausted { .. }) => clock.sleep(LOOK_EVERY).await,
             Err(_) if clock.monotonic() < retry_until => clock.sleep(LOOK_EVERY).await,
@@ -154,7 +157,7 @@ pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -
     tokio::select! {
         biased;
         () = done => {}
-        () = activity.phases.time_limit(&*engine.env.clock, FORWARDING_MAX), if !request.until_stopped => {
+        () = activity.phases.time_limit(&*engine.env.clock, engine.env.clock.sleep(FORWARDING_MAX)), if !request.until_stopped => {
             tracing::warn!(
                 actor = ?request.actor,
                 "a live actor's handover timed out; the actor may start on its new node before it has stopped on \

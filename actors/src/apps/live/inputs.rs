@@ -1,77 +1,65 @@
-//! Holds the timers, streams and topics of one [`Instance`](crate::apps::live::Instance), so that they end with it.
-//!
-//! A live actor can set named timers and attach streams, both of which produce calls of its methods. It publishes items
-//! to named topics. All of this is only in memory.
+//! Gives one [`Instance`](crate::apps::live::Instance) its access to the engine: timers, streams, topics, stored state
+//! and the outbox.
 
-use super::ActorContext;
+use super::commits::{Commits, Effect, StateCell, StateWriter};
+use super::delivery::Mode;
+use super::mailbox::Mailbox;
+use super::outbox::Letter;
 use super::payload::{Item, Message};
-use super::topics::Topics;
+use super::route::Route;
+use super::sources::{Action, Sources};
+use super::target::Target;
+use super::{ActorContext, StopReason, check_name};
+use crate::apps::ownership_term::OwnershipTerm;
 use crate::engine::EngineHandle;
-use futures::StreamExt;
-use futures::stream::{BoxStream, SelectAll};
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use leasehold_contract::{EngineError, EngineResult};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// A longer delay or period counts as this one, which keeps it within the range of the clock.
 const DELAY_MAX: Duration = Duration::from_hours(24 * 365 * 10);
 /// A shorter period counts as this one.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
+/// Is added to the partition's epoch to make the fencing token that an actor passes to outside systems.
+///
+/// Up to store format 7, a key belonged to another partition, whose epoch may have been higher. Applications have
+/// stored those tokens, so the new ones must be higher still.
+const FENCE_BASE: u64 = 1 << 32;
 
-/// The time at which a timer is due, and a number that keeps equal times in the order in which they were set.
-type Slot = (Duration, u64);
-
-/// The call that a timer makes.
-enum Action {
-    Once(Message),
-    /// The period, and a function that builds each call.
-    Every(Duration, Box<dyn FnMut() -> Message + Send>),
-}
-
-/// The timers and streams of an instance.
-#[derive(Default)]
-struct Sources {
-    /// The timers by due time, each with its name.
-    timers: BTreeMap<Slot, (Arc<str>, Action)>,
-    /// The key in `timers` of each name.
-    slots: BTreeMap<Arc<str>, Slot>,
-    /// The number of timers set so far, which orders those with equal times.
-    timers_set: u64,
-    /// The number of timers that fire once.
-    pending_once: usize,
-    streams: Option<SelectAll<BoxStream<'static, Message>>>,
-    /// Alternates with each poll, so that neither timers nor streams can starve the other.
-    is_streams_turn: bool,
-}
-
-/// A call that a timer or a stream has produced.
-pub(super) struct Input {
-    pub message: Message,
-    /// False for a periodic timer, which must not keep its actor from becoming idle.
-    pub is_activity: bool,
-}
-
-/// The timers, streams and topics of one instance, with its node and its context.
+/// The surroundings of one instance.
 pub struct Inputs {
     engine: Arc<EngineHandle>,
+    mailbox: Arc<Mailbox>,
     context: ActorContext,
     /// Most actors have no timers or streams, and allocate nothing.
     ///
     /// The mutex is never locked, and only lets a method hold `&self` across an await.
     sources: Mutex<Option<Box<Sources>>>,
-    pub(super) topics: Topics,
+    /// `None` for an instance without stored state.
+    pub(super) commits: Option<Arc<Commits>>,
     /// False during the start hook, whose timers count from its end.
     has_begun: bool,
     /// True once the actor has asked to stop after the current call.
     pub(super) wants_stop: bool,
+    stop_reason: Option<StopReason>,
 }
 
 impl Inputs {
-    pub(super) fn new(engine: Arc<EngineHandle>, context: ActorContext) -> Self {
-        let (sources, topics) = Default::default();
-        Self { engine, context, sources, topics, has_begun: false, wants_stop: false }
+    pub(super) fn new(engine: Arc<EngineHandle>, mailbox: Arc<Mailbox>) -> Self {
+        let context = ActorContext { key: mailbox.target.key.clone(), fence: FENCE_BASE + mailbox.term.epoch };
+        Self {
+            engine,
+            mailbox,
+            context,
+            sources: Mutex::default(),
+            commits: None,
+            has_begun: false,
+            wants_stop: false,
+            stop_reason: None,
+        }
     }
 
     /// Returns the actor's node.
@@ -79,48 +67,108 @@ impl Inputs {
         &self.engine
     }
 
+    pub(crate) fn shared_engine(&self) -> Arc<EngineHandle> {
+        self.engine.clone()
+    }
+
     /// Returns the actor's key and fence.
     pub const fn context(&self) -> &ActorContext {
         &self.context
     }
 
-    fn sources(&mut self) -> &mut Option<Box<Sources>> {
-        self.sources.get_mut()
+    /// Returns the ownership term in which the instance runs.
+    pub(crate) fn term(&self) -> &OwnershipTerm {
+        &self.mailbox.term
     }
 
-    /// Sets a timer that fires once. It replaces any timer with this name.
+    /// Returns the reason why the stop hook runs, or `None` outside that hook.
+    pub const fn stop_reason(&self) -> Option<StopReason> {
+        self.stop_reason
+    }
+
+    /// Gives the instance its stored state, whose value is now `loaded`.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` if it has stored state already.
+    pub fn open_state(&mut self, writer: Box<dyn StateWriter>, loaded: Option<Bytes>) -> EngineResult<StateCell> {
+        if self.has_state() {
+            return Err(EngineError::invalid_input("an actor has at most one stored value; put both into one struct"));
+        }
+        let commits = Commits::new(self.engine.clone(), self.mailbox.clone(), writer, loaded);
+        *self.mailbox.commits.lock() = Some(commits.clone());
+        Ok(StateCell(self.commits.insert(commits).clone()))
+    }
+
+    /// Returns true after [`Self::open_state`].
+    pub const fn has_state(&self) -> bool {
+        self.commits.is_some()
+    }
+
+    pub(super) fn sources(&mut self) -> Option<&mut Sources> {
+        self.sources.get_mut().as_deref_mut()
+    }
+
+    /// Sets a timer that fires once. It replaces any timer or stream with this name.
     pub fn after(&mut self, name: &str, delay: Duration, message: Message) {
         self.set_timer(name, delay.min(DELAY_MAX), Action::Once(message));
     }
 
-    /// Sets a timer that first fires after one period. It replaces any timer with this name.
+    /// Sets a timer that first fires after one period. It replaces any timer or stream with this name.
     pub fn every(&mut self, name: &str, period: Duration, message: Box<dyn FnMut() -> Message + Send>) {
         let period = period.clamp(PERIOD_MIN, DELAY_MAX);
-        self.set_timer(name, period, Action::Every(period, message));
+        self.set_timer(name, period, Action::Every { period, message, tick: Arc::default() });
     }
 
     fn set_timer(&mut self, name: &str, delay: Duration, action: Action) {
         // During the start hook, store only the delay. `begin` adds the time at which the hook ended.
         let now = if self.has_begun { self.engine.env.clock.monotonic() } else { Duration::ZERO };
-        let sources = self.sources().get_or_insert_default();
-        // Reuse the allocated name of the timer that this one replaces.
-        let name = sources.remove(name).map_or_else(|| name.into(), |(name, _)| name);
-        sources.insert(name, now + delay, action);
+        self.sources.get_mut().get_or_insert_default().set_timer(name, now + delay, action);
     }
 
-    /// Removes a timer. Returns false if there is none with this name.
+    /// Adds a stream of calls. It replaces any timer or stream with this name.
+    pub fn follow(&mut self, name: &str, calls: BoxStream<'static, Message>) {
+        self.sources.get_mut().get_or_insert_default().follow(&self.mailbox, name, calls);
+    }
+
+    /// Removes a timer or a stream. Returns false if there is none with this name.
     pub fn cancel(&mut self, name: &str) -> bool {
-        self.sources().as_mut().is_some_and(|sources| sources.remove(name).is_some())
-    }
-
-    /// Adds a stream of calls.
-    pub fn attach(&mut self, calls: BoxStream<'static, Message>) {
-        self.sources().get_or_insert_default().streams.get_or_insert_default().push(calls);
+        self.sources().is_some_and(|sources| sources.cancel(name))
     }
 
     /// Passes an item to the subscribers of a topic.
-    pub fn publish(&self, topic: &str, item: Item) {
-        self.topics.publish(topic, item);
+    pub fn publish(&self, topic: &'static str, item: Item) {
+        self.emit(Effect::Item(topic, item));
+    }
+
+    /// Puts a message to another actor into the outbox.
+    ///
+    /// # Errors
+    ///
+    /// `resource_exhausted` if the outbox is full for this address, and `invalid_input` for an invalid key.
+    pub fn tell(&self, kind: &str, key: &str, mut message: Message) -> EngineResult<()> {
+        check_name("key", key)?;
+        let to = Target::new(kind, key);
+
+        // Skip the outbox if all changes are durable and no earlier message to this address is unfinished. A message to
+        // an actor on this node then goes straight into its mailbox.
+        if self.commits.as_ref().is_none_or(|commits| commits.is_clean()) && !self.mailbox.outbox.owes(&to, u64::MAX) {
+            let Err(unsent) = Route::to(self.engine.clone(), to.clone()).post(message, Mode::Tell, None) else {
+                return Ok(());
+            };
+            message = unsent;
+        }
+        self.emit(Effect::Tell(Letter::accept(&self.mailbox, to, message)?));
+        Ok(())
+    }
+
+    /// Lets an effect leave the actor, once its changes so far are durable.
+    #[inline]
+    pub(super) fn emit(&self, effect: Effect) {
+        match &self.commits {
+            Some(commits) => commits.hold(effect),
+            None => effect.release(&self.engine, &self.mailbox),
+        }
     }
 
     /// Stops the instance after the current call.
@@ -131,80 +179,15 @@ impl Inputs {
     /// Starts the timers that the start hook has set.
     pub(super) fn begin(&mut self, now: Duration) {
         self.has_begun = true;
-        let Some(sources) = self.sources() else { return };
-        sources.pending_once = 0;
-        for ((delay, _), (name, action)) in std::mem::take(&mut sources.timers) {
-            sources.insert(name, now + delay, action);
+        if let Some(sources) = self.sources() {
+            sources.begin(now);
         }
     }
 
-    /// Drops all timers and streams.
-    pub(super) fn clear(&mut self) {
-        *self.sources() = None;
-    }
-
-    pub(super) fn has_sources(&mut self) -> bool {
-        self.sources().is_some()
-    }
-
-    /// Returns true if a stream or a timer that fires once prevents an idle stop.
-    pub(super) fn prevents_idle_stop(&mut self) -> bool {
-        self.sources().as_ref().is_some_and(|sources| sources.pending_once > 0 || sources.streams.is_some())
-    }
-
-    pub(super) fn next_timer(&mut self) -> Option<Duration> {
-        self.sources().as_ref()?.timers.first_key_value().map(|((due, _), _)| *due)
-    }
-
-    /// Returns the next call. Timers and streams take turns.
-    pub(super) fn poll(&mut self, context: &mut Context<'_>, now: Duration) -> Option<Input> {
-        let sources = self.sources().as_mut()?;
-        sources.is_streams_turn = !sources.is_streams_turn;
-        if sources.is_streams_turn {
-            sources.poll_streams(context).or_else(|| sources.fire(now))
-        } else {
-            sources.fire(now).or_else(|| sources.poll_streams(context))
-        }
-    }
-}
-
-impl Sources {
-    fn insert(&mut self, name: Arc<str>, due: Duration, action: Action) {
-        self.timers_set += 1;
-        self.pending_once += usize::from(matches!(action, Action::Once(_)));
-        let slot = (due, self.timers_set);
-        self.slots.insert(name.clone(), slot);
-        self.timers.insert(slot, (name, action));
-    }
-
-    fn remove(&mut self, name: &str) -> Option<(Arc<str>, Action)> {
-        let (name, action) = self.timers.remove(&self.slots.remove(name)?)?;
-        self.pending_once -= usize::from(matches!(action, Action::Once(_)));
-        Some((name, action))
-    }
-
-    /// Returns the call of the first timer if it is due, and schedules a periodic one again.
-    fn fire(&mut self, now: Duration) -> Option<Input> {
-        let (&(due, _), (name, _)) = self.timers.first_key_value().filter(|((due, _), _)| *due <= now)?;
-        match self.remove(&name.clone())? {
-            (_, Action::Once(message)) => Some(Input { message, is_activity: true }),
-            (name, Action::Every(period, mut next_message)) => {
-                let message = next_message();
-                // Missed ticks are not made up.
-                let next = if due + period > now { due + period } else { now + period };
-                self.insert(name, next, Action::Every(period, next_message));
-                Some(Input { message, is_activity: false })
-            }
-        }
-    }
-
-    fn poll_streams(&mut self, context: &mut Context<'_>) -> Option<Input> {
-        let Poll::Ready(message) = self.streams.as_mut()?.poll_next_unpin(context) else { return None };
-        // All streams have ended, so they no longer prevent an idle stop.
-        if message.is_none() {
-            self.streams = None;
-        }
-        Some(Input { message: message?, is_activity: true })
+    /// Drops all timers and streams before the stop hook.
+    pub(super) fn end(&mut self, reason: StopReason) {
+        self.stop_reason = Some(reason);
+        *self.sources.get_mut() = None;
     }
 }
 

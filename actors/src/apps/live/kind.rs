@@ -4,13 +4,13 @@
 
 use super::ActorOptions;
 use super::activity::{Activity, Counters, Registration};
-use super::errors::{full, is_missing_code};
+use super::errors::full;
 use super::instance::Definition;
 use super::mailbox::Mailbox;
-use super::payload::Message;
 use crate::apps::ownership_term::OwnershipTerm;
+use crate::shared::meters::table::Metric;
 use dashmap::DashMap;
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::EngineResult;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -25,6 +25,8 @@ pub(super) struct Kind {
     mailboxes: DashMap<Arc<str>, Arc<Mailbox>>,
     /// One permit for each further actor that may start.
     actors: Arc<Semaphore>,
+    /// One permit for each further stop hook that may run.
+    pub stop_turns: Arc<Semaphore>,
 }
 
 /// The resources that the supervisor of a new mailbox needs to start.
@@ -43,19 +45,13 @@ impl Kind {
             counters: Arc::default(),
             mailboxes: DashMap::new(),
             actors: Arc::new(Semaphore::new(options.actors_max)),
+            stop_turns: Arc::new(Semaphore::new(options.stop_hooks)),
         }
     }
 
-    /// Converts a message to the kind's types.
-    pub fn prepare(&self, message: &mut Message) -> EngineResult<()> {
-        self.definition.prepare(message).map_err(|error| {
-            // Senders recognise this error by its text and retry, so it must stay unchanged.
-            if is_missing_code(&error) {
-                return error;
-            }
-            let name = &self.name;
-            EngineError::invalid_input(format!("argument: the live actor {name:?} cannot decode it ({error})"))
-        })
+    /// Counts an event of this kind for the metrics.
+    pub fn count(&self, metric: Metric, label: &'static str) {
+        self.activity.count(metric, &self.name, label);
     }
 
     /// Returns a key's mailbox on this node, without opening one.

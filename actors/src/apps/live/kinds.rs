@@ -48,8 +48,22 @@ impl Kinds {
         Ok(kind)
     }
 
+    /// Returns the shared copy of the engine's handle.
+    pub(super) fn shared(&self, engine: &EngineHandle) -> Arc<EngineHandle> {
+        let mut known = self.engine.lock();
+        known.upgrade().unwrap_or_else(|| {
+            let shared = Arc::new(engine.clone());
+            *known = Arc::downgrade(&shared);
+            shared
+        })
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<Arc<Kind>> {
         self.by_name.lock().get(name).cloned()
+    }
+
+    pub(crate) fn contains(&self, name: &str) -> bool {
+        self.by_name.lock().contains_key(name)
     }
 
     pub(crate) fn names(&self) -> Vec<String> {
@@ -74,14 +88,4 @@ impl Kinds {
         let kinds = std::mem::take(&mut *self.by_name.lock());
         drop(kinds);
     }
-}
-
-/// Returns the shared copy of the engine's handle.
-pub(super) fn shared(engine: &EngineHandle) -> Arc<EngineHandle> {
-    let mut known = engine.node.kinds.engine.lock();
-    known.upgrade().unwrap_or_else(|| {
-        let shared = Arc::new(engine.clone());
-        *known = Arc::downgrade(&shared);
-        shared
-    })
 }

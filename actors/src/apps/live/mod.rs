@@ -6,14 +6,16 @@
 //!
 //! ```text
 //! Route ── its last mailbox is open ──────────▶ Mailbox ──▶ one task: Supervisor ▶ Running ▶ Instance
-//!   └───── otherwise, through the key's owner ──┘                     timers, streams ──┘
+//!   └───── otherwise, through the key's owner ──┘                     timers, streams ──┘          │
+//!                               askers, subscribers, Outbox ◀── Commits, if it has stored state ◀──┘
 //! ```
 //!
 //! A *kind* is a registered type of actor, and an *instance* is the value for one key between its start hook and its
 //! stop hook. The sender of an *ask* waits for a reply, and the sender of a *tell* does not. A method may also return
 //! first, and compute its reply late, in a separate task.
 //!
-//! The mailbox outlives each instance, so a panic loses only the message that caused it.
+//! The mailbox outlives each instance, so a panic loses only the message that caused it. The key's subscriptions and
+//! its outbox belong to the mailbox too. Whatever leaves an instance first waits for its stored state (`commits.rs`).
 //!
 //! # Authority
 //!
@@ -29,6 +31,8 @@
 //! old owner runs them under its old epoch, and the next actor waits for that too.
 
 mod activity;
+mod chain;
+mod commits;
 mod delivery;
 mod departure;
 mod encoding_check;
@@ -41,32 +45,43 @@ mod kind;
 mod kinds;
 mod mailbox;
 mod observe;
+mod outbox;
+mod outlook;
 mod payload;
+mod reply;
+mod response;
 mod restart_pause;
 mod route;
 mod running;
+mod scope;
 mod shutdown;
 mod singleton;
+mod sources;
 mod subscription;
 mod target;
 mod ticks;
 mod topics;
 
-pub use delivery::METHOD_FAILED;
-pub(crate) use delivery::{answer, check_message, stream_topic};
+pub use commits::{StateCell, StateWriter};
+pub use delivery::{Hold, call_json, hold};
+pub(crate) use delivery::{answer, check_message, stream_hold, stream_topic};
 pub(crate) use departure::{begin_leaving, postpones_move};
 pub use encoding_check::{check_encoding, enable_encoding_checks};
-pub use errors::lacks_method;
+pub use errors::{METHOD_FAILED, has_not_run, lacks_method, unreadable};
 pub(crate) use handover::await_actors;
 pub use inputs::Inputs;
-pub use instance::{Definition, Instance, Reply};
+pub use instance::{Definition, Instance, ToJson};
 pub(crate) use kinds::Kinds;
 pub(crate) use observe::{HUNG_AFTER, hung_actors, write_metrics};
-pub use observe::{Outlook, outlook};
-pub use payload::{Item, Message, Payload, convert, read_item, take, unpack};
+pub use observe::{InstanceView, inspect, instance_counts, start_error};
+pub use outlook::{Outlook, outlook};
+pub use payload::{Item, Message, Payload, Published, convert, from_json, read_item, take, unpack};
+pub use reply::Reply;
 pub use route::Route;
-pub(crate) use shutdown::{Shutdown, finish_messages};
+pub use scope::before_call;
+pub(crate) use shutdown::{Losses, Shutdown, finish_messages};
 pub use subscription::Receiver;
+pub use target::partition_of;
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult};
@@ -77,8 +92,8 @@ use std::time::Duration;
 const NAME_BYTES_MAX: usize = 256;
 /// The largest value of each bound in [`ActorOptions`].
 const BOUND_MAX: usize = 1 << 24;
-/// The longest idle time.
-const IDLE_MAX: Duration = Duration::from_hours(24 * 365);
+/// The longest time in [`ActorOptions`].
+const TIME_MAX: Duration = Duration::from_hours(24 * 365);
 
 /// The error of an in-memory actor's hook or method. `?` converts other errors to it, including `anyhow::Error`.
 pub type HookError = Box<dyn std::error::Error + Send + Sync>;
@@ -102,6 +117,24 @@ impl ActorContext {
     }
 }
 
+/// The reason why the stop hook of a live actor runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StopReason {
+    /// It has had no message for its idle time.
+    Idle,
+    /// It has called `stop`.
+    Requested,
+    /// Its key has moved to another node, as it also does when a node leaves a cluster.
+    Moved,
+    /// Its node is shutting down, and no other node takes the key.
+    Shutdown,
+    /// An operator has stopped it, or is changing its stored state.
+    Operator,
+    /// The store has refused its state. Nothing that the hook stores, tells or publishes has any effect.
+    WriteRefused,
+}
+
 /// The limits for one actor kind on one node.
 ///
 /// At a limit, the sender gets `resource_exhausted`, and the error's `pool` field names the limit.
@@ -119,24 +152,52 @@ pub struct ActorOptions {
     /// The maximum number of actors, 65,536 by default. A message that would start another actor gets an error with the
     /// pool `actors`.
     pub actors_max: usize,
+    /// The maximum number of unfinished calls per actor whose method returns a `Later`, 4,096 by default. The error's
+    /// pool is `actor_laters`. Other methods still run.
+    pub laters: usize,
+    /// The maximum number of undelivered messages from one actor to one address, 1,024 by default. The error's pool is
+    /// `actor_outbox`.
+    pub outbox: usize,
+    /// The maximum number of stop hooks that run at once, 256 by default. The others wait for their turn.
+    pub stop_hooks: usize,
+    /// The time after which a method is cancelled, and its instance is replaced as after a panic. There is none by
+    /// default. A test node, whose clock jumps, does not enforce it.
+    pub method_timeout: Option<Duration>,
 }
 
 impl Default for ActorOptions {
     fn default() -> Self {
-        Self { idle: Duration::from_mins(2), mailbox: 1024, messages_max: 65_536, actors_max: 65_536 }
+        Self {
+            idle: Duration::from_mins(2),
+            mailbox: 1024,
+            messages_max: 65_536,
+            actors_max: 65_536,
+            laters: 4096,
+            outbox: 1024,
+            stop_hooks: 256,
+            method_timeout: None,
+        }
     }
 }
 
 impl ActorOptions {
     fn validate(&self) -> EngineResult<()> {
-        let bounds = [("mailbox", self.mailbox), ("messages_max", self.messages_max), ("actors_max", self.actors_max)];
+        let bounds = [
+            ("mailbox", self.mailbox),
+            ("messages_max", self.messages_max),
+            ("actors_max", self.actors_max),
+            ("laters", self.laters),
+            ("outbox", self.outbox),
+            ("stop_hooks", self.stop_hooks),
+        ];
         if let Some((name, bound)) = bounds.into_iter().find(|(_, bound)| !(1..=BOUND_MAX).contains(bound)) {
             return Err(EngineError::invalid_input(format!("{name}: must be from 1 to {BOUND_MAX}, but is {bound}")));
         }
-        if self.idle.is_zero() || self.idle > IDLE_MAX {
+
+        let times = [("idle", self.idle), ("method_timeout", self.method_timeout.unwrap_or(TIME_MAX))];
+        if let Some((name, time)) = times.into_iter().find(|(_, time)| time.is_zero() || *time > TIME_MAX) {
             return Err(EngineError::invalid_input(format!(
-                "idle: must be above zero and at most a year, but is {:?}",
-                self.idle
+                "{name}: must be above zero and at most a year, but is {time:?}"
             )));
         }
         Ok(())

@@ -1,9 +1,7 @@
-//! Shows what a node's live actors are doing: to the metrics, the log, the problems reported to operators, and the test
-//! kit.
+//! Shows what a node's live actors are doing: to the metrics, the log and operators.
 //!
 //! A live actor runs one call at a time, so a call that hangs blocks all its other messages. A watchdog task looks for
-//! such calls and reports them. It also sends a tick once a second, for the timeouts in `ticks.rs`. The test kit needs
-//! to know when all actors are idle, so that it can skip time.
+//! such calls and reports them. It also sends a tick once a second, for the timeouts in `ticks.rs`.
 
 use super::mailbox::{Mailbox, Status};
 use super::ticks::TICK;
@@ -86,43 +84,56 @@ pub(crate) fn hung_actors(engine: &EngineHandle) -> Vec<HungActor> {
 }
 
 pub(crate) fn write_metrics(engine: &EngineHandle, samples: &mut SampleSet) {
-    for (kind, counters) in &engine.node.kinds.activity.lock().kinds {
+    let state = engine.node.kinds.activity.lock();
+    for (kind, counters) in &state.kinds {
         samples.count(Metric::LiveActors, &[kind], counters.started.load(Ordering::Relaxed));
         samples.count(Metric::LiveMessages, &[kind], counters.pending());
         samples.count(Metric::LivePanics, &[kind], counters.panics.load(Ordering::Relaxed));
+        // An alert on an increase needs the series before its first event.
+        samples.count(Metric::LiveFailedStops, &[kind], 0);
+        samples.count(Metric::LiveDroppedTells, &[kind], 0);
+
+        let calls = counters.calls.lock();
+        samples.count(Metric::LiveCalls, &[kind, "ok"], calls.ok);
+        samples.count(Metric::LiveCalls, &[kind, "error"], calls.failed);
+        samples.histogram(Metric::LiveCallTime, &[kind], &calls.durations);
+    }
+
+    for ((metric, kind, label), count) in &state.events {
+        let labels: &[&str] = if label.is_empty() { &[kind] } else { &[kind, label] };
+        samples.count(*metric, labels, *count);
     }
 }
 
-/// The work and the timers of the live actors on a test node.
-#[derive(Clone, Debug, Default)]
-pub struct Outlook {
-    /// The name of an actor that has work now.
-    pub busy: Option<String>,
-    /// The monotonic time of the next timer or idle stop.
-    pub next_timer: Option<Duration>,
-    /// True if the node has registered no such actors.
-    pub is_unused: bool,
+/// Returns the number of instances on this node, for each registered kind.
+pub fn instance_counts(engine: &EngineHandle) -> Vec<(String, u64)> {
+    let state = engine.node.kinds.activity.lock();
+    state.kinds.iter().map(|(kind, counters)| (kind.to_string(), counters.started.load(Ordering::Relaxed))).collect()
 }
 
-/// Returns the outlook of a test node, whose clock skips idle time.
-pub fn outlook(engine: &EngineHandle) -> Outlook {
-    let now = engine.env.clock.monotonic();
-    let activity = &engine.node.kinds.activity;
-    let is_starting = activity.lock().unstarted_singletons() > 0;
-    let mailboxes = activity.lock().mailboxes();
+/// One instance, as an operator sees it.
+#[derive(Clone, Debug)]
+pub struct InstanceView {
+    /// The time since its start hook ended.
+    pub age: Duration,
+    /// The number of queued messages.
+    pub queued: u64,
+    /// The name of the running method or hook.
+    pub running: Option<String>,
+}
 
-    // This text stands in for the name of an actor that must always run and has not started yet.
-    let busy = is_starting.then(|| "that always runs".to_owned());
-    let mut outlook = Outlook { busy, next_timer: None, is_unused: activity.lock().kinds.is_empty() };
-    for mailbox in &mailboxes {
-        mailbox.inspect(|status, has_messages| match *status {
-            // An actor whose start hook keeps failing must not keep the clock from advancing.
-            Status::Retrying => {}
-            Status::Waiting(timer) if !has_messages && timer.is_none_or(|at| at > now) => {
-                outlook.next_timer = outlook.next_timer.into_iter().chain(timer).min();
-            }
-            _ => outlook.busy = Some(format!("{}/{}", mailbox.target.kind, mailbox.target.key)),
-        });
-    }
-    outlook
+/// Describes a key on this node, if it has an instance or a message that waits for one.
+pub fn inspect(engine: &EngineHandle, kind: &str, key: &str) -> Option<InstanceView> {
+    let mailbox = engine.node.kinds.get(kind)?.find(key)?;
+    let age = mailbox.started_at().map(|started_at| engine.env.clock.monotonic().saturating_sub(started_at));
+    mailbox.inspect(|status, queued| {
+        let running = if let Status::Running { method, .. } = status { Some(method.to_string()) } else { None };
+        let is_active = age.is_some() || running.is_some() || queued > 0;
+        is_active.then(|| InstanceView { age: age.unwrap_or_default(), queued: queued as u64, running })
+    })
+}
+
+/// Returns the error of a key's start hook on this node, unless a later start has succeeded.
+pub fn start_error(engine: &EngineHandle, kind: &str, key: &str) -> Option<String> {
+    engine.node.kinds.get(kind)?.find(key)?.start_error.lock().as_deref().map(str::to_owned)
 }

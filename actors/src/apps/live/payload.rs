@@ -2,21 +2,46 @@
 //!
 //! A message to an actor on the same node is passed as a boxed value, which costs no serialisation.
 
+use super::chain::Chain;
 use crate::cluster::protocol::MethodCall;
 use bytes::Bytes;
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::EngineResult;
 use leasehold_core::wire;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::Any;
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// A value of the application, or its encoded form.
 pub type Payload = Box<dyn Content>;
 
 /// A published value, which the subscribers of one node share.
-pub type Item = Arc<dyn Content + Sync>;
+pub type Item = Arc<Published<dyn Content + Sync>>;
+
+/// The memory that a queued item takes beside its value.
+const ITEM_OVERHEAD: usize = 64;
+
+/// A value for subscribers, with its size once that has been measured.
+pub struct Published<T: ?Sized> {
+    bytes: OnceLock<usize>,
+    pub(super) value: T,
+}
+
+impl<T: Content + Sync> Published<T> {
+    /// Wraps a value.
+    pub fn item(value: T) -> Item {
+        Arc::new(Self { bytes: OnceLock::new(), value })
+    }
+}
+
+impl Published<dyn Content + Sync> {
+    /// Estimates its memory from its encoded form, if it has one.
+    pub(super) fn bytes(&self) -> usize {
+        let measure = || self.value.encode().map_or(size_of_val(&self.value), |encoded| encoded.len());
+        ITEM_OVERHEAD + *self.bytes.get_or_init(measure)
+    }
+}
 
 /// A value that can travel to another node.
 pub trait Content: Any + Send {
@@ -26,7 +51,7 @@ pub trait Content: Any + Send {
 
 impl<T: Serialize + Send + 'static> Content for T {
     fn encode(&self) -> EngineResult<Bytes> {
-        wire::encode(self)
+        wire::encode_value(self)
     }
 }
 
@@ -39,46 +64,54 @@ impl Content for Encoded {
     }
 }
 
-/// The content of an envelope.
-pub enum Message {
-    /// A call of a live actor's method.
-    Call {
-        /// The method's name.
-        method: Cow<'static, str>,
-        /// The method's position on this node, which `Definition::prepare` fills in.
-        index: usize,
-        /// The argument.
-        argument: Payload,
-    },
-    /// A request for the items of a topic.
-    Subscribe(Cow<'static, str>),
+/// A call of a live actor's method.
+pub struct Message {
+    /// The method's name.
+    pub method: Cow<'static, str>,
+    /// The argument.
+    pub argument: Payload,
+    /// The method's position on this node, which `Definition::prepare` fills in.
+    pub index: usize,
+    /// True if the method returns a `Later`, which `Definition::prepare` fills in too.
+    pub may_reply_late: bool,
+    pub(super) chain: Chain,
 }
 
 impl Message {
     /// Returns the call of a method.
-    pub const fn call(method: Cow<'static, str>, argument: Payload) -> Self {
-        Self::Call { method, index: 0, argument }
+    pub fn call(method: Cow<'static, str>, argument: Payload) -> Self {
+        Self { method, argument, index: 0, may_reply_late: false, chain: Chain::default() }
     }
 
     /// Returns the call that another node has sent. Its argument stays encoded until the method's type is known.
     pub(super) fn received(call: MethodCall) -> Self {
-        Self::call(call.method.into(), Box::new(Encoded(call.argument)))
+        Self { chain: Chain::received(call.chain), ..Self::call(call.method.into(), Box::new(Encoded(call.argument))) }
     }
 
     /// Encodes the call for another node.
     pub(super) fn encode(&self) -> EngineResult<MethodCall> {
-        match self {
-            Self::Call { method, argument, .. } => {
-                Ok(MethodCall { method: method.to_string(), argument: argument.encode()? })
-            }
-            Self::Subscribe(_) => Err(EngineError::invalid_input("a subscription has its own request")),
-        }
+        Ok(MethodCall {
+            method: self.method.to_string(),
+            argument: self.argument.encode()?,
+            chain: self.chain.encode(),
+        })
     }
+}
 
-    /// Returns the name of the method that it runs.
-    pub(super) fn method(&self) -> Cow<'static, str> {
-        if let Self::Call { method, .. } = self { method.clone() } else { Cow::Borrowed("handle") }
-    }
+/// Reads an argument from JSON. As between nodes, an unknown field is refused, so that it is not silently lost.
+pub fn from_json<T: Serialize + DeserializeOwned + Send + 'static>(json: &[u8]) -> Result<Payload, String> {
+    let value: serde_json::Value = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+    let mut unknown = None;
+    let read = serde_ignored::deserialize(&value, |path| unknown = unknown.take().or_else(|| is_set(&value, &path)));
+    let argument: T = read.map_err(|error| error.to_string())?;
+    unknown.map_or_else(|| Ok(Box::new(argument) as Payload), |field| Err(format!("unknown field `{field}`")))
+}
+
+/// Returns the path of a field as text, unless it is `null`. That is how serde writes a new optional field.
+fn is_set(value: &serde_json::Value, path: &serde_ignored::Path<'_>) -> Option<String> {
+    let text = path.to_string();
+    let pointer: String = text.split('.').filter(|part| *part != "?").flat_map(|part| ["/", part]).collect();
+    value.pointer(&pointer).is_none_or(|field| !field.is_null()).then_some(text)
 }
 
 /// Converts an argument to `T`, or leaves it unchanged if that fails.
@@ -98,13 +131,13 @@ pub fn take<T: 'static>(payload: Payload) -> T {
 
 /// Takes out a reply.
 pub fn unpack<T: DeserializeOwned + 'static>(payload: Payload) -> EngineResult<T> {
-    if (&*payload as &dyn Any).is::<T>() { Ok(take(payload)) } else { wire::decode_answer(&payload.encode()?) }
+    if (&*payload as &dyn Any).is::<T>() { Ok(take(payload)) } else { wire::decode_value(&payload.encode()?) }
 }
 
 /// Returns a copy of a published value.
 pub fn read_item<T: DeserializeOwned + Clone + 'static>(item: &Item) -> EngineResult<T> {
-    match (&**item as &dyn Any).downcast_ref::<T>() {
+    match (&item.value as &dyn Any).downcast_ref::<T>() {
         Some(value) => Ok(value.clone()),
-        None => wire::decode_answer(&item.encode()?),
+        None => wire::decode_value(&item.value.encode()?),
     }
 }

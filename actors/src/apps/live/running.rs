@@ -9,41 +9,42 @@
 //! idle for a while, unless it has a subscription, a reply that is still being computed, a stream or a timer that fires
 //! once.
 
-use super::HookError;
-use super::delivery::{METHOD_FAILED, Upstream};
-use super::envelope::{Delivery, Envelope, MessagePermit, Receipt};
-use super::inputs::Input;
-use super::instance::{Instance, Reply, describe};
+use super::StopReason;
+use super::activity::Calls;
+use super::commits::{Effect, Readiness};
+use super::envelope::{Envelope, MessagePermit, Receipt};
+use super::errors::for_caller;
+use super::instance::Instance;
 use super::mailbox::{Mailbox, Popped, Status};
-use super::payload::{Message, Payload};
-use crate::apps::ownership_term::LOOK_EVERY;
+use super::payload::Message;
+use super::reply::Reply;
+use super::response::{Response, guarded, respond};
+use super::sources::Input;
 use crate::engine::EngineHandle;
-use crate::supervision::Role;
+use crate::shared::meters::CALL;
+use crate::shared::meters::table::Metric;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Sleep};
-use leasehold_contract::EngineError;
-use leasehold_core::error::{BackendErrorKind, BugKind};
 use leasehold_fleet::panic_message;
-use std::borrow::Cow;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tracing::{Instrument, Span};
+use tracing::Span;
 
-/// An actor lets other tasks run after this many calls in a row, or after this time. A sender pauses after 128 tells,
-/// and yielding within such a burst would wake another thread.
+/// An actor lets other tasks run after this many calls in a row, or after `BATCH_TIME`.
+///
+/// A sender yields after 128 tells. The limit is higher, because yielding in the middle of those would wake another
+/// thread.
 const BATCH_CALLS: u32 = 256;
 const BATCH_TIME: Duration = Duration::from_micros(200);
 
 /// The reason why an instance has stopped taking calls.
 pub(super) enum Served {
-    /// It is idle, it has asked to stop, or its ownership term or its node is ending.
-    Stop,
-    /// It has panicked with this text, in this message.
+    Stop(StopReason),
+    /// It has panicked or timed out. The fields are the error's text and the receipt of the message, if any.
     Panicked(String, Option<Receipt>),
 }
 
@@ -56,7 +57,9 @@ enum Work {
 /// The calls that an actor runs without a pause.
 struct Batch {
     began: Duration,
-    calls: u32,
+    /// The number of times that the actor has looked for work.
+    polls: u32,
+    has_calls: bool,
     /// True if the ownership term held when the batch began. Checking the node's lease in the store reads the clock. A
     /// batch is shorter than that lease's precision, so one check is enough.
     has_lease: bool,
@@ -72,12 +75,30 @@ pub(super) struct Running {
     batch: Option<Batch>,
     /// One sleep for the next timer and the idle stop. It is replaced only by an earlier one, so it can end too soon.
     alarm: Option<(Duration, Sleep)>,
+    /// The wait for a paused ownership term to hold again.
+    resumed: Option<BoxFuture<'static, ()>>,
+    /// The time at which the last call began, until its duration is recorded.
+    call_began: Option<Duration>,
+    /// The calls of this batch. Adding each to the kind's metrics would make all its actors share a lock.
+    calls: Calls,
+    /// True once a call has returned.
+    pub has_worked: bool,
 }
 
 impl Running {
     pub fn new(mut instance: Box<dyn Instance>, now: Duration) -> Self {
         instance.inputs().begin(now);
-        Self { instance, active_at: None, is_inputs_turn: false, batch: None, alarm: None }
+        Self {
+            instance,
+            active_at: None,
+            is_inputs_turn: false,
+            batch: None,
+            alarm: None,
+            resumed: None,
+            call_began: None,
+            calls: Calls::default(),
+            has_worked: false,
+        }
     }
 
     /// Runs calls until the instance must stop. Dropping the future cancels the running call, and keeps the instance.
@@ -90,48 +111,99 @@ impl Running {
                 Work::End(served) => return served,
             };
 
-            let method = message.method();
-            let reply = match message {
-                Message::Subscribe(topic) => {
-                    let upstream = Upstream::Local(self.instance.inputs().topics.subscribe(topic), mailbox.keep());
-                    Ok(Reply::Now(Ok(Box::new(upstream))))
-                }
-                message @ Message::Call { .. } => {
-                    guarded(span.clone(), async { self.instance.call(message).await }).await
+            let method = message.method.clone();
+            let call = guarded(span.clone(), async { self.instance.call(message).await });
+            // A test clock jumps ahead while methods run, so it must not enforce the timeout.
+            let returned = match mailbox.kind.options.method_timeout.filter(|_| !engine.env.clock.skips()) {
+                None => call.await,
+                Some(timeout) => Box::pin(within(engine, &method, timeout, call)).await,
+            };
+            let reply = match returned {
+                Ok(reply) => self.end_call(reply),
+                Err(panic) => {
+                    mailbox.kind.count(Metric::LiveCalls, "panic");
+                    return Served::Panicked(panic, receipt);
                 }
             };
-            match reply {
-                Ok(Reply::Now(result)) => respond(mailbox, &method, result, receipt),
-                Ok(Reply::Later(result)) => {
-                    reply_later(engine, mailbox, method, result.instrument(span).boxed(), receipt);
-                }
-                Err(panic) => return Served::Panicked(panic, receipt),
-            }
 
-            if self.instance.inputs().wants_stop {
-                return Served::Stop;
+            let inputs = self.instance.inputs();
+            inputs.emit(Effect::Response(Response::new(mailbox, method, reply, span, receipt)));
+            if inputs.wants_stop {
+                return Served::Stop(StopReason::Requested);
             }
         }
     }
 
+    /// Commits and counts a call that has returned. If its changes were rolled back, it fails whatever it has returned.
+    #[inline]
+    fn end_call(&mut self, mut reply: Reply) -> Reply {
+        if let Some(commits) = &self.instance.inputs().commits
+            && let Err(error) = commits.end_method()
+            && !matches!(reply, Reply::Now(Err(_)))
+        {
+            reply = Reply::Now(Err(error.into()));
+        }
+
+        self.has_worked = true;
+        self.calls.ok += u64::from(matches!(reply, Reply::Now(Ok(_))));
+        self.calls.failed += u64::from(matches!(reply, Reply::Now(Err(_))));
+        reply
+    }
+
+    /// Ends the batch, and adds its calls to the metrics.
+    pub fn end_batch(&mut self, engine: &EngineHandle, mailbox: &Mailbox) {
+        if self.call_began.is_some() {
+            self.time_last_call(engine.env.clock.monotonic());
+        }
+        if self.batch.take().is_some_and(|batch| batch.has_calls) {
+            mailbox.kind.counters.calls.lock().merge(&std::mem::take(&mut self.calls));
+        }
+    }
+
+    #[inline]
+    fn time_last_call(&mut self, now: Duration) {
+        if let Some(began) = self.call_began.take() {
+            self.calls.durations.observe(&CALL, now.saturating_sub(began).as_micros() as u64);
+        }
+    }
+
+    /// Records that a call begins.
+    #[inline]
+    fn begin_call(&mut self, now: Duration, message: Message, span: Span, receipt: Option<Receipt>) -> Work {
+        self.call_began = Some(now);
+        if let Some(batch) = &mut self.batch {
+            batch.has_calls = true;
+        }
+        Work::Call(message, span, receipt)
+    }
+
     /// Returns the next call or the reason to stop. If there is neither, it arranges for the task to be woken.
     #[inline]
-    fn poll_work(&mut self, context: &mut Context<'_>, engine: &EngineHandle, mailbox: &Mailbox) -> Poll<Work> {
+    fn poll_work(&mut self, context: &mut Context<'_>, engine: &EngineHandle, mailbox: &Arc<Mailbox>) -> Poll<Work> {
         let clock = &*engine.env.clock;
         let phases = &mailbox.kind.activity.phases;
         let now = clock.monotonic();
         let mut active_at = *self.active_at.get_or_insert(now);
-        if mailbox.term.ended.is_set() || phases.expired.is_set() {
-            return Poll::Ready(Work::End(Served::Stop));
+        self.time_last_call(now);
+
+        // Stop after a failed write, a move, the end of a shutdown's grace period or an operator's request.
+        let readiness = self.instance.inputs().commits.as_ref().map_or(Readiness::Ready, |commits| commits.readiness());
+        let fault = (readiness == Readiness::Faulted).then_some(StopReason::WriteRefused);
+        if let Some(reason) = fault.or_else(|| mailbox.interruption()) {
+            return Poll::Ready(Work::End(Served::Stop(reason)));
         }
         // The batch is over. Yield to other tasks, and continue right afterwards.
-        let Some(may_start) = self.continue_batch(mailbox, now) else {
+        let Some(is_owner) = self.continue_batch(mailbox, now) else {
+            self.end_batch(engine, mailbox);
             context.waker().wake_by_ref();
             return Poll::Pending;
         };
 
-        // Inputs take turns with messages. They end early in a shutdown, which they must not prolong.
-        let has_sources = self.instance.inputs().has_sources();
+        let may_start = is_owner && readiness == Readiness::Ready;
+
+        // Timers and streams alternate with messages. They are no longer polled once a shutdown rejects new messages,
+        // so that they cannot prolong it.
+        let has_sources = self.instance.inputs().sources().is_some();
         let takes_inputs = has_sources && may_start && !phases.closed.is_set();
         let is_inputs_turn = std::mem::take(&mut self.is_inputs_turn);
         if takes_inputs
@@ -141,14 +213,16 @@ impl Running {
             return Poll::Ready(work);
         }
 
+        // Take the next message. If there is none, `is_kept` says whether something prevents an idle stop.
         let (is_blocked, is_kept) = match self.pop(context, mailbox, may_start) {
             Popped::Envelope(Envelope { message, span, receipt }) => {
                 self.active_at = None;
                 self.is_inputs_turn = true;
-                return Poll::Ready(Work::Call(message, span, Some(receipt)));
+                return Poll::Ready(self.begin_call(now, message, span, Some(receipt)));
             }
             Popped::Empty { is_closed, .. } if is_closed || phases.stopping.is_set() => {
-                return Poll::Ready(Work::End(Served::Stop));
+                let reason = if is_closed { StopReason::Moved } else { StopReason::Shutdown };
+                return Poll::Ready(Work::End(Served::Stop(reason)));
             }
             Popped::Empty { is_kept, was_released, .. } => {
                 if was_released {
@@ -156,45 +230,64 @@ impl Running {
                 }
                 (false, is_kept)
             }
-            // A message is waiting for the ownership term to hold again, so the actor is not idle.
+            // A message is waiting for a write or for the ownership term, so the actor is not idle.
             Popped::Blocked => (true, true),
         };
 
         // The idle check comes before the inputs, because a slow periodic call is always due.
         let idle_at = active_at + mailbox.kind.options.idle;
         if idle_at <= now && !is_kept && !self.is_kept_by_inputs() {
-            return Poll::Ready(Work::End(Served::Stop));
+            return Poll::Ready(Work::End(Served::Stop(StopReason::Idle)));
         }
         if takes_inputs && let Some(work) = self.poll_input(context, mailbox, now) {
             return Poll::Ready(work);
         }
 
+        // There is nothing to do. Sleep until the next timer or the idle stop, whichever comes first.
         let idle_at = (!is_kept && !self.is_kept_by_inputs()).then_some(idle_at);
-        let timer = if takes_inputs { self.instance.inputs().next_timer() } else { None };
-        // Nothing announces that a paused ownership term holds again.
-        let retry_at = (!may_start && (is_blocked || has_sources)).then(|| now + LOOK_EVERY);
-        let wake_at = [idle_at, timer, retry_at].into_iter().flatten().min();
+        let timer = self.instance.inputs().sources().and_then(|sources| sources.next_timer()).filter(|_| takes_inputs);
+        let wake_at = idle_at.into_iter().chain(timer).min();
+        if !is_owner && (is_blocked || has_sources) {
+            self.wait_for_term(context, mailbox);
+        }
         // A test clock needs to know until when the actor has nothing to do.
         if clock.skips() {
             mailbox.set_status(Status::Waiting(wake_at));
         }
+        self.end_batch(engine, mailbox);
         self.sleep(context, clock, wake_at);
         Poll::Pending
     }
 
-    /// Counts a poll, and returns whether it may start a call. Returns `None` if other tasks must run first.
+    /// Counts a poll, and returns whether this node still owns the key. Returns `None` if the batch is over.
     fn continue_batch(&mut self, mailbox: &Mailbox, now: Duration) -> Option<bool> {
-        let batch = self.batch.get_or_insert_with(|| Batch { began: now, calls: 0, has_lease: mailbox.term.holds() });
-        batch.calls += 1;
-        if batch.calls > BATCH_CALLS || now > batch.began + BATCH_TIME {
-            self.batch = None;
+        let batch = self.batch.get_or_insert_with(|| Batch {
+            began: now,
+            polls: 0,
+            has_calls: false,
+            has_lease: mailbox.term.holds(),
+        });
+        batch.polls += 1;
+        if batch.polls > BATCH_CALLS || now > batch.began + BATCH_TIME {
             return None;
         }
         Some(batch.has_lease && mailbox.term.seems_to_hold())
     }
 
     fn is_kept_by_inputs(&mut self) -> bool {
-        self.instance.inputs().prevents_idle_stop()
+        self.instance.inputs().sources().is_some_and(|sources| sources.prevents_idle_stop())
+    }
+
+    /// Wakes the task once its ownership term holds again.
+    fn wait_for_term(&mut self, context: &mut Context<'_>, mailbox: &Mailbox) {
+        let resumed = self.resumed.get_or_insert_with(|| {
+            let term = mailbox.term.clone();
+            async move { term.until_holds().await }.boxed()
+        });
+        if resumed.as_mut().poll(context).is_ready() {
+            self.resumed = None;
+            context.waker().wake_by_ref();
+        }
     }
 
     /// Takes the next envelope that somebody still wants.
@@ -209,9 +302,10 @@ impl Running {
     }
 
     /// Returns the call of a due timer or of a stream item, if there is one.
-    fn poll_input(&mut self, context: &mut Context<'_>, mailbox: &Mailbox, now: Duration) -> Option<Work> {
-        let inputs = self.instance.inputs();
-        let Input { mut message, is_activity } = match catch_unwind(AssertUnwindSafe(|| inputs.poll(context, now))) {
+    fn poll_input(&mut self, context: &mut Context<'_>, mailbox: &Arc<Mailbox>, now: Duration) -> Option<Work> {
+        let sources = self.instance.inputs().sources()?;
+        let polled = catch_unwind(AssertUnwindSafe(|| sources.poll(context, mailbox, now)));
+        let Input { mut message, later, is_activity } = match polled {
             Ok(input) => input?,
             Err(panic) => return Some(Work::End(Served::Panicked(panic_message(&*panic), None))),
         };
@@ -219,19 +313,25 @@ impl Running {
             self.active_at = None;
         }
 
-        if let Err(error) = mailbox.kind.prepare(&mut message) {
-            respond(mailbox, &message.method(), Err(error.into()), None);
+        if let Err(error) = mailbox.kind.definition.prepare(&mut message) {
+            respond(mailbox, &message.method, Err(for_caller(error).into()), None);
             // The other inputs have not been polled yet.
             context.waker().wake_by_ref();
             return None;
         }
-        mailbox.set_status(Status::running(message.method()));
-        Some(Work::Call(message, mailbox.target.span(None), None))
+
+        mailbox.begin_call(message.method.clone());
+        // A shutdown waits for a late reply through its permit.
+        let receipt = later.map(|slot| Receipt {
+            reply_to: None,
+            permit: MessagePermit::unbounded(mailbox.clone()),
+            later: Some(slot),
+        });
+        Some(self.begin_call(now, message, mailbox.target.span(None), receipt))
     }
 
-    /// Ends the batch, and wakes the task at the latest at this time.
+    /// Wakes the task at the latest at this time.
     fn sleep(&mut self, context: &mut Context<'_>, clock: &dyn Clock, wake_at: Option<Duration>) {
-        self.batch = None;
         let Some(wake_at) = wake_at else { return };
 
         self.alarm.take_if(|(at, _)| *at > wake_at);
@@ -243,71 +343,20 @@ impl Running {
     }
 }
 
-/// Runs the application's code in a span, and returns the text of a panic.
-pub(super) fn guarded<T>(span: Span, work: impl Future<Output = T>) -> impl Future<Output = Result<T, String>> {
-    let caught = AssertUnwindSafe(work).catch_unwind().instrument(span);
-    caught.map(|ended| ended.map_err(|panic| panic_message(&*panic)))
-}
-
-/// Passes a method's result to its asker. Without an asker, an error is logged.
-#[inline]
-fn respond(mailbox: &Mailbox, method: &str, result: Result<Payload, HookError>, receipt: Option<Receipt>) {
-    let outcome = result.map(|reply| Delivery::Done(Some(reply))).map_err(|error| {
-        let message = describe(&error);
-        if receipt.as_ref().is_none_or(|receipt| receipt.reply_to.is_none() || receipt.is_abandoned()) {
-            let (kind, key) = (&*mailbox.target.kind, &*mailbox.target.key);
-            tracing::error!(kind, key, method, error = message, "a live actor's method failed, and nobody awaits it");
+/// Runs a call, and fails like a panic if it takes longer than `timeout`.
+async fn within(
+    engine: &EngineHandle,
+    method: &str,
+    timeout: Duration,
+    call: impl Future<Output = Result<Reply, String>>,
+) -> Result<Reply, String> {
+    let clock = &*engine.env.clock;
+    let began = clock.monotonic();
+    tokio::select! {
+        biased;
+        returned = call => returned,
+        () = engine.node.kinds.ticks.sleep(clock, began, timeout) => {
+            Err(format!("the method {method:?} ran for longer than its `method_timeout` of {timeout:?}"))
         }
-        EngineError::Transport { backend: METHOD_FAILED, kind: BackendErrorKind::Other, message }
-    });
-    if let Some(receipt) = receipt {
-        receipt.respond(outcome);
-    }
-}
-
-/// Computes a reply in a task of its own, which ends early if its asker leaves.
-fn reply_later(
-    engine: &Arc<EngineHandle>,
-    mailbox: &Arc<Mailbox>,
-    method: Cow<'static, str>,
-    result: BoxFuture<'static, Result<Payload, HookError>>,
-    mut receipt: Option<Receipt>,
-) {
-    // A tick or a stream item has no permit yet. At the limit, its task runs without one.
-    receipt = receipt.or_else(|| Some(Receipt { reply_to: None, permit: MessagePermit::take(mailbox.clone()).ok()? }));
-    if let Some(receipt) = &mut receipt {
-        receipt.permit.make_late();
-    }
-
-    let (owner, mailbox, keeper) = (engine.clone(), mailbox.clone(), mailbox.keep());
-    let reply = async move {
-        let _keeper = keeper;
-        let reply_to = receipt.as_mut().and_then(|receipt| receipt.reply_to.as_mut());
-        let asker_left = futures::future::OptionFuture::from(reply_to.map(tokio::sync::oneshot::Sender::closed));
-        let result = tokio::select! {
-            biased;
-            () = owner.env.terms.node_ended.wait() => return,
-            Some(()) = asker_left => None,
-            result = guarded(Span::none(), result) => Some(result),
-        };
-        match result {
-            Some(Ok(result)) => respond(&mailbox, &method, result, receipt),
-            Some(Err(panic)) => report_panic(&owner, &mailbox, &panic, receipt),
-            None => drop(receipt.map(|receipt| receipt.permit.settle())),
-        }
-    };
-    engine.env.tasks.spawn_application(reply.boxed());
-}
-
-/// Logs and counts a panic, and passes its text to the asker.
-pub(super) fn report_panic(engine: &EngineHandle, mailbox: &Mailbox, panic: &str, receipt: Option<Receipt>) {
-    let (kind, key) = (&*mailbox.target.kind, &*mailbox.target.key);
-    tracing::error!(kind, key, panic, "a live actor panicked");
-    mailbox.kind.counters.panics.fetch_add(1, Ordering::Relaxed);
-
-    let cause = format!("the actor {kind:?} with the key {key:?} panicked: {panic}");
-    engine.env.tree.fail(Role::LiveActor, Some(mailbox.term.partition), &cause);
-    if let Some(receipt) = receipt {
-        receipt.respond(Err(EngineError::bug(BugKind::Panic, cause)));
     }
 }

@@ -41,8 +41,13 @@ impl<'a> Shutdown<'a> {
         Self { engine, activity, before: Losses { messages: state.dropped, stop_hooks: state.failed_stop_hooks } }
     }
 
+    /// Waits until an actor calls the engine during this shutdown, for example to save its state in a durable actor.
+    pub async fn calls_engine(&self) {
+        self.activity.phases.calls_engine.wait().await;
+    }
+
     /// Finishes the accepted messages within `grace`, and stops all actors.
-    pub async fn finish(self, grace: Duration) -> Losses {
+    pub async fn finish(&self, grace: Duration) -> Losses {
         let phases = &self.activity.phases;
         let in_time = async {
             // The last messages and the stop hooks of the previous owners may need the actors here.

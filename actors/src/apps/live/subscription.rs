@@ -7,33 +7,46 @@
 //! A `Feed` is that shared subscription, and its `Pump` is the task that renews it and copies its items. After each
 //! renewal, subscribers get a `None`, which marks a gap where they may have missed items.
 //!
-//! Sharing means that each item crosses the network only once for each node. A subscription ends when the actor stops
-//! or moves, and renewing it starts the actor again.
+//! Sharing means that each item crosses the network only once for each node. A subscription ends when the key moves
+//! or the connection breaks.
 
 use super::delivery::{Mode, Upstream, timed_out};
-use super::payload::{Item, Message};
+use super::payload::Item;
 use super::restart_pause::RestartPause;
 use super::target::Target;
 use super::topics::{Buffer, has_reader};
 use crate::apps::flag::Flag;
 use crate::engine::EngineHandle;
+use crate::shared::meters::table::Metric;
 use crate::write::router::unserved;
 use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};
 use parking_lot::Mutex;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
+
+/// The most subscriptions that are being opened at once. After a broken connection, all would otherwise renew together.
+const RENEWALS_MAX: usize = 256;
 
 /// An actor, and one of its topics.
 type Name = (Target, Cow<'static, str>);
 
 /// The feeds of a node that have a subscriber.
-#[derive(Default)]
-pub(super) struct Feeds(Mutex<BTreeMap<Name, Weak<FeedHandle>>>);
+pub(super) struct Feeds {
+    by_name: Mutex<BTreeMap<Name, Weak<FeedHandle>>>,
+    /// One permit for each further subscription that may be opened at other nodes now.
+    pub renewals: Semaphore,
+}
+
+impl Default for Feeds {
+    fn default() -> Self {
+        Self { by_name: Mutex::default(), renewals: Semaphore::new(RENEWALS_MAX) }
+    }
+}
 
 /// The items of one key and topic on this node.
 #[derive(Default)]
@@ -66,7 +79,7 @@ struct FeedHandle {
 impl Drop for FeedHandle {
     fn drop(&mut self) {
         self.feed.is_unused.set();
-        let mut feeds = self.engine.node.kinds.feeds.0.lock();
+        let mut feeds = self.engine.node.kinds.feeds.by_name.lock();
         // A new subscriber may have started another feed already.
         if feeds.get(&self.name).is_some_and(|handle| handle.strong_count() == 0) {
             feeds.remove(&self.name);
@@ -77,13 +90,18 @@ impl Drop for FeedHandle {
 /// The receiving end of one subscriber.
 pub struct Receiver {
     buffer: Arc<Buffer>,
-    _feed: Arc<FeedHandle>,
+    feed: Arc<FeedHandle>,
 }
 
 impl Receiver {
     /// Polls for the next item. The inner `None` is a gap, and the outer one means that this node has stopped.
     pub fn poll_next(&self, context: &Context<'_>) -> Poll<Option<Option<Item>>> {
-        self.buffer.poll(context, VecDeque::pop_front)
+        let event = self.buffer.poll(context, Iterator::next);
+        if matches!(event, Poll::Ready(Some(None))) {
+            let FeedHandle { engine, name: (target, _), .. } = &*self.feed;
+            engine.node.kinds.activity.count(Metric::LiveGaps, &target.kind, "");
+        }
+        event
     }
 }
 
@@ -113,7 +131,7 @@ pub(super) async fn subscribe(
                 return Err(unserved(target.partition(engine)));
             }
             if state.is_registered {
-                return Ok(Receiver { buffer: state.add_subscriber(), _feed: handle.clone() });
+                return Ok(Receiver { buffer: state.add_subscriber(), feed: handle.clone() });
             }
             if let Some(error) = state.last_error.as_ref().filter(|_| state.failures > earlier_failures) {
                 return Err(error.clone());
@@ -130,7 +148,7 @@ pub(super) async fn subscribe(
 
 /// Returns the feed of a name, and its number of failures so far.
 fn find_or_start(engine: &Arc<EngineHandle>, name: Name) -> (Arc<FeedHandle>, u64) {
-    let mut feeds = engine.node.kinds.feeds.0.lock();
+    let mut feeds = engine.node.kinds.feeds.by_name.lock();
     if let Some(handle) = feeds.get(&name).and_then(Weak::upgrade) {
         let failures = handle.feed.state.lock().failures;
         return (handle, failures);
@@ -180,12 +198,8 @@ impl Pump {
         let clock = &engine.env.clock;
         let mut restart_pause = RestartPause::new();
         loop {
-            let mut message = Some(Message::Subscribe(topic.clone()));
-            let timeout = engine.env.options.command_deadline;
-            let reply = target.send(engine, &mut message, Mode::Subscribe, clock.monotonic(), timeout);
-
             let mut lasted = Duration::ZERO;
-            match Box::pin(reply).await.and_then(Upstream::of) {
+            match Box::pin(Upstream::open(engine, target, topic)).await {
                 Ok(upstream) => {
                     let began = clock.monotonic();
                     self.drain(upstream).await;

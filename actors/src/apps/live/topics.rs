@@ -5,13 +5,16 @@
 
 use super::payload::Item;
 use parking_lot::Mutex;
-use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// The number of items by which a reader may fall behind.
-const BUFFER_ITEMS: usize = 1024;
+/// The bytes by which a reader may fall behind.
+const BUFFER_BYTES: usize = 16 << 20;
+/// An item counts toward [`BUFFER_BYTES`] only if this many are already unread.
+///
+/// Measuring an item means encoding it, and a reader that keeps up should not cause that cost.
+const UNMEASURED_ITEMS: usize = 8;
 
 /// An item, or `None` for a gap.
 pub(super) type Event = Option<Item>;
@@ -21,27 +24,45 @@ pub(super) type Event = Option<Item>;
 pub(super) struct Buffer(Mutex<Unread>);
 
 #[derive(Default)]
-struct Unread {
-    events: VecDeque<Event>,
+pub(super) struct Unread {
+    /// Each event, with the bytes that it adds to `bytes`.
+    events: VecDeque<(Event, usize)>,
+    bytes: usize,
     waker: Option<Waker>,
     is_closed: bool,
+}
+
+impl Unread {
+    fn push(&mut self, event: &Event) {
+        if self.bytes > BUFFER_BYTES {
+            self.events = [(None, 0)].into();
+            self.bytes = 0;
+        }
+        // Merge consecutive gaps.
+        if event.is_none() && matches!(self.events.back(), Some((None, _))) {
+            return;
+        }
+
+        let bytes = event.as_ref().filter(|_| self.events.len() >= UNMEASURED_ITEMS).map_or(0, |item| item.bytes());
+        self.bytes += bytes;
+        self.events.push_back((event.clone(), bytes));
+    }
+}
+
+impl Iterator for Unread {
+    type Item = Event;
+
+    fn next(&mut self) -> Option<Event> {
+        let (event, bytes) = self.events.pop_front()?;
+        self.bytes -= bytes;
+        Some(event)
+    }
 }
 
 impl Buffer {
     /// Appends events. A full buffer drops all its items, and starts again with a gap.
     pub fn push(&self, events: &[Event]) {
-        self.change(|unread| {
-            for event in events {
-                if unread.events.len() >= BUFFER_ITEMS {
-                    unread.events.clear();
-                    unread.events.push_back(None);
-                }
-                // Merge consecutive gaps.
-                if event.is_some() || !matches!(unread.events.back(), Some(None)) {
-                    unread.events.push_back(event.clone());
-                }
-            }
-        });
+        self.change(|unread| events.iter().for_each(|event| unread.push(event)));
     }
 
     pub fn close(&self) {
@@ -60,18 +81,16 @@ impl Buffer {
     }
 
     /// Lets `read` take some events, once there is one. Returns `None` when the buffer is closed and empty.
-    pub fn poll<T>(
-        &self,
-        context: &Context<'_>,
-        read: impl FnOnce(&mut VecDeque<Event>) -> Option<T>,
-    ) -> Poll<Option<T>> {
+    pub fn poll<T>(&self, context: &Context<'_>, read: impl FnOnce(&mut Unread) -> Option<T>) -> Poll<Option<T>> {
         let mut unread = self.0.lock();
         if !unread.events.is_empty() {
-            return Poll::Ready(read(&mut unread.events));
+            return Poll::Ready(read(&mut unread));
         }
         if unread.is_closed {
             return Poll::Ready(None);
         }
+        // Give back the memory of a burst.
+        unread.events.shrink_to(128);
         unread.waker = Some(context.waker().clone());
         Poll::Pending
     }
@@ -82,28 +101,59 @@ pub(super) fn has_reader(buffer: &Arc<Buffer>) -> bool {
     Arc::strong_count(buffer) > 1
 }
 
-/// The subscriptions of one instance, one for each node and topic. They end when this is dropped.
+/// The subscriptions to one key, one for each node and topic. They outlive its instances, and end with its mailbox.
 #[derive(Default)]
-pub(super) struct Topics(Vec<(Cow<'static, str>, Arc<Buffer>)>);
+pub(super) struct Topics(Mutex<Subscriptions>);
+
+#[derive(Default)]
+struct Subscriptions {
+    list: Vec<Subscription>,
+    is_closed: bool,
+}
+
+struct Subscription {
+    topic: Box<str>,
+    buffer: Arc<Buffer>,
+    /// True if an instance has ended since it began, or since its last gap.
+    needs_gap: bool,
+}
 
 impl Topics {
-    pub fn subscribe(&mut self, topic: Cow<'static, str>) -> Arc<Buffer> {
+    pub fn subscribe(&self, topic: &str) -> Arc<Buffer> {
         let buffer = Arc::<Buffer>::default();
-        self.0.retain(|(_, buffer)| has_reader(buffer));
-        self.0.push((topic, buffer.clone()));
+        let mut subscriptions = self.0.lock();
+        if subscriptions.is_closed {
+            buffer.close();
+        }
+        subscriptions.list.retain(|one| has_reader(&one.buffer));
+        subscriptions.list.push(Subscription { topic: topic.into(), buffer: buffer.clone(), needs_gap: false });
         buffer
     }
 
     pub fn publish(&self, topic: &str, item: Item) {
         let events = [Some(item)];
-        for (_, buffer) in self.0.iter().filter(|(name, buffer)| name == topic && has_reader(buffer)) {
-            buffer.push(&events);
+        for one in self.0.lock().list.iter().filter(|one| *one.topic == *topic && has_reader(&one.buffer)) {
+            one.buffer.push(&events);
         }
     }
-}
 
-impl Drop for Topics {
-    fn drop(&mut self) {
-        self.0.iter().for_each(|(_, buffer)| buffer.close());
+    /// Records that an instance has ended. The gap waits for the next start, because the mailbox may close instead.
+    pub fn note_end(&self) {
+        self.0.lock().list.iter_mut().for_each(|one| one.needs_gap = true);
+    }
+
+    /// Sends a gap to the subscribers of earlier instances.
+    pub fn note_start(&self) {
+        for one in &mut self.0.lock().list {
+            if std::mem::take(&mut one.needs_gap) {
+                one.buffer.push(&[None]);
+            }
+        }
+    }
+
+    pub fn close(&self) {
+        let mut subscriptions = self.0.lock();
+        subscriptions.is_closed = true;
+        subscriptions.list.drain(..).for_each(|one| one.buffer.close());
     }
 }

@@ -28,7 +28,8 @@ impl World {
     }
 
     fn table(&self) -> PlacementTable {
-        PlacementTable::new(&self.config, self.roles.clone(), |at| self.owners.get(&at).copied(), self.pins.clone())
+        let owner_of = |at| self.owners.get(&at).copied();
+        PlacementTable::new(&self.config, self.roles.clone(), owner_of, |_| None, self.pins.clone())
     }
 
     /// Lets the nodes act in random order until none has anything to take or give. Returns the partitions that moved.

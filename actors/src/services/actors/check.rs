@@ -132,8 +132,12 @@ fn companions(mailbox: &Mailbox) -> Vec<(RecordKey, (bool, &'static str))> {
         (mailbox.address.record_key(RecordKind::ActorState), (mailbox.has_state, "its state")),
         (mailbox.address.record_key(RecordKind::StuckMailbox), (mailbox.stuck_since.is_some(), "its stuck marker")),
     ];
+
+    // Each due time of a reminder has a timer. The mailbox has at most one more, with an empty name: for its next check
+    // whether it is stuck (`look`), or else for its expiry.
     let reminders = mailbox.reminders.iter().filter_map(|one| Some((one.due_at?, one.name.as_str())));
-    let timers = reminders.chain(mailbox.look.map(|(at, _)| (at, "")));
+    let own = mailbox.look.map(|(at, _)| at).or_else(|| mailbox.expires_at());
+    let timers = reminders.chain(own.map(|at| (at, "")));
     all.extend(timers.map(|(at, name)| (Timer::key_of(at, &mailbox.timer_name(name)), (true, "a timer"))));
     all.extend(mailbox.poison().map(|id| (RecordKey::Execution(id.uuid()), (true, "its failed message"))));
     all
@@ -149,6 +153,7 @@ fn message_flaw(
     let Some(execution) = record.and_then(Record::as_execution) else { return Some("is missing") };
     let is_linked = matches!(execution.message(), Ok(Some(link))
         if link.address == mailbox.address && link.page.is_some() && (page.is_none() || page == link.page));
+    // Only the first message may run. In a paused mailbox, it may do so only if it is already unblocked (`is_free`).
     let may_run = (mailbox.is_free || mailbox.pause.is_none()) && mailbox.front() == Some(id);
     if !is_linked {
         Some("has no link to the mailbox")

@@ -2,10 +2,12 @@
 //!
 //! Each actor is changed by its own command, so one rejection does not affect the others.
 
+use super::live;
 use super::order::submit_all;
 use super::pages::{self, Cursor};
 use super::states::{self, MAILBOXES_MAX};
 use crate::engine::EngineHandle;
+use futures::future::join_all;
 use leasehold_contract::{
     DeleteActors, DescribeMailbox, EngineError, EngineResult, ForgetReminder, KeysChanged, ListActors, MailboxAddress,
     RefusedKey,
@@ -44,11 +46,14 @@ pub(crate) async fn delete_actors(engine: &EngineHandle, args: DeleteActors) -> 
     let list = chosen(&args.name, args.namespace.as_ref(), args.prefix.as_deref(), args.all, args.cursor)?;
     let mut report = KeysChanged::default();
     let mut removals = Vec::new();
+    let mut live_actors = Vec::new();
     let next = states::walk(engine, "delete_actors", &list, |mailbox, state| {
         let address = mailbox.address.clone();
         if mailbox.count > 0 {
             let reason = format!("{address} has open messages ({})", mailbox.count);
             report.refused.push(RefusedKey::new(address.key, reason));
+        } else if mailbox.is_live() {
+            live_actors.push(address);
         } else {
             removals.push(RemoveActor { address, if_version: state.map(|state| Uuid::from_u128(state.version)) });
         }
@@ -59,15 +64,28 @@ pub(crate) async fn delete_actors(engine: &EngineHandle, args: DeleteActors) -> 
     for round in removals.chunks(ROUND_KEYS) {
         let outcomes = if args.dry_run { vec![Ok(()); round.len()] } else { submit_all(engine, round.to_vec()).await };
         for (removal, outcome) in round.iter().zip(outcomes) {
-            let key = removal.address.key.clone();
-            match outcome {
-                Ok(()) => report.keys.push(key),
-                Err(EngineError::Validation { detail, .. }) => report.refused.push(RefusedKey::new(key, detail)),
-                Err(error) => return Err(error),
-            }
+            add_outcome(&mut report, &removal.address, outcome)?;
+        }
+    }
+    for round in live_actors.chunks(ROUND_KEYS) {
+        let removals = round.iter().map(|address| live::remove(engine, address.clone()));
+        let outcomes = if args.dry_run { vec![Ok(()); round.len()] } else { join_all(removals).await };
+        for (address, outcome) in round.iter().zip(outcomes) {
+            add_outcome(&mut report, address, outcome)?;
         }
     }
     Ok(report)
+}
+
+/// Lists a key as deleted or as refused. Returns any other error.
+fn add_outcome(report: &mut KeysChanged, address: &MailboxAddress, outcome: EngineResult<()>) -> EngineResult<()> {
+    let key = address.key.clone();
+    match outcome {
+        Ok(()) => report.keys.push(key),
+        Err(EngineError::Validation { detail, .. }) => report.refused.push(RefusedKey::new(key, detail)),
+        Err(error) => return Err(error),
+    }
+    Ok(())
 }
 
 pub(crate) async fn forget_reminder(engine: &EngineHandle, args: ForgetReminder) -> EngineResult<KeysChanged> {

@@ -1,4 +1,4 @@
-//! Implements `list_actors`, which reads states only for their details or for a condition on them.
+//! Implements `list_actors`. It reads the actors' states only if the caller asks for details, or filters by the states.
 
 use super::pages::{Cursor, page};
 use super::states::{self, MAILBOXES_MAX};
@@ -33,6 +33,10 @@ pub(crate) async fn list_actors(engine: &EngineHandle, args: ListActors) -> Engi
         listed.items.extend(found.iter().map(|(_, mailbox)| MailboxView::of(mailbox)));
         listed.next = next.as_ref().map(Cursor::cursor);
     }
+
+    // Hide the live actors that have stored no state. Their record exists only to reject the writes of an earlier
+    // instance.
+    listed.items.retain(|view| view.has_state || !view.is_live);
     listed
         .items
         .sort_by(|one, other| (&one.namespace, &one.name, &one.key).cmp(&(&other.namespace, &other.name, &other.key)));

@@ -1,8 +1,13 @@
 //! Sends messages to durable actors, and reads and controls their states and mailboxes.
+//!
+//! The stored state of a live actor is the same kind of record, so most of these operations cover it too.
 
 pub(crate) mod check;
+mod declared;
 mod keys;
 mod list;
+mod live;
+pub(crate) mod live_record;
 pub(crate) mod order;
 mod pages;
 mod records;
@@ -35,13 +40,22 @@ pub(crate) async fn read_actor(engine: &EngineHandle, args: ReadActor) -> Engine
 }
 
 pub(crate) async fn delete_actor(engine: &EngineHandle, args: DeleteActor) -> EngineResult<ActorSnapshot> {
-    engine.router.submit(RemoveActor { address: args.address()?, if_version: args.if_version }).await?;
+    let address = args.address()?;
+    let records = engine.router.submit(ReadMailbox { address: address.clone(), with_state: true }).await?;
+    // Removing a live actor's state stops its instance first. If the version differs, the rule refuses the removal
+    // anyway, so send the plain command and leave the instance running.
+    if records.stored.version == args.if_version && live::is_live(engine, &records.mailbox).await? {
+        live::remove(engine, address).await?;
+    } else {
+        engine.router.submit(RemoveActor { address, if_version: args.if_version }).await?;
+    }
     Ok(ActorSnapshot::default())
 }
 
 pub(crate) async fn describe_mailbox(engine: &EngineHandle, args: DescribeMailbox) -> EngineResult<MailboxView> {
     let records = engine.router.submit(ReadMailbox { address: args.address()?, with_state: true }).await?;
     let mut view = MailboxView::of(&records.mailbox);
+    view.is_live = live::is_live(engine, &records.mailbox).await?;
     view.changed_at = records.changed_at.map(Rfc3339);
     view.state_bytes = records.stored.state.map(|state| state.bytes().len() as u64);
     view.schema = records.stored.schema;
@@ -56,6 +70,7 @@ pub(crate) async fn pause_mailbox(engine: &EngineHandle, args: PauseMailbox) -> 
 
 pub(crate) async fn resume_mailbox(engine: &EngineHandle, args: ResumeMailbox) -> EngineResult<MailboxView> {
     let address = args.address()?;
+    // The *poison* is the failed message that has paused the mailbox. Retrying it is a replay, so check that first.
     if args.poison == Some(PoisonChoice::Retry) {
         let records = engine.router.submit(ReadMailbox { address: address.clone(), with_state: false }).await?;
         if let Some(poison) = records.mailbox.poison() {

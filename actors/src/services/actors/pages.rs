@@ -1,8 +1,9 @@
 //! Pages through the mailboxes of all partitions.
 //!
-//! Within a partition, the records of the mailboxes with one namespace and name are adjacent and sorted by key. When a
-//! scan meets an unwanted mailbox, it skips to the wanted prefix or past that name. So a filtered list stays fast
-//! beside a million other mailboxes, and a cursor never reveals the key of an unwanted one.
+//! The mailboxes with one namespace and name form a *group*, such as all actors of one type. Within a partition, a
+//! group's records are adjacent and sorted by key. When a scan meets an unwanted mailbox, it skips to the wanted key
+//! prefix or past that group. So a filtered list stays fast beside a million other mailboxes, and a cursor never
+//! reveals the key of an unwanted one.
 
 use crate::engine::EngineHandle;
 use crate::services::limits::pages::page_limit;
@@ -25,7 +26,7 @@ const SCAN_GROWTH: usize = 8;
 /// Sorts after all keys, because no text has this byte.
 const LAST: u8 = 0xff;
 
-/// A place between two records.
+/// A position in the scan: just after the key `after` of a group, which is identified by a hash.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cursor {
     partition: u16,
@@ -41,6 +42,7 @@ impl Cursor {
 
     /// Returns a place just before the keys of a group that start with `prefix`.
     fn before(partition: u16, group: Uuid, prefix: &str) -> Self {
+        // For the prefix `ab`, this is `aa` followed by `LAST`.
         let after = prefix.as_bytes().split_last().map(|(last, rest)| [rest, &[last.saturating_sub(1), LAST]].concat());
         Self { partition, group, after: after.unwrap_or_default() }
     }
@@ -64,13 +66,16 @@ fn address_in(record: &Record) -> Option<&MailboxAddress> {
 }
 
 /// Returns `None` if the mailbox is wanted. Otherwise returns the place at which the scan should continue.
-fn skip_target(args: &ListActors, partition: u16, address: &MailboxAddress) -> Option<Cursor> {
+fn skip_target(args: &ListActors, partition: u16, address: &MailboxAddress, is_live: bool) -> Option<Cursor> {
     let prefix = args.prefix.as_deref().unwrap_or_default();
     let is_in_group = args.namespace.as_ref().is_none_or(|namespace| *namespace == address.namespace)
-        && args.name.as_ref().is_none_or(|name| *name == address.name);
+        && args.name.as_ref().is_none_or(|name| *name == address.name)
+        && !(args.durable_only && is_live);
     if is_in_group && address.key.starts_with(prefix) {
         return None;
     }
+
+    // If the wanted keys of this group are still ahead, jump to them. Otherwise jump past the group.
     let own = Cursor::after(partition, address);
     let first = Some(Cursor::before(partition, own.group, prefix)).filter(|first| is_in_group && own < *first);
     Some(first.unwrap_or_else(|| Cursor { after: vec![LAST], ..own }))
@@ -105,7 +110,8 @@ async fn scan(
             engine.env.backend.scan_kept(home, range, Some(&after), asked).await.map_err(engine.store_failed(op))?;
         for record in &page {
             let Some(address) = address_in(record) else { continue };
-            let past = skip_target(args, home.index, address);
+            let is_live = Mailbox::within(record).is_some_and(|mailbox| mailbox.is_live());
+            let past = skip_target(args, home.index, address, is_live);
             found.extend(past.is_none().then(|| record.clone()));
             place = past.unwrap_or_else(|| Cursor::after(home.index, address));
             if found.len() == room {
@@ -120,7 +126,8 @@ async fn scan(
         asked = asked_max.min(asked * SCAN_GROWTH);
     }
 
-    // The scan has found only markers. Load their mailboxes, some of which may no longer be stuck.
+    // For stuck mailboxes, the scan has read only their `StuckMailbox` markers. Load the mailboxes themselves, some of
+    // which may no longer be stuck.
     if args.stuck {
         let keys: Vec<_> = found.iter().filter_map(address_in).map(|one| one.record_key(RecordKind::Mailbox)).collect();
         found = engine.read(op, home, &keys).await?.into_iter().flatten().collect();

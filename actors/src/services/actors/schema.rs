@@ -1,48 +1,44 @@
-//! Stores an actor's state. Warns if its first state gets the default schema, 1, although its workers use a later one.
+//! Implements `put_actor`, which replaces an actor's stored state, and finds the schema version that workers declare.
+//!
+//! A new state without a `schema` is stored as version 1. If the actor's workers use a later version, they will migrate
+//! that state, so the response has a warning.
 
+use super::declared::declared_schema;
+use super::live;
 use crate::engine::EngineHandle;
 use leasehold_contract::{ActorStored, EngineResult, MailboxAddress, PutActor};
-use leasehold_core::catalogue::DeclaredTask;
-use leasehold_core::command::EditActor;
-use leasehold_core::partition::Partition;
-use leasehold_core::record::RecordKind;
-
-/// The most task declarations that are read. The scan starts at the actor's methods.
-const METHODS_MAX: usize = 64;
+use leasehold_core::command::{EditActor, ReadMailbox};
 
 pub(crate) async fn put_actor(engine: &EngineHandle, args: PutActor) -> EngineResult<ActorStored> {
+    // Without `if_version`, the call creates the actor's first state.
     let is_default = args.schema.is_none() && args.if_version.is_none();
     let address = args.address()?;
     let warning = if is_default { warning(engine, &address).await? } else { None };
+    let records = engine.router.submit(ReadMailbox { address: address.clone(), with_state: true }).await?;
+    let is_live = live::is_live(engine, &records.mailbox).await?;
 
     let PutActor { state, schema, if_version, force, .. } = args;
-    let edit = EditActor { address, state, schema, if_version, version: engine.env.entropy.uuid(), force };
-    let mut stored = ActorStored::from(engine.router.submit(edit).await?);
+    let reencrypts = args.reencrypts && if_version.is_some();
+    let version = engine.env.entropy.uuid();
+    let edit = EditActor { address, state, schema, if_version, version, force, is_live, reencrypts };
+    // A running live actor must stop before its state is replaced. That is unnecessary if only the encryption changes,
+    // or if the version does not match, because the rule then refuses the edit anyway.
+    let must_stop = is_live && !reencrypts && records.stored.version == if_version;
+    let stored = if must_stop { live::edit(engine, edit, force).await } else { engine.router.submit(edit).await };
+
+    let mut stored = ActorStored::from(stored?);
     stored.warnings.extend(warning);
     Ok(stored)
 }
 
-/// Returns the warning for a first state without a schema. The workers of `default` often serve all namespaces.
+/// Returns the warning for a first state without a schema.
 async fn warning(engine: &EngineHandle, address: &MailboxAddress) -> EngineResult<Option<String>> {
     let name = &address.name;
-    let mut declared = declared_in(engine, address.namespace.as_str(), name).await?;
-    if declared.is_none() && address.namespace.as_str() != "default" {
-        declared = declared_in(engine, "default", name).await?;
-    }
+    let declared = declared_schema(engine, address).await?;
     Ok(declared.filter(|schema| *schema > 1).map(|schema| {
         format!(
             "{address} is stored as schema 1, and the workers of {name} will migrate it to {schema}; \
              if it already has that layout, store it again with `schema`"
         )
     }))
-}
-
-/// Returns the highest schema that is declared for an actor.
-async fn declared_in(engine: &EngineHandle, namespace: &str, name: &str) -> EngineResult<Option<u32>> {
-    let before = DeclaredTask::key_of(namespace, &format!("{name}."), "");
-    let range = RecordKind::DeclaredTask.into();
-    let tasks =
-        engine.scan_named::<DeclaredTask>("put_actor", Partition::SYSTEM, range, Some(&before), METHODS_MAX).await?;
-    let actors = tasks.iter().filter(|task| task.namespace.as_str() == namespace).filter_map(|task| task.actor());
-    Ok(actors.filter(|actor| actor.name == name).map(|actor| actor.schema).max())
 }

@@ -34,6 +34,8 @@ pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> E
         return Err(EngineError::invalid_input(detail));
     }
 
+    super::live::check_send(engine, &address).await?;
+
     let began = engine.env.clock.monotonic();
     let mut keys = args.items.iter().map(|item| item.key.as_ref().unwrap_or(&args.key));
     let has_several_keys = keys.next().is_some_and(|first| keys.any(|key| key != first));

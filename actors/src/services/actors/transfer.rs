@@ -1,17 +1,19 @@
-//! Implements `export_actors` and `import_actors`, which copy the states of durable actors.
+//! Implements `export_actors` and `import_actors`, which copy the states of durable and live actors.
 //!
 //! An export contains only states. It counts the reminders, messages and pauses that it leaves out. An import reads
 //! each stored state, and writes the new one only if the version is still the same.
 
+use super::live;
 use super::order::submit_all;
 use super::states::{self, MAILBOXES_MAX};
 use crate::engine::EngineHandle;
+use futures::future::join_all;
 use leasehold_contract::{
     ActorExport, ActorSnapshot, ActorsImported, EngineError, EngineResult, ExportActors, ExportedActor,
     IMPORT_ITEMS_MAX, ImportActors, JsonText, ListActors, MailboxAddress, RefusedImport, TRANSFER_BYTES,
 };
-use leasehold_core::command::{EditActor, ReadMailbox};
-use leasehold_core::mailbox::ORDERED;
+use leasehold_core::command::{ActorRecords, EditActor, ReadMailbox};
+use leasehold_core::mailbox::{Mailbox, ORDERED};
 
 /// The states that an import compares and stores at once.
 const ROUND_ITEMS: usize = 128;
@@ -21,6 +23,7 @@ pub(crate) async fn export_actors(engine: &EngineHandle, args: ExportActors) -> 
     list.namespace = args.namespace;
     list.name = args.name;
     list.prefix = args.prefix;
+    list.durable_only = args.durable_only;
     list.cursor = args.cursor;
     list.limit = Some(MAILBOXES_MAX);
 
@@ -28,6 +31,7 @@ pub(crate) async fn export_actors(engine: &EngineHandle, args: ExportActors) -> 
     let mut bytes = 0;
     let next = states::walk(engine, "export_actors", &list, |mailbox, state| {
         let address = &mailbox.address;
+        // Count what the export leaves out. The mailboxes of ordered keys belong to no actor.
         if address.name != ORDERED {
             page.reminders += mailbox.reminders.iter().filter(|reminder| reminder.due_at.is_some()).count() as u64;
             page.messages += mailbox.count;
@@ -36,6 +40,7 @@ pub(crate) async fn export_actors(engine: &EngineHandle, args: ExportActors) -> 
         if let Some(state) = state {
             let mut item = ExportedActor::new(&address.name, &address.key, state.schema, state.json.clone());
             item.namespace = Some(address.namespace.clone());
+            item.is_live = mailbox.is_live();
             bytes += state.json.bytes().len();
             page.items.push(item);
         }
@@ -89,8 +94,10 @@ async fn import_round(
     let mut edits = Vec::new();
     let mut written = Vec::new();
     for (read, (index, address, item)) in submit_all(engine, reads).await.into_iter().zip(round) {
-        let stored = read?.stored;
-        if is_same(&stored, item) {
+        let ActorRecords { mailbox, stored, .. } = read?;
+        if let Some(reason) = other_owner(engine, &mailbox, item).await? {
+            report.refused.push(RefusedImport::new(index, false, reason));
+        } else if is_same(&stored, item) {
             report.unchanged += 1;
         } else if stored.version.is_some() && !args.overwrite {
             report.refused.push(RefusedImport::new(
@@ -107,12 +114,17 @@ async fn import_round(
                 if_version: stored.version,
                 version: engine.env.entropy.uuid(),
                 force: false,
+                is_live: item.is_live,
+                reencrypts: false,
             });
         }
     }
 
-    let outcomes =
-        if args.dry_run { vec![Ok(ActorSnapshot::default()); edits.len()] } else { submit_all(engine, edits).await };
+    let outcomes = if args.dry_run {
+        vec![Ok(ActorSnapshot::default()); edits.len()]
+    } else {
+        join_all(edits.into_iter().map(|edit| store(engine, edit, args.overwrite))).await
+    };
     for ((index, had_state), outcome) in written.into_iter().zip(outcomes) {
         match outcome {
             Ok(_) if had_state => report.replaced += 1,
@@ -124,6 +136,27 @@ async fn import_round(
         }
     }
     Ok(())
+}
+
+async fn store(engine: &EngineHandle, edit: EditActor, overwrites: bool) -> EngineResult<ActorSnapshot> {
+    if edit.is_live { live::edit(engine, edit, overwrites).await } else { engine.router.submit(edit).await }
+}
+
+/// Returns the reason to refuse an item: it is a live actor's while the address is a durable actor's, or the reverse.
+///
+/// It also refuses a live actor whose name is invalid.
+async fn other_owner(engine: &EngineHandle, mailbox: &Mailbox, item: &ExportedActor) -> EngineResult<Option<String>> {
+    let address = &mailbox.address;
+    if !item.is_live {
+        let is_live = live::is_live(engine, mailbox).await?;
+        return Ok(
+            is_live.then(|| format!("{address} belongs to a live actor; set `is_live` in the item to import it"))
+        );
+    }
+    if !mailbox.is_live() && !mailbox.is_empty() {
+        return Ok(Some(format!("{address} belongs to a durable actor; delete it before you import a live actor")));
+    }
+    Ok(live::check_name(&address.name).err())
 }
 
 fn is_same(stored: &ActorSnapshot, item: &ExportedActor) -> bool {

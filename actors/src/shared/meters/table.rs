@@ -76,6 +76,12 @@ metrics! {
     LiveActors "live_actors" Gauge [kind] "Live actors that are running on this node"
     LiveMessages "live_actor_messages" Gauge [kind] "Messages to live actors that are queued or running"
     LivePanics "live_actor_panics" Counter [kind] "Panics in live actors"
+    LiveCalls "live_actor_calls" Counter [kind outcome] "Calls of live actors: ok, error, panic, cancelled, not_run"
+    LiveCallTime "live_actor_call_seconds" Histogram(CALL) [kind] "The time for which methods of live actors run"
+    LiveStarts "live_actor_starts" Counter [kind reason] "Starts of live actors: message, subscriber, crash, retry"
+    LiveFailedStops "live_actor_failed_stops" Counter [kind] "Stop hooks that failed, panicked or ran out of time"
+    LiveDroppedTells "live_actor_dropped_tells" Counter [kind] "Messages that live actors could not deliver"
+    LiveGaps "live_actor_gaps" Counter [kind] "Gaps in this node's subscriptions"
     Partitions "partitions" Gauge [state] "Partitions: served, counting (served, with gauges still too low), unserved"
     Takeovers "partition_takeovers" Counter [] "Partitions taken over from a previous owner"
     TakeoverReasons "takeovers" Counter [reason]

@@ -11,6 +11,7 @@ mod identity;
 mod memory;
 mod moves;
 mod order;
+mod outages;
 mod placement;
 mod progress;
 mod readiness;

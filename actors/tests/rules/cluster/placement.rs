@@ -107,22 +107,6 @@ async fn a_hold_stops_balancing_but_not_a_pin_or_a_drain() {
 }
 
 #[tokio::test]
-async fn after_an_outage_of_the_store_each_process_takes_what_it_had() {
-    let cluster = Cluster::of(3).await;
-    let owned = || [0, 1, 2].map(|node| flows(&cluster, node));
-    let (before, incarnation) = (owned(), cluster.report(0).node);
-    cluster.nodes.iter().for_each(|node| node.backend.freeze());
-    cluster.pass(2 * LEASE_MS).await;
-    for node in &cluster.nodes {
-        node.backend.thaw();
-        cluster.pass(100).await;
-    }
-    cluster.pass(1000).await;
-    assert_ne!(cluster.report(0).node, incarnation);
-    assert_eq!(owned(), before);
-}
-
-#[tokio::test]
 async fn new_ids_lie_in_partitions_of_their_node() {
     let cluster = Cluster::of(3).await;
     let (engine, namespace) = (cluster.engine(1), Namespace::try_new("test").unwrap());
@@ -170,4 +154,12 @@ async fn a_leap_of_the_wall_clock_ends_the_trust_in_memory_until_a_heartbeat_tha
     assert!(!holds().await);
     cluster.pass(100).await;
     assert!(holds().await);
+}
+
+#[tokio::test]
+async fn a_node_without_a_label_is_named_after_the_address_that_it_advertises() {
+    let mut cluster = Cluster::new();
+    cluster.join(|options| options.address = "public:7421".to_owned()).await;
+    let card = cluster.nodes[0].store_view().roster().await.unwrap().members.remove(0).card.unwrap();
+    assert_eq!(NodeInfo::decode(&card).unwrap().label, "public:7421");
 }

@@ -1,7 +1,7 @@
 //! A node is ready only while it can serve, and an outage for all takes no node out.
 
-use super::{Cluster, LEASE_MS, SETTLE_MS};
-use leasehold_contract::Work;
+use super::{ALL, Cluster, LEASE_MS, SETTLE_MS};
+use leasehold_contract::{Executions, Work};
 
 impl Cluster {
     fn is_ready(&self, node: usize) -> bool {
@@ -11,6 +11,13 @@ impl Cluster {
     async fn poll_at(&self, node: usize) -> Result<usize, &'static str> {
         let polled = self.time(self.engine(node).poll_tasks(self.nodes[node].poll(1, 0))).await.0;
         polled.map(|tasks| tasks.len()).map_err(|error| error.code())
+    }
+
+    fn cut_between(&self, pairs: &[(usize, usize)]) {
+        for (one, other) in pairs {
+            self.pipes.cut(&one.to_string(), &other.to_string());
+            self.pipes.cut(&other.to_string(), &one.to_string());
+        }
     }
 
     /// Returns the labels of the nodes that a node reports as lost.
@@ -83,11 +90,12 @@ async fn a_node_that_alone_has_lost_the_store_is_not_ready_and_the_others_name_i
     cluster.nodes[2].backend.thaw();
     cluster.pass(1000).await;
     assert!(cluster.is_ready(2));
+    assert!(cluster.lost(0).is_empty(), "a node that has registered again is not lost");
 
     cluster.leave(1).await;
     cluster.time(cluster.engine(1).shutdown()).await;
     cluster.pass(LEASE_MS).await;
-    assert_eq!((cluster.report(0).links.len(), cluster.lost(0)), (1, vec!["2".into()]), "a node that left is not lost");
+    assert_eq!((cluster.report(0).links.len(), cluster.lost(0)), (1, vec![]), "a node that left is not lost");
 }
 
 #[tokio::test]
@@ -101,4 +109,61 @@ async fn an_outage_of_the_store_takes_out_only_the_node_for_which_it_goes_on() {
     cluster.nodes[0].backend.thaw();
     cluster.pass(2500).await;
     assert_eq!(ready(), [true, false]);
+}
+
+#[tokio::test]
+async fn a_node_that_reaches_no_peer_for_a_lease_steps_back_until_it_reaches_them() {
+    let cluster = Cluster::of(3).await;
+    let before = cluster.served();
+    let id = cluster.id_at(2);
+    cluster.cut_between(&[(2, 0), (2, 1)]);
+    cluster.pass(LEASE_MS).await;
+    assert_eq!((cluster.served(), cluster.is_ready(2)), (before.clone(), true));
+
+    cluster.pass(LEASE_MS).await;
+    assert!(cluster.engine(2).cluster_readiness().unwrap().unwrap_err().contains("reaches no other node"));
+    assert_eq!((cluster.served()[2], cluster.served().iter().sum()), (0, ALL));
+    cluster.engine(0).create_execution(cluster.nodes[0].create_args(id)).await.unwrap();
+    let incarnation = cluster.report(2).node;
+    cluster.pass(2 * LEASE_MS).await;
+    assert_eq!((cluster.report(2).node, cluster.is_ready(2), cluster.is_ready(0)), (incarnation, false, true));
+
+    cluster.pipes.heal();
+    cluster.pass(SETTLE_MS + 3000).await;
+    assert_eq!((cluster.served(), cluster.is_ready(2)), (before, true));
+}
+
+#[tokio::test]
+async fn a_node_that_has_stepped_back_takes_over_when_the_others_die() {
+    let cluster = Cluster::of(3).await;
+    cluster.cut_between(&[(2, 0), (2, 1)]);
+    cluster.pass(2 * LEASE_MS).await;
+    assert_eq!(cluster.served()[2], 0);
+    cluster.kill(0).await;
+    cluster.kill(1).await;
+    cluster.pass(LEASE_MS + 500).await;
+    assert_eq!((cluster.served()[2], cluster.is_ready(2)), (ALL, true));
+}
+
+#[tokio::test]
+async fn no_node_steps_back_if_each_reaches_a_peer_or_none_does() {
+    for cuts in [&[(0, 1)][..], &[(0, 1), (0, 2), (1, 2)]] {
+        let cluster = Cluster::of(3).await;
+        let before = cluster.served();
+        cluster.cut_between(cuts);
+        cluster.pass(3 * LEASE_MS).await;
+        assert_eq!((cluster.served(), [0, 1, 2].map(|node| cluster.is_ready(node))), (before, [true; 3]));
+    }
+}
+
+#[tokio::test]
+async fn the_only_node_with_a_weight_does_not_step_back() {
+    let mut cluster = Cluster::of(1).await;
+    for _ in 0..2 {
+        cluster.join(|options| options.weight = 0.0).await;
+    }
+    let incarnation = cluster.report(0).node;
+    cluster.cut_between(&[(0, 1), (0, 2)]);
+    cluster.pass(3 * LEASE_MS).await;
+    assert_eq!((cluster.report(0).node, cluster.served()[0], cluster.is_ready(0)), (incarnation, ALL, true));
 }

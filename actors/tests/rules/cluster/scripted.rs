@@ -14,7 +14,7 @@ use leasehold_backend::{Clock, Lifecycle, Membership, Ownership};
 use leasehold_contract::{EngineError, EngineResult, Executions, PollTasks, Reads, Work};
 use leasehold_core::command::Operation;
 use leasehold_core::ids::{ExecutionId, NodeId};
-use leasehold_core::partition::{Partition, PartitionFamily};
+use leasehold_core::partition::Partition;
 use leasehold_core::wire::{self, Commands, Outcome};
 use leasehold_link::{Answer, Channel, Endpoint, Handler, Link};
 use leasehold_memory::CommitFault;
@@ -99,7 +99,7 @@ impl Peer {
                 "check-message" => answer(true),
                 "actor" => {
                     let tell: ToActor = wire::decode_request(&request).unwrap();
-                    let item = wire::decode_request(&tell.call.argument).unwrap();
+                    let item = wire::decode_value(&tell.call.argument).unwrap();
                     let mut told = mailbox.lock().unwrap();
                     if item == 2 && !told.contains(&3) {
                         wire::encode(&EngineResult::<()>::Err(EngineError::invalid_input("unreadable"))).unwrap()
@@ -303,7 +303,11 @@ async fn a_relay_sends_at_most_256_entries_in_one_message() {
     }
     let cluster = Cluster::of(1).await;
     let peer = Peer::join(&cluster, json!([])).await;
-    let mut log = peer.link.open(Channel::Data, "log", wire::encode(&json!({})).unwrap()).await.unwrap();
+    let mut log = peer
+        .link
+        .open(Channel::Data, leasehold_link::Pool::Cluster, "log", wire::encode(&json!({})).unwrap())
+        .await
+        .unwrap();
     let mut next = async || {
         let message = log.next().await.unwrap().unwrap();
         wire::decode_answer::<EngineResult<Logged>>(&message).unwrap().unwrap().entries.len()
@@ -327,6 +331,10 @@ struct Stuck;
 impl Definition for Stuck {
     fn prepare(&self, _: &mut Message) -> EngineResult<()> {
         Ok(())
+    }
+
+    fn read_json(&self, method: &str, _: &[u8]) -> EngineResult<(Message, live::ToJson)> {
+        Err(live::lacks_method("stuck", method, "exposed_method"))
     }
 
     fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, HookError>> {
@@ -356,8 +364,7 @@ async fn a_forwarded_tell_that_is_rejected_lets_later_ones_pass_and_is_sent_agai
     let peer = Peer::join(&cluster, json!([])).await;
     live::register(&cluster.engine(0), "stuck", ActorOptions::default(), Box::new(Stuck), &[]).unwrap();
     for partition in cluster.partitions.flows() {
-        let is_in_it =
-            |key: &String| cluster.partitions.partition_of(PartitionFamily::Flow, key.as_bytes()) == partition;
+        let is_in_it = |key: &String| live::partition_of(&cluster.engine(0), "stuck", key) == partition;
         let key = (0..1000).map(|key| key.to_string()).find(is_in_it).unwrap();
         let address = Route::new(&cluster.engine(0), "stuck", &key);
         for item in 0..4_u32 {

@@ -1,8 +1,8 @@
-//! Checks a confined caller's calls to durable actors.
+//! Checks the calls to durable actors of a *confined* caller, or *tenant*, which is restricted to one namespace.
 //!
 //! A message is checked like any other [new work](super::work). A tenant may message and read every actor in its
-//! namespace, but may change the state only of its own actors, whose names begin with `NAMESPACE:`. A read token shows
-//! only the listed fields of one actor's state.
+//! namespace, but may change the state only of its own actors, whose names begin with `NAMESPACE:`. Its *private* lanes
+//! are named in the same way. A [read token](crate#terms) shows only the listed fields of one actor's state.
 
 use super::Checked;
 use super::work::NewWork;
@@ -50,9 +50,10 @@ impl Checked {
     pub(super) async fn check_receiver(&self, work: NewWork<'_>) -> EngineResult<()> {
         let (Some(own), Some(actor)) = (self.caller.confinement(), work.actor) else { return Ok(()) };
         let lane = work.lane()?;
-        let usual = MailboxAddress::lane_of(actor)?;
+        let default_lane = MailboxAddress::lane_of(actor)?;
         let is_own = self.check_actor(actor).is_ok();
-        if (is_own && self.caller.owns_lane(&lane)) || (lane == usual && self.caller.may_use_lane(&lane)) {
+        // Two cases need no lookup: the caller's own actor in a private lane, and any actor in its default lane.
+        if (is_own && self.caller.owns_lane(&lane)) || (lane == default_lane && self.caller.may_use_lane(&lane)) {
             return Ok(());
         }
 
@@ -66,7 +67,8 @@ impl Checked {
         }
 
         // Suggest a lane, preferably one that the caller may use.
-        let served = lanes.iter().find(|one| self.caller.may_use_lane(one)).or_else(|| lanes.first()).unwrap_or(&usual);
+        let served =
+            lanes.iter().find(|one| self.caller.may_use_lane(one)).or_else(|| lanes.first()).unwrap_or(&default_lane);
         let remedy = if self.caller.may_use_lane(served) {
             "send the message in that lane".to_owned()
         } else {
@@ -101,6 +103,7 @@ impl Checked {
             )));
         }
 
+        // Check each message, and put only those that pass back into `args`.
         let mut verdicts = Vec::with_capacity(args.items.len());
         for mut item in std::mem::take(&mut args.items) {
             verdicts.push(self.confine_message(&args.name, &mut item).await.map(|()| args.items.push(item)));
@@ -149,8 +152,11 @@ impl Checked {
         self.engine().finish_messages(args).await
     }
 
-    /// Removes the fields of a state that the caller's read token does not list.
+    /// Removes what the caller may not see: the state of a live actor, or the fields that its read token does not list.
     fn shown_state(&self, mut snapshot: ActorSnapshot) -> EngineResult<ActorSnapshot> {
+        if snapshot.is_live && self.hides_live_states() {
+            return Ok(ActorSnapshot::default());
+        }
         if let (Some(TokenTarget::Actor(_, fields)), Some(state)) =
             (&self.caller.permissions().token_target, &snapshot.state)
             && *fields != ["*"]

@@ -11,6 +11,9 @@ impl Checked {
         for item in &mut args.items {
             self.force_namespace(&mut item.namespace)?;
             self.check_actor(&item.name)?;
+            if item.is_live {
+                self.caller.require_all_namespaces("importing the state of a live actor")?;
+            }
         }
         self.engine().import_actors(args).await
     }

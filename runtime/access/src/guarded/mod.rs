@@ -1,5 +1,11 @@
 //! Wraps an engine so that each call is checked for one caller.
 //!
+//! Each operation has a *row* in the table of operations, which names the scopes that it needs. Two kinds of callers
+//! are *restricted*, which means that some executions are hidden from them:
+//!
+//! * A *confined* caller, also called a *tenant*, is limited to one namespace.
+//! * A caller with a *read token* may read only one execution or actor.
+//!
 //! Every method takes the same path:
 //!
 //! 1. [`Checked::enter`] checks the scopes in the operation's row, and stores an audit entry if the row is audited.
@@ -9,15 +15,15 @@
 //! 4. [`ActiveCall::leave`] counts a denial, and adds the outcome to the audit entry.
 //!
 //! `methods.rs` generates the methods, and takes each call's names from its row. `subject.rs` checks the names. The
-//! other files have the methods of `Checked`, by topic. The [crate's documentation](crate) says which callers are
-//! confined, and what is foreign or private to them.
+//! other files have the methods of `Checked`, by topic. The [crate's documentation](crate) says what is foreign or
+//! private to a tenant.
 //!
 //! # What a tenant can do
 //!
 //! A tenant can serve, count and pause only its private lanes. It can store state only for actors named
 //! `NAMESPACE:NAME`, but can read and message the other actors in its namespace. It cannot read `/metrics`, set a
 //! `quota_key` or a `fair_key`, change budgets and quotas, or call operations that span all namespaces. It shares the
-//! namespace's idempotency keys and mailboxes with the operator.
+//! namespace's idempotency keys and mailboxes with the operator. It can neither see nor call live actors.
 //!
 //! A tenant could try to bypass its lanes and limits through work that the operator has put in its namespace. So these
 //! calls are checked against the tenant's API key:
@@ -53,6 +59,7 @@ mod erasure;
 mod imports;
 mod limits;
 mod lists;
+mod live_actors;
 mod methods;
 mod names;
 mod payloads;
@@ -76,6 +83,7 @@ use subject::{ErrorFixes, Name};
 /// Returns the row against which a call is checked. It is evaluated at compile time.
 const fn row(name: &str) -> &'static Operation {
     let mut row = leasehold_operations::named(name);
+    // An operation that is a variant of another one is checked and audited under that one's row.
     if let Some(other) = row.like {
         row = leasehold_operations::named(other);
     }
@@ -216,6 +224,8 @@ impl<'g> ActiveCall<'g> {
     async fn check(&mut self, mut names: Vec<Name<'_>>) -> EngineResult<()> {
         let Checked { access, caller, is_behind_route, .. } = self.checked;
         let row = self.row;
+        // Some arguments need another scope than the row's. For example, a completion without a lease needs `operate`.
+        // The names then begin with a `Name::Scope`.
         let scope = match names.first() {
             Some(Name::Scope(scope)) => *scope,
             _ if *is_behind_route && row.is_further_read => Scope::Any,

@@ -6,6 +6,7 @@ mod credentials;
 mod declarations;
 mod foreign;
 mod limits;
+mod live_actors;
 mod people;
 mod platform;
 mod program;

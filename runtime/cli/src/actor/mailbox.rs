@@ -1,23 +1,33 @@
-//! `leasehold actor show`, `pause` and `list`.
+//! `leasehold actor show`, `pause` and `list`: show one actor's mailbox, pause it, or list many actors.
 
-use super::{Target, at};
+use super::{Target, at, live};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::server::Server;
 use crate::table::Table;
 use crate::{output, progress, render, time};
 use clap::Args;
-use leasehold_contract::{ActorPage, ListActors, MailboxView, Streams};
+use leasehold_contract::{ActorPage, ListActors, LiveActorPage, MailboxView, Streams};
 use leasehold_core::ids::Namespace;
+use serde::Serialize;
 use std::time::Duration;
 
-/// The messages that `show` names.
+/// The most message ids that `show` prints.
 const SHOWN_MAX: usize = 10;
 
 const COLUMNS: [&str; 8] = ["ACTOR", "NAMESPACE", "CONDITION", "MESSAGES", "REMINDERS", "CHANGED", "BYTES", "SCHEMA"];
 
-/// The columns that need no read of a state.
+/// The number of leading columns that can be filled without reading the actors' states.
 const PLAIN_COLUMNS: usize = 5;
+
+#[derive(Args, Debug)]
+pub(super) struct Show {
+    #[command(flatten)]
+    pub target: Target,
+    /// Show the live actor, even if a durable actor has the same name.
+    #[arg(long)]
+    live: bool,
+}
 
 #[derive(Args, Debug)]
 pub(super) struct Pause {
@@ -63,8 +73,18 @@ pub(super) struct List {
     pub connection: Connection,
 }
 
+/// The JSON of `actor list`.
+#[derive(Serialize)]
+struct Listed<'a> {
+    #[serde(flatten)]
+    page: &'a ActorPage,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    live: Option<&'a LiveActorPage>,
+}
+
 const fn condition(mailbox: &MailboxView) -> &'static str {
     match (&mailbox.paused, mailbox.stuck_since, mailbox.count) {
+        _ if mailbox.is_live => "live",
         (Some(_), ..) => "paused",
         (_, Some(_), _) => "stuck",
         (.., 0) => "idle",
@@ -81,6 +101,7 @@ pub(super) fn show(mailbox: &MailboxView, target: &Target) {
     let since = mailbox.stuck_since.map(|at| format!(" since {at}")).unwrap_or_default();
     table.row(["mailbox", &format!("{}/{} in {}", mailbox.name, mailbox.key, mailbox.namespace)]);
     table.row(["condition", &format!("{}{since}", condition(mailbox))]);
+    // `poison` is the message whose failure has paused the mailbox.
     let poison = mailbox.paused.as_ref().and_then(|pause| pause.poison);
     if let Some(reason) = mailbox.paused.as_ref().and_then(|pause| pause.reason.as_deref()) {
         table.row(["reason", reason]);
@@ -111,9 +132,22 @@ pub(super) fn show(mailbox: &MailboxView, target: &Target) {
     }
 }
 
-pub(super) async fn describe(server: &Server, target: &Target) -> Result<(), CliError> {
-    show(&server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, target))).await?, target);
-    Ok(())
+impl Show {
+    pub async fn run(&self, server: &Server) -> Result<(), CliError> {
+        let target = &self.target;
+        if self.live {
+            return live::show(server, target).await;
+        }
+
+        let mailbox = server.ask(server.engine.describe_mailbox(at!(DescribeMailbox, target))).await?;
+        let is_empty =
+            !mailbox.has_state && mailbox.count == 0 && mailbox.paused.is_none() && mailbox.reminders.is_empty();
+        if mailbox.is_live || (is_empty && live::is_only_live(server, target).await?) {
+            return live::show(server, target).await;
+        }
+        show(&mailbox, target);
+        Ok(())
+    }
 }
 
 impl Pause {
@@ -136,10 +170,25 @@ impl List {
         args.schema_below = self.schema_below;
         let has_details = args.details || args.filters_states();
 
+        // The counts of live actors cannot be filtered, so they appear only on the first page of a plain list.
+        let is_narrowed = args.filters_states() || args.stuck || args.prefix.is_some() || args.cursor.is_some();
+        let live = if is_narrowed {
+            LiveActorPage::default()
+        } else {
+            live::kinds(server, self.name.as_ref(), self.namespace.as_ref()).await?
+        };
         let page = fill(server, args).await?;
         if self.connection.json {
-            render::show(&page, true);
+            render::show(&Listed { page: &page, live: (live != LiveActorPage::default()).then_some(&live) }, true);
             return Ok(());
+        }
+
+        live::show_kinds(&live);
+        if !live.items.is_empty() {
+            if page.items.is_empty() && page.next.is_none() {
+                return Ok(());
+            }
+            output::data("");
         }
 
         let columns = if has_details { COLUMNS.len() } else { PLAIN_COLUMNS };

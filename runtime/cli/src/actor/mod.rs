@@ -1,7 +1,8 @@
-//! `leasehold actor`: calls durable actors, and tends their states and mailboxes.
+//! `leasehold actor`: calls durable and live actors, and manages their states and mailboxes.
 
 mod delete;
 mod keys;
+mod live;
 mod mailbox;
 mod repair;
 mod send;
@@ -18,7 +19,7 @@ use leasehold_core::ids::Namespace;
 use serde_json::value::RawValue;
 use std::path::Path;
 
-/// Call durable actors, and manage their states and mailboxes.
+/// Call durable and live actors, and manage their states and mailboxes.
 #[derive(Args, Debug)]
 pub struct ActorArgs {
     #[command(subcommand)]
@@ -28,10 +29,14 @@ pub struct ActorArgs {
 #[derive(Debug, Subcommand)]
 enum Verb {
     /// Call a method, and print its result.
+    ///
+    /// If only live actors have the name, the call goes to an exposed method of the live actor. It runs at most once.
     Ask(send::Ask),
     /// Call a method without waiting for the result, and print the message id.
+    ///
+    /// If only live actors have the name, the call goes to an exposed method of the live actor, and has no id.
     Tell(send::Message),
-    /// Print the stored state of a durable actor.
+    /// Print the stored state of an actor.
     State(Target),
     /// Print an actor's state, and print it again whenever it changes.
     Watch(Target),
@@ -44,7 +49,14 @@ enum Verb {
     /// With --prefix or --all, actors that have pending messages are deleted only if you add --cancel.
     Delete(delete::Delete),
     /// Show an actor's queued messages and reminders, and whether it is paused.
-    Show(Target),
+    ///
+    /// For a live actor, show its node, age, queue, running method and stored state.
+    Show(mailbox::Show),
+    /// Stop the instance of a live actor.
+    ///
+    /// The instance runs its stop hook, and loses what it keeps only in memory, including its timers. Its stored state
+    /// stays. A queued or later message starts a new instance.
+    Stop(Target),
     /// Pause an actor's mailbox. New messages are accepted, but do not start.
     Pause(mailbox::Pause),
     /// Resume the paused mailbox of one or more actors.
@@ -59,13 +71,17 @@ enum Verb {
     Forget(repair::Forget),
     /// List actors, and the mailboxes of ordered tasks.
     ///
+    /// The list begins with the number of running instances of each live actor on each node, unless you filter by more
+    /// than a name.
+    ///
     /// --idle, --min-bytes and --schema-below can be slow, because they read the actors' states until they have a full
     /// page of matches. A state that has not changed since the upgrade to store format 6 has no modification time, so
     /// it matches any --idle.
     List(mailbox::List),
     /// Print actor states and their schema versions as JSON Lines.
     ///
-    /// Each line has the fields `namespace`, `name`, `key`, `schema` and `state`. The lines are in no particular order.
+    /// Each line has the fields `namespace`, `name`, `key`, `schema` and `state`, and for a live actor `is_live`. The
+    /// lines are in no particular order.
     /// Numbers and the order of fields within a state are preserved exactly. Your API key needs the `payloads` scope.
     ///
     /// An export is not a consistent snapshot, so stop all writes before you use it to move actors. It does not include
@@ -113,9 +129,11 @@ fn split(text: &str) -> Result<(String, String), String> {
     Ok((address.name, address.key))
 }
 
-/// Reads JSON from an argument or a file, as editors and shells leave it.
+/// Reads JSON from an argument or a file, which may be in UTF-16. `most` is the size limit in bytes, and `field` names
+/// the value in errors.
 fn json(field: &str, text: Option<&str>, file: Option<&Path>, most: usize) -> Result<Option<JsonText>, CliError> {
-    // UTF-16 takes twice the bytes. The server checks the exact size.
+    // Allow four times the limit here, because a file in UTF-16 is larger than the JSON that is sent. The server checks
+    // the exact size.
     let bytes = match (text, file) {
         (Some(text), _) => text.as_bytes().to_vec(),
         (None, Some(path)) => payload::file_bytes(path, 4 * most)?,
@@ -146,7 +164,8 @@ impl ActorArgs {
             Verb::Tell(args) => &mut args.target,
             Verb::Edit(args) => &mut args.target,
             Verb::Pause(args) => &mut args.target,
-            Verb::State(target) | Verb::Watch(target) | Verb::Show(target) => target,
+            Verb::Show(args) => &mut args.target,
+            Verb::State(target) | Verb::Watch(target) | Verb::Stop(target) => target,
         };
         &mut target.connection
     }
@@ -160,7 +179,8 @@ impl ActorArgs {
             Verb::Watch(target) => state::watch(server, target).await,
             Verb::Edit(args) => args.run(server).await,
             Verb::Delete(args) => args.run(server).await,
-            Verb::Show(target) => mailbox::describe(server, target).await,
+            Verb::Show(args) => args.run(server).await,
+            Verb::Stop(target) => live::stop(server, target).await,
             Verb::Pause(args) => args.run(server).await,
             Verb::Resume(args) => args.run(server).await,
             Verb::Forget(args) => args.run(server).await,

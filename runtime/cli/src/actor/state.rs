@@ -1,4 +1,4 @@
-//! `leasehold actor state`, `watch` and `edit`.
+//! `leasehold actor state`, `watch` and `edit`: print, follow and replace an actor's stored state.
 
 use super::{Target, at, json};
 use crate::error::{CliError, invalid};
@@ -29,6 +29,8 @@ pub(super) struct Edit {
     #[arg(long)]
     schema: Option<u32>,
     /// Edit even if the first message is running or has finished steps. That message continues with the new state.
+    ///
+    /// An edit stops a live actor first. With this option, it also overwrites what the actor stores while it stops.
     #[arg(long)]
     force: bool,
 }
@@ -39,7 +41,7 @@ pub(super) fn version<T: DeserializeOwned>(text: &str) -> Result<Option<T>, CliE
         .map_err(|_| invalid("--if-version", "expected the version that `leasehold actor state` shows, or `none`"))
 }
 
-/// Prints the state as data and its version as a note, so that a pipe gets plain JSON.
+/// Prints the state to stdout and its version to stderr, so that a pipe gets plain JSON.
 fn show(stored: &ActorStored, target: &Target) {
     if target.connection.json {
         return render::line(stored, true);
@@ -82,10 +84,13 @@ impl Edit {
         let given = json("state", self.state.as_deref(), self.state_file.as_deref(), most)?;
         let given = given.ok_or_else(|| invalid("state", "expected a JSON object"))?;
         let (state, schema) = unwrapped(&given).map_or((given, None), |(state, schema)| (state, Some(schema)));
+
         let mut args = at!(PutActor, self.target, state);
         args.if_version = version(&self.if_version)?;
         args.schema = self.schema.or(schema);
         args.force = self.force;
+
+        // A new state without a schema would be stored as schema 1. Refuse that if the workers use a later one.
         let name = &self.target.address.0;
         let namespace = self.target.namespace.as_ref().map_or(tasks::DEFAULT_NAMESPACE, Namespace::as_str);
         let declared = if args.schema.is_none() { tasks::schema_of(server, name, namespace).await? } else { None };
@@ -95,6 +100,8 @@ impl Edit {
             );
             return Err(invalid("--schema", format!("the workers of {name} write schema {declared}; {remedy}")));
         }
+
+        // An existing state keeps its schema, so warn if that is older than the workers' schema.
         let mut stored = server.ask(server.engine.put_actor(args)).await?;
         if let Some((kept, declared)) = stored.schema.zip(declared).filter(|(kept, declared)| kept < declared) {
             stored.warnings.push(format!(

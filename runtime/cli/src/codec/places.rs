@@ -1,38 +1,47 @@
-//! Lists the members of requests and answers that hold users' values. The calls of workers are no commands.
+//! Lists the JSON fields of requests and responses that hold users' values, to which `bodies.rs` applies a codec.
+//!
+//! The operations that only workers call are left out, because the CLI has no commands for them.
 
 use Form::{Base64, Json, Reason, Spelled, State};
 use leasehold_operations::{Operation, named};
 
-/// The way in which a member holds its value.
+/// The way in which a field represents its value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
+    /// The value is embedded as JSON.
     Json,
+    /// A string with the value's bytes in base64.
     Base64,
-    /// A text in the `encoding` that stands beside it.
+    /// A string whose encoding is named by the field `encoding` of the same object.
     Spelled,
+    /// A string with a failure or cancellation reason.
     Reason,
-    /// The state of an actor, which may have public fields.
+    /// The state of an actor, some of whose fields may stay unencrypted.
     State,
 }
 
-/// The change of a value.
+/// The codec's action on a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
+    /// Decodes a value in a response.
     Decode,
     /// Encodes a payload, which the engine compares with earlier ones.
     Payload,
     /// Encodes a payload to the same bytes each time, so that an equal schedule stays `unchanged`.
     Scheduled,
+    /// Encodes any other value.
     Value,
-    /// Encodes a value that never goes to the folder.
+    /// Encodes a value that must stay in the request, and never moves to the codec's folder for large values.
     Inline,
     /// Encodes a state, unless it equals the stored one.
     Import,
 }
 
+/// The names and forms of the fields that hold values.
 type Members = &'static [(&'static str, Form)];
 
-/// Members of the objects at a path. A list on the path stands for its items.
+/// The fields of one operation's body that hold values. `path` leads from the top of the body to the objects that have
+/// these `members`. If it passes through a list, it applies to each item.
 #[derive(Clone, Copy)]
 pub(super) struct PayloadPath {
     pub operation: &'static Operation,
@@ -93,7 +102,7 @@ pub(super) const ANSWERS: &[PayloadPath] = &[
     at("get_schedule", &["flow", "members"], CREATE, Change::Decode),
 ];
 
-/// Returns the places of an operation, and of all others that share its route.
+/// Returns the table's entries for an operation, and for all others that share its HTTP route.
 pub(super) fn of(table: &[PayloadPath], operation: &str) -> Vec<PayloadPath> {
     let route = |row: &Operation| (row.method, row.path);
     let own = leasehold_operations::all().find(|row| row.name == operation).map(route);

@@ -1,6 +1,6 @@
-//! The examples on the help pages of the daily commands.
+//! The examples on the help pages of the frequently used commands. `mod.rs` adds them to the pages.
 
-/// The words of each daily command with its examples, in the order of the lists.
+/// Each command's name, such as `flow submit`, with its examples. The help lists the commands in this order.
 pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("demo", &["leasehold demo", "leasehold demo --open", "leasehold demo --executions 500 --path demo.db"]),
     ("dev", &["leasehold dev --open", "leasehold dev --watch . -- python -m leasehold work:worker"]),
@@ -45,6 +45,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             r#"leasehold actor ask cart/ann add '"tea"'"#,
             "leasehold actor state cart/ann",
+            "leasehold actor show player/ann",
             "leasehold actor list --stuck",
             "leasehold actor list cart --idle 30d",
             "leasehold actor delete cart --prefix test- --dry-run",

@@ -1,4 +1,10 @@
-//! Submits the rows of a checked file in batches. Their idempotency keys make every repeat safe.
+//! Submits the rows of `leasehold submit --file` in batches, after `file.rs` has checked them. Each row has an
+//! idempotency key, so a batch or the whole command can safely be repeated.
+//!
+//! Rows are *numbered* if `--idempotency-key NAME` is given without `--key-field` or `--key-content`. A row's key is
+//! then just the name and the row's number. Inserting a row shifts the later ones to other keys, so an old row could
+//! run again under a new number. To catch that, the rows whose keys already exist are sent first, and the command stops
+//! if the server reports that one has a different payload.
 
 use super::earlier::Earlier;
 use super::file::{Checked, Row, RowKey};
@@ -17,7 +23,7 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// The life of the keys. The usual day would not outlast an interruption before a weekend.
+/// The lifetime of the rows' idempotency keys. The default of one day would be too short to resume after a weekend.
 const WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
 /// A batch takes no further row once it has this size.
@@ -26,7 +32,7 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The rows between two notes of progress, where no terminal shows a bar.
 const NOTE_EVERY: u64 = 10_000;
 
-/// The differing rows that are named.
+/// The maximum number of warnings about rows that differ from the execution which already has their key.
 const NAMED_MAX: u64 = 10;
 
 struct Batches {
@@ -36,17 +42,20 @@ struct Batches {
     /// The rows that were read, and that the server has not acknowledged.
     pending: Vec<Row>,
     counts: Counts,
-    /// The first rows whose numbers are known to be taken, if a name and a number are the key.
+    /// For numbered rows, how many rows at the start of the file are known to have been submitted before.
     taken: Option<u64>,
-    /// The record of the file's name, until the server has acknowledged a row.
+    /// The local record of this file's last submit. It is updated, and taken from here, once the server accepts a row.
     earlier: Option<Earlier>,
 }
 
 #[derive(Default)]
 struct Counts {
     created: u64,
+    /// The rows that were submitted before.
     existing: u64,
+    /// The rows whose key belongs to an execution with another payload or other options.
     different: u64,
+    /// True if one of those rows differs in its payload.
     has_other_payload: bool,
     /// The existing rows whose executions retention has removed, so that they cannot be compared.
     removed: u64,
@@ -61,7 +70,7 @@ pub(super) async fn submit(
     template: CreateExecutionRequest,
 ) -> Result<(), CliError> {
     let template = with_window(template)?;
-    // A wrong address fails here, and is not waited for like a server that restarts.
+    // Fail at once if the address is wrong. The loop below would mistake it for a restarting server, and wait.
     server.ask(server.routes().capabilities()).await?;
 
     let (rows, as_json) = (file.count, args.connection.json);
@@ -71,6 +80,7 @@ pub(super) async fn submit(
         counts.warnings.extend(earlier.compare(args, &file)?);
     }
 
+    // Send one batch after another, and reconnect if the server restarts.
     let is_numbered = args.idempotency_key.is_some() && file.key == RowKey::Number;
     let taken = if is_numbered { Some(taken(server, &file, &template).await?) } else { None };
     let batches = Mutex::new(Batches { file, template, pending: Vec::new(), counts, taken, earlier });
@@ -78,6 +88,7 @@ pub(super) async fn submit(
     let send = |server: Server| async move { shared.lock().await.send(&server, as_json).await };
     let ended = args.reconnect.until(&args.connection, String::new(), send).await;
 
+    // Report the counts, even if the submit has stopped early.
     let Batches { file, template, counts, pending, .. } = batches.into_inner();
     let Counts { created, existing, different, removed, mut warnings, .. } = counts;
     if is_numbered && removed > 0 {
@@ -114,7 +125,8 @@ pub(super) async fn submit(
     }
 }
 
-/// Bisects for the last row whose number is taken. It finds too few after retention, or without the right to read.
+/// Finds the last row number whose key already exists, by binary search. The result may be too low if retention has
+/// removed executions, or if the API key may not read them.
 async fn taken(server: &Server, file: &Checked, template: &CreateExecutionRequest) -> Result<u64, CliError> {
     let namespace = template.namespace.as_deref().map(Namespace::try_new).transpose();
     let namespace = namespace.map_err(|error| invalid("--namespace", error.to_string()))?;
@@ -134,7 +146,7 @@ async fn taken(server: &Server, file: &Checked, template: &CreateExecutionReques
     Ok(taken)
 }
 
-/// Gives the keys their life, and refuses a policy under which a repeat would run a row again.
+/// Sets how long the keys last, unless the policy does. Rejects a policy under which a repeat would run a row again.
 fn with_window(request: CreateExecutionRequest) -> Result<CreateExecutionRequest, CliError> {
     let mut policy = json!(tasks::members(request.policy.as_deref().map_or("{}", |json| json.get()).as_bytes())?);
     let window = policy["dedup_window_ms"].as_u64().unwrap_or(WINDOW_MS);
@@ -161,6 +173,7 @@ impl Batches {
         if self.pending.is_empty() {
             return Ok(Some(()));
         }
+
         let executions = self.pending.iter().map(|row| CreateExecutionRequest {
             input_payload: Some(Bytes::from(row.payload.clone()).into()),
             idempotency_key: Some(format!("{}:{}", self.file.prefix, row.key)),
@@ -171,6 +184,8 @@ impl Batches {
         if items.len() != self.pending.len() {
             return Err(ClientError::Garbled("it does not have one outcome for each row".to_owned()).into());
         }
+
+        // Count the accepted rows. Rejected rows stay pending, and the next call sends them again.
         let (before, mut refusal) = (self.counts.done(), None);
         for (row, item) in std::mem::take(&mut self.pending).into_iter().zip(items) {
             match item {
@@ -181,6 +196,7 @@ impl Batches {
                 }
             }
         }
+
         let (done, all) = (self.counts.done(), self.file.count);
         if let Some(earlier) = self.earlier.take_if(|_| done > 0) {
             self.counts.warnings.extend(earlier.store(&self.file));
@@ -194,13 +210,14 @@ impl Batches {
         if let Some(advice_ms) = busy.and_then(|error| error.envelope.retry_after_ms) {
             crate::time::pause(Duration::from_millis(advice_ms).min(OVERLOAD_MAX)).await;
         }
-        // While some rows get through, the server does not count as away.
+        // Return an error only if no row got through, because an error counts toward `--reconnect-for`.
         let Some(error) = refusal.filter(|_| done == before) else { return Ok(None) };
         let status = StatusCode::from_u16(error.status).map_err(|error| ClientError::Garbled(error.to_string()))?;
         Err(ClientError::Refused(Box::new(Refusal { status, envelope: json!(error.envelope) })).into())
     }
 
-    /// Returns the most rows of the next batch. Under a name, all earlier rows are compared before a new one is sent.
+    /// Returns the maximum size of the next batch. For numbered rows, a batch ends where the known keys end, so that
+    /// all earlier rows are compared before a new one is sent.
     fn room(&self) -> Result<usize, CliError> {
         let Some(taken) = self.taken else { return Ok(BULK_MAX) };
         let counts = &self.counts;
@@ -212,7 +229,8 @@ impl Batches {
             ));
         }
         Ok(match taken.saturating_sub(counts.done()) {
-            // The next number may be taken too, and a new row must not share a batch with one that differs.
+            // `taken` may be too low. Send single rows until one turns out to be new or its execution was removed, so
+            // that no new row shares a batch with one that differs.
             0 if counts.created == 0 && counts.removed == 0 => 1,
             0 => BULK_MAX,
             known => known.min(BULK_MAX as u64) as usize,

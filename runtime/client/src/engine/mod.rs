@@ -1,8 +1,8 @@
 //! Implements the engine's traits over HTTP.
 //!
 //! Most methods build a [`Call`] and pass it to [`HttpEngine::call`]. [`Servers`] then sends it, and tries other
-//! addresses if it fails. `table.rs` generates the methods. Those of the rows marked `by_hand` are in the file of their
-//! concern.
+//! addresses if it fails. `table.rs` generates the methods from the table of operations. Those that need hand-written
+//! code call a function in the file named after their trait, such as `leases.rs`.
 //!
 //! Two optional layers combine concurrent calls into fewer requests:
 //!
@@ -26,6 +26,7 @@ mod feed;
 mod flows;
 mod gather;
 mod leases;
+mod live_actors;
 mod maintenance;
 mod merge;
 mod operator;
@@ -60,15 +61,15 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// The default time for retries. It is long enough for a cluster to take over a crashed node's partitions.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The engine of a server. Clones share their connections.
+/// An engine that sends each operation to a server over HTTP. Clones share their connections.
 ///
 /// A call goes on to the next address if it certainly did nothing, or if it is safe to repeat.
 /// It tries all addresses again while partitions move, and after a 429; see [`Self::patience`].
-/// Further retries are the caller's.
+/// Any further retries are up to the caller.
 ///
 /// # Errors
 ///
-/// The engine's errors arrive unchanged. The way to the server adds these:
+/// Errors from the server's engine arrive unchanged. HTTP adds these:
 ///
 /// | cause | code |
 /// |---|---|
@@ -135,11 +136,11 @@ impl HttpEngine {
         Self { renewal_deadline: Some(deadline), ..self }
     }
 
-    /// Sets the time within which a call tries all addresses again; 10 s by default, and at most the deadline.
+    /// Sets how long after its start a call may try all addresses again; 10 s by default, and at most the deadline.
     ///
-    /// It does so after the pause that a node advises with `partition_unavailable`, or while it drains.
-    /// A repeatable call also does so once after a broken connection or a proxy's 5xx.
-    /// The wait that a call asks for is added. With zero, each address is tried once.
+    /// A call is retried if a node responds with `partition_unavailable` or is shutting down, after the pause that the
+    /// node advises. A call that is safe to repeat is also retried once after a broken connection or a proxy's 5xx. The
+    /// time that a long poll asks to wait is added to the limit. With zero, each address is tried once.
     ///
     /// It also sets how long a 429 for overload is retried, which is 30 s by default.
     pub fn patience(self, patience: Duration) -> Self {

@@ -4,6 +4,7 @@
 //! stays unchanged.
 
 pub(super) use super::actors::{finish_messages, send_to_actor};
+pub(super) use super::live_actors::call_live_actor;
 
 use super::HttpEngine;
 use super::batch::Item;

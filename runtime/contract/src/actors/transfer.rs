@@ -1,4 +1,6 @@
-//! The types of `export_actors` and `import_actors`.
+//! The types of `export_actors` and `import_actors`, which copy the stored states of actors out of and into a store.
+//!
+//! An actor's address is its namespace, name and key. A state's *schema* is the version number of its layout.
 
 use crate::{EngineError, JsonText, MailboxAddress, MailboxPolicy};
 use leasehold_core::ids::Namespace;
@@ -28,12 +30,15 @@ pub struct ExportedActor {
     /// The state, a JSON object.
     #[schema(value_type = Value)]
     pub state: JsonText,
+    /// True if the state belongs to a live actor, whose namespace is `default`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_live: bool,
 }
 
 impl ExportedActor {
     /// Returns a state without a namespace.
     pub fn new(name: impl Into<String>, key: impl Into<String>, schema: u32, state: JsonText) -> Self {
-        Self { namespace: None, name: name.into(), key: key.into(), schema, state }
+        Self { namespace: None, name: name.into(), key: key.into(), schema, state, is_live: false }
     }
 
     /// Returns its address, or a sentence about the field that keeps it from being stored.
@@ -49,6 +54,9 @@ impl ExportedActor {
             return Err("schema: expected a version number of 1 or higher".to_owned());
         }
         let namespace = self.namespace.clone().unwrap_or_else(|| Namespace::new("default"));
+        if self.is_live && namespace.as_str() != "default" {
+            return Err(format!("namespace: the state of a live actor belongs in `default`, but found {namespace}"));
+        }
         let checked = Filter { namespace: Some(namespace.clone()), ..Filter::default() }.check();
         let address = checked.and_then(|()| MailboxPolicy::actor(&self.name, &self.key).address(&namespace));
         address.map_err(|error| match error {
@@ -68,6 +76,9 @@ pub struct ExportActors {
     pub name: Option<String>,
     /// Exports only the keys that begin with this text.
     pub prefix: Option<String>,
+    /// True to leave out the names that have states of live actors.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub durable_only: bool,
     /// The `next` of the previous page.
     pub cursor: Option<String>,
 }

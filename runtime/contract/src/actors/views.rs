@@ -1,4 +1,6 @@
-//! The descriptions of mailboxes.
+//! The responses of `describe_mailbox` and `list_actors`, which show a mailbox with its messages, pause and reminders.
+//!
+//! A *reminder* is a message that an actor has scheduled for itself. A message *unwinds* while its undos are running.
 
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::mailbox::Mailbox;
@@ -28,6 +30,9 @@ pub struct MailboxView {
     pub stuck_since: Option<Rfc3339>,
     /// True if the actor has a stored state.
     pub has_state: bool,
+    /// True if the state belongs to a live actor.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_live: bool,
     /// The reminders.
     pub reminders: Vec<ReminderView>,
     /// The time of the state's last change, unless that was before format 6.
@@ -99,6 +104,7 @@ impl MailboxView {
             }),
             stuck_since: stuck_since.map(Rfc3339),
             has_state,
+            is_live: mailbox.is_live(),
             reminders: reminders.collect(),
             changed_at: None,
             state_bytes: None,

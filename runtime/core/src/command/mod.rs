@@ -96,8 +96,8 @@ pub use leases::store_renewal::{RenewalStored, StoreRenewal};
 pub use lost_work::keep_losses::ForgetLoss;
 pub use lost_work::losses::NoteLoss;
 pub use mailbox::{
-    ActorRecords, EditActor, EndUnrun, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, RemoveReminder,
-    SendMessages, Sender, StartMailbox, StopMailbox,
+    ActorRecords, EditActor, EndUnrun, FireReminder, LiveWrite, LoadLiveState, LookAtMailbox, ReadMailbox, RemoveActor,
+    RemoveReminder, SendMessages, Sender, StartMailbox, StopMailbox, WriteLiveState,
 };
 pub use operation::{Minted, Operation};
 pub use posts::ReceivePosts;
@@ -250,6 +250,8 @@ commands! {
         ReadMailbox => ActorRecords, "read_actor";
         EditActor => crate::mailbox::ActorSnapshot, "put_actor";
         RemoveActor => (), "delete_actor";
+        LoadLiveState => Option<crate::mailbox::ActorSnapshot>, "keep_live_state";
+        WriteLiveState => LiveWrite, "keep_live_state";
         StopMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "pause_mailbox";
         StartMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "resume_mailbox";
         FireReminder => (), "tend_mailbox";

@@ -49,6 +49,12 @@ impl MailboxAddress {
         Ok(address)
     }
 
+    /// Returns the address of a live actor's stored state, which also chooses the actor's partition. It is not
+    /// validated, because an actor that stores nothing may have any name.
+    pub fn of_live(kind: &str, key: &str) -> Self {
+        Self { namespace: Namespace::new("default"), name: kind.to_owned(), key: key.to_owned() }
+    }
+
     /// Refuses a name that could not be part of a route or of a capability.
     pub fn check_name(name: &str) -> Result<(), EngineError> {
         let is_odd = |letter: char| "/,".contains(letter) || letter.is_whitespace() || letter.is_control();
@@ -150,12 +156,12 @@ fn ordered() -> String {
 }
 
 impl MailboxPolicy {
-    /// Returns the member for a task that is ordered by a key.
+    /// Returns the option for a task that is ordered by a key.
     pub fn ordered_by(key: impl Into<String>) -> Self {
         Self { name: ordered(), key: key.into(), actor: false, on_failure: None, idempotency_key: None }
     }
 
-    /// Returns the member for a message to an actor.
+    /// Returns the option for a message to an actor.
     pub fn actor(name: impl Into<String>, key: impl Into<String>) -> Self {
         Self { name: name.into(), key: key.into(), actor: true, on_failure: None, idempotency_key: None }
     }

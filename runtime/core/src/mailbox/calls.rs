@@ -28,6 +28,9 @@ pub struct ActorSnapshot {
     pub schema: Option<u32>,
     /// An id that is new with each change.
     pub version: Option<Uuid>,
+    /// True if the state belongs to a live actor.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_live: bool,
 }
 
 /// Sets a reminder, with one of four times, or with `at` and `every_ms`. Without a message it removes the reminder.

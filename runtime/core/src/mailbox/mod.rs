@@ -17,6 +17,7 @@
 mod address;
 mod calls;
 mod events;
+mod live;
 mod message;
 mod order;
 mod records;
@@ -28,12 +29,14 @@ pub use calls::{
     ReminderChange, ReplayKeepingSteps,
 };
 pub use events::thin_events;
+pub use live::EMPTY_CLAIM_MS;
 pub use message::{Message, is_rejection};
 pub use order::MessageOrder;
 pub use records::{ActorReminder, ActorState, Mailbox, MailboxPage, MailboxPause, StuckMailbox};
 pub use task::{ActorTask, Follower};
 
 pub(crate) use address::digest;
+pub(crate) use live::LiveClaim;
 pub(crate) use message::{KeepsSteps, MessageTime, RepeatOf, YIELDED, Yields, patient_retries};
 pub(crate) use records::StateChangedAt;
 pub(crate) use task::{keep_time, may_follow, read_task};

@@ -40,7 +40,8 @@ pub struct ActorReminder {
     pub message: Option<ExecutionId>,
 }
 
-/// The queue of one address. It has a record only while it has messages, a state, reminders or a pause.
+/// The queue of one address. It has a record only while it has messages, a state, reminders, a pause or the
+/// claim of a live actor.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Mailbox {
     /// The address.
@@ -103,11 +104,11 @@ impl Mailbox {
     }
 
     /// Returns true if it needs no record.
-    pub const fn is_empty(&self) -> bool {
-        self.count == 0 && !self.has_state && self.reminders.is_empty() && self.pause.is_none()
+    pub fn is_empty(&self) -> bool {
+        self.count == 0 && !self.has_state && self.reminders.is_empty() && self.pause.is_none() && !self.is_live()
     }
 
-    /// Returns the name of a reminder's timer. The timer in `look` uses the empty name, which no reminder has.
+    /// Returns the name of a reminder's timer. The mailbox's own timer uses the empty name, which no reminder has.
     pub fn timer_name(&self, reminder: &str) -> Vec<u8> {
         [self.address.uuid().as_bytes(), b"mailbox".as_slice(), reminder.as_bytes()].concat()
     }
@@ -231,6 +232,7 @@ impl ActorSnapshot {
             state: Some(record.json.clone()),
             schema: Some(record.schema),
             version: Some(Uuid::from_u128(record.version)),
+            is_live: false,
         })
     }
 }

@@ -175,6 +175,8 @@ pub(crate) enum Tag {
     PostedSpawn = 132,
     /// `Mailbox`: the messages that have set its reminders.
     ReminderOrigins = 252,
+    /// `Mailbox`: it belongs to a live actor.
+    LiveClaim = 300,
     /// `ActorState`: the time of its last change.
     StateChangedAt = 197,
     /// `DeclaredTask`: the actor whose method it is.

@@ -274,7 +274,7 @@ pub struct Suspension {
     pub progress: Progress,
     /// The options for resuming the execution.
     pub policy: Arc<ResumePolicy>,
-    /// The worker's pointer, subject and options.
+    /// The data that the worker has left with the suspension: its own reference, the text for approvers, and options.
     pub note: Arc<Note>,
     /// Counts of the signals that a pending waitpoint buffered before the suspension.
     pub buffered: BufferedSummary,
@@ -292,8 +292,8 @@ impl Suspension {
         self.closed.is_none()
     }
 
-    /// Returns true while the worker is still telling the senders of signals about this wait. It keeps its lease for
-    /// that, so the execution is not suspended yet.
+    /// Returns true while the worker is still announcing this wait, for example by an email to an approver. It keeps
+    /// its lease for that, so the execution is not suspended yet.
     pub(crate) fn is_notifying(&self) -> bool {
         self.note.notification.is_some()
     }
@@ -317,8 +317,8 @@ impl Suspension {
             return Vec::new();
         };
 
-        // Leave out the rejections that a quorum has outvoted, because workers treat a wait as approved only if all its
-        // signals are approvals.
+        // A wait for 2 of 3 approvals can succeed although one vote was a rejection. Leave such votes out, because
+        // workers treat a wait as approved only if all its signals are approvals.
         let outvoted = self.satisfied_at.map(|_| self.progress.rejecting(&self.condition)).unwrap_or_default();
         let satisfiers = self.progress.satisfiers().iter().filter_map(|satisfier| {
             let key = satisfier.waitpoint_key(&self.condition).filter(|key| !outvoted.contains(key))?;
@@ -343,7 +343,7 @@ pub struct Suspended {
     pub reason: SuspensionReason,
 }
 
-/// The waits of one execution and its account of received signals.
+/// The latest suspension of one execution, its open waitpoints, and the number of signals that it has received.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Waits {
     /// The execution.
@@ -352,7 +352,7 @@ pub struct Waits {
     pub current: Option<Suspension>,
     /// Its waitpoints that are pending or active.
     pub open_waitpoints: Vec<WaitpointId>,
-    /// When those of them that are pending run out.
+    /// The expiry time of each pending waitpoint, which is one that no suspension uses yet.
     pub expiries: Vec<(WaitpointId, TimestampMs)>,
     /// Signals ever accepted for it.
     pub signal_count: u64,

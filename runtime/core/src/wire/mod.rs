@@ -9,6 +9,8 @@
 //! - An unknown field of an answer is ignored. A request with an unknown field or command is refused whole, because
 //!   the owner would otherwise run the work without a limit that it does not know.
 //! - A missing `Option` is `None`.
+//!
+//! The values of live actors use serde's human-readable forms, see [`encode_value`].
 
 pub(crate) mod condition;
 pub(crate) mod join;
@@ -25,7 +27,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use self::reader::{Reader, Skips};
+use self::reader::{Forms, Reader, Skips};
 use crate::error::{BackendErrorKind, EngineError};
 
 /// The version of the protocol that this build speaks.
@@ -34,18 +36,39 @@ pub const PROTOCOL: u32 = 1;
 /// The most characters that an error quotes. A name in a refused message may have any length.
 const FAULT_CHARS_MAX: usize = 200;
 
+/// The buffer that an encoding starts with.
+const INITIAL_BYTES: usize = 128;
+
 /// Encodes a request or an answer.
 ///
 /// # Errors
 ///
 /// `invalid_input` for a record over the size limit, or a resume condition over 1,024 levels deep.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EngineError> {
-    encode_erased(&value)
+    encode_erased(&value, Forms::Compact)
 }
 
-/// Does the work of `encode`. It is not generic, so that the encoder is compiled only once.
-fn encode_erased(value: &dyn erased_serde::Serialize) -> Result<Bytes, EngineError> {
-    rmp_serde::to_vec_named(value).map(Bytes::from).map_err(|error| {
+/// Encodes an argument, a reply or a published item of a live actor.
+///
+/// It uses serde's human-readable forms, because serde always expects those inside a tagged, untagged or flattened type.
+/// Unlike JSON, the encoding keeps NaN and map keys of any type, and does not enlarge bytes.
+///
+/// # Errors
+///
+/// `invalid_input` if the value fails to serialize.
+pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EngineError> {
+    encode_erased(&value, Forms::HumanReadable)
+}
+
+/// Is not generic, so that the encoder is not compiled again for each type.
+fn encode_erased(value: &dyn erased_serde::Serialize, forms: Forms) -> Result<Bytes, EngineError> {
+    let mut bytes = Vec::with_capacity(INITIAL_BYTES);
+    let mut encoder = rmp_serde::Serializer::new(&mut bytes).with_struct_map();
+    let written = match forms {
+        Forms::Compact => value.serialize(&mut encoder),
+        Forms::HumanReadable => value.serialize(&mut encoder.with_human_readable()),
+    };
+    written.map(|()| Bytes::from(bytes)).map_err(|error| {
         EngineError::invalid_input(fault("a value that fails to serialize cannot be sent to another node", &error))
     })
 }
@@ -56,7 +79,7 @@ fn encode_erased(value: &dyn erased_serde::Serialize) -> Result<Bytes, EngineErr
 ///
 /// A transport error of the kind `protocol`. The request may have taken effect.
 pub fn decode_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
-    decode(bytes, Skips::All).map_err(|error| unreadable(&error))
+    decode(bytes, Forms::Compact, Skips::All).map_err(|error| unreadable(&error))
 }
 
 /// Decodes a request.
@@ -65,21 +88,33 @@ pub fn decode_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError
 ///
 /// `invalid_input` that names the unknown field, the unknown variant or what else is wrong.
 pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
-    decode(bytes, Skips::Nothing).map_err(|error| refused(&error))
+    decode(bytes, Forms::Compact, Skips::Nothing).map_err(|error| refused(&error))
 }
 
-/// Decodes a message to an application's actor. It skips an unknown field that is nil, because serde also sends a new
-/// optional field while it is unused.
+/// Decodes a live actor's argument that [`encode_value`] has written. It refuses an unknown field unless that is nil,
+/// because serde also sends a new optional field while it is unused.
+///
+/// Serde hides the unknown fields of tagged, untagged and flattened types. Only `deny_unknown_fields` refuses those.
 ///
 /// # Errors
 ///
 /// Those of [`decode_request`].
 pub fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
-    decode(bytes, Skips::Nil).map_err(|error| refused(&error))
+    decode(bytes, Forms::HumanReadable, Skips::Nil).map_err(|error| refused(&error))
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8], skips: Skips) -> Result<T, serde::de::value::Error> {
-    T::deserialize(&mut Reader::new(bytes, skips)?)
+/// Decodes a live actor's reply or published item that [`encode_value`] has written, and ignores its unknown fields.
+///
+/// # Errors
+///
+/// `invalid_input` that says what is wrong.
+pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
+    decode(bytes, Forms::HumanReadable, Skips::All)
+        .map_err(|error| EngineError::invalid_input(fault("value from a live actor", &error)))
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8], forms: Forms, skips: Skips) -> Result<T, serde::de::value::Error> {
+    T::deserialize(&mut Reader::new(bytes, forms, skips)?)
 }
 
 fn refused(error: &dyn std::fmt::Display) -> EngineError {

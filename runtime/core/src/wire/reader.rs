@@ -3,13 +3,15 @@
 //! A general deserializer may call any method of a visitor, so all methods of every derived visitor get compiled. This
 //! one reads a struct only from a map, and a field name only from a string. It also decides what happens to unknown
 //! fields, and names the path of a field in its errors.
+//!
+//! It reads an application's value as `serde_json` would, wherever the two formats could give different results.
 
 use serde::de::value::Error;
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error as _, Expected, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-use super::shape::{self, Head};
+use super::shape::{self, ENGINE_DEPTH_MAX, Head, VALUE_DEPTH_MAX};
 
 type Names = &'static [&'static str];
 
@@ -24,9 +26,21 @@ pub(super) enum Skips {
     All,
 }
 
+/// Which of its two forms a type such as `IpAddr` has in a message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Forms {
+    /// The engine's own messages.
+    Compact,
+    /// An application's values.
+    HumanReadable,
+}
+
 /// The unread part of a message whose lengths and nesting `shape::check` has validated.
 pub(super) struct Reader<'de> {
     rest: &'de [u8],
+    /// The unread part of a byte string that is being read as an array of numbers. It comes before `rest`.
+    listed_bytes: &'de [u8],
+    forms: Forms,
     skips: Skips,
     /// The arrays and maps that are being read, outermost first. Each has the number of its unread entries, and the
     /// name of the field that is being read.
@@ -34,19 +48,35 @@ pub(super) struct Reader<'de> {
 }
 
 impl<'de> Reader<'de> {
-    pub fn new(message: &'de [u8], skips: Skips) -> Result<Self, Error> {
-        shape::check(message).map_err(Error::custom)?;
-        Ok(Self { rest: message, skips, open: Vec::new() })
+    pub fn new(message: &'de [u8], forms: Forms, skips: Skips) -> Result<Self, Error> {
+        let depth_max = if forms == Forms::Compact { ENGINE_DEPTH_MAX } else { VALUE_DEPTH_MAX };
+        shape::check(message, depth_max).map_err(Error::custom)?;
+        Ok(Self { rest: message, listed_bytes: &[], forms, skips, open: Vec::new() })
     }
 
     /// Consumes the next scalar, or the header of the next array or map.
     fn head(&mut self) -> Result<Head<'de>, Error> {
-        shape::head(&mut self.rest).map_err(Error::custom)
+        match self.listed_bytes.split_off_first() {
+            Some(byte) => Ok(Head::Unsigned((*byte).into())),
+            None => shape::head(&mut self.rest).map_err(Error::custom),
+        }
     }
 
     /// Returns what `head` would, without consuming it.
     fn peek(&self) -> Option<Head<'de>> {
-        shape::head(&mut { self.rest }).ok()
+        match self.listed_bytes.first() {
+            Some(byte) => Some(Head::Unsigned((*byte).into())),
+            None => shape::head(&mut { self.rest }).ok(),
+        }
+    }
+
+    /// Returns true if the next value is bytes that a type which accepts anything must get as an array.
+    ///
+    /// A `String` accepts bytes that are valid UTF-8, so an untagged enum would turn them into text. JSON avoids that,
+    /// because it has bytes only as an array of numbers.
+    fn is_next_mistakable_for_text(&self) -> bool {
+        self.forms == Forms::HumanReadable
+            && matches!(self.peek(), Some(Head::Bytes(bytes)) if str::from_utf8(bytes).is_ok())
     }
 
     /// Returns the error for a value of the wrong type at the current field.
@@ -73,6 +103,10 @@ impl<'de> Reader<'de> {
     fn enter(&mut self, is_map: bool, expected: &dyn Expected) -> Result<(), Error> {
         match (self.head()?, is_map) {
             (Head::Map(entries), true) | (Head::Array(entries), false) => self.open.push((entries, "")),
+            (Head::Bytes(bytes), false) if self.forms == Forms::HumanReadable => {
+                self.listed_bytes = bytes;
+                self.open.push((bytes.len() as u64, ""));
+            }
             _ => return Err(self.unexpected(expected)),
         }
         Ok(())
@@ -110,7 +144,10 @@ impl<'de> Reader<'de> {
         if self.skips != Skips::All {
             return Err(Error::custom(format_args!("unknown field `{}`", self.path())));
         }
-        shape::skip(&mut self.rest).map_err(Error::custom)
+        if self.listed_bytes.split_off_first().is_some() {
+            return Ok(());
+        }
+        shape::skip(&mut self.rest, VALUE_DEPTH_MAX).map_err(Error::custom)
     }
 
     /// Takes a nil, if one is next.
@@ -131,10 +168,15 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     type Error = Error;
 
     fn is_human_readable(&self) -> bool {
-        false
+        self.forms == Forms::HumanReadable
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if self.is_next_mistakable_for_text() { self.deserialize_seq(visitor) } else { self.deserialize_bytes(visitor) }
+    }
+
+    /// Passes on any value in the form that it has in the message.
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.peek() {
             Some(Head::Array(_)) => return self.deserialize_seq(visitor),
             Some(Head::Map(_)) => return self.deserialize_map(visitor),
@@ -151,7 +193,11 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         }
     }
 
-    serde::forward_to_deserialize_any! { bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit }
+    serde::forward_to_deserialize_any! { bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string unit }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.deserialize_bytes(visitor)
+    }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         visitor.visit_i128(self.wide()? as i128)
@@ -172,8 +218,13 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         visitor.visit_unit()
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_newtype_struct(self)
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Error> {
+        // A `RawValue` asks for a newtype, but writes and reads a map of one entry.
+        if name.starts_with("$serde_json::") {
+            self.deserialize_map(visitor)
+        } else {
+            visitor.visit_newtype_struct(self)
+        }
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

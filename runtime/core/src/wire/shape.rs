@@ -1,8 +1,12 @@
 //! Splits a MessagePack message from another node into its values. It checks all lengths and the nesting before the
 //! message is deserialised, so that a damaged one cannot cause a huge allocation or overflow the stack.
 
-/// The deepest nesting of arrays and maps. An `EngineError` takes two levels for each context that wraps it.
-const DEPTH_MAX: usize = 64;
+/// The deepest nesting of arrays and maps in the engine's own messages. An `EngineError` takes two levels for each
+/// context that wraps it.
+pub(super) const ENGINE_DEPTH_MAX: usize = 64;
+
+/// The deepest nesting in an application's value. It allows everything that `serde_json` reads.
+pub(super) const VALUE_DEPTH_MAX: usize = 128;
 
 const CUT_SHORT: &str = "it is shorter than its lengths say";
 
@@ -20,16 +24,16 @@ pub(super) enum Head<'a> {
     Map(u64),
 }
 
-/// Checks that `bytes` are exactly one MessagePack value within the depth limit.
-pub(super) fn check(mut bytes: &[u8]) -> Result<(), &'static str> {
-    skip(&mut bytes)?;
+/// Checks that `bytes` are exactly one MessagePack value of at most `depth_max` levels.
+pub(super) fn check(mut bytes: &[u8], depth_max: usize) -> Result<(), &'static str> {
+    skip(&mut bytes, depth_max)?;
     if bytes.is_empty() { Ok(()) } else { Err("bytes are left over") }
 }
 
 /// Skips one whole value.
-pub(super) fn skip(bytes: &mut &[u8]) -> Result<(), &'static str> {
+pub(super) fn skip(bytes: &mut &[u8], depth_max: usize) -> Result<(), &'static str> {
     // The number of values still to come at each open level.
-    let mut left = [0_u64; DEPTH_MAX + 1];
+    let left = &mut [0_u64; VALUE_DEPTH_MAX + 1][..=depth_max];
     let mut depth = 0;
     left[0] = 1;
     loop {

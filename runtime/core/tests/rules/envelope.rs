@@ -39,7 +39,16 @@ fn an_edit_that_keeps_the_envelope_may_change_nothing_beside_it() {
             let address = MailboxAddress::new(Namespace::new("tests"), "cart", "ann").unwrap();
             let state = JsonText::new(state.to_owned()).unwrap();
             let version = world.mint();
-            world.run(EditActor { address, state, schema: None, if_version, version, force: true })
+            world.run(EditActor {
+                address,
+                state,
+                schema: None,
+                if_version,
+                version,
+                force: true,
+                is_live: false,
+                reencrypts: false,
+            })
         };
         let version = edit(old, None).unwrap().version;
         let edited = edit(new, version);

@@ -25,6 +25,7 @@ mod invariant;
 mod kept;
 mod keyring;
 mod keys;
+mod live;
 mod lost;
 mod mailbox;
 mod matrix;

@@ -1,7 +1,7 @@
 //! The pages, each with its routes.
 
 mod access;
-mod actors;
+pub(crate) mod actors;
 mod approvals;
 mod bulk;
 mod errors;

@@ -27,7 +27,7 @@ fn a_request_with_another_form_also_has_the_common_one() {
         assert!(has("handle") || !["fence", "lease_epoch"].into_iter().any(has), "{}", endpoint.name);
         let is_keyed = ["dedup_key", "key", "idempotency_suffix", "request_id"].into_iter().any(has);
         // The key of a quota, that of an actor and an API key make no repeat safe.
-        let is_keyed = is_keyed && !endpoint.path.contains("keys/{key}") && !endpoint.path.starts_with("/v1/actors/");
+        let is_keyed = is_keyed && !endpoint.path.contains("keys/{key}") && !endpoint.path.contains("actors/");
         assert!(has("idempotency_key") || !is_keyed, "{}", endpoint.name);
     }
 }

@@ -84,6 +84,7 @@ impl AsyncWrite for End {
         wire.chunks.push_back((now, Bytes::copy_from_slice(&bytes[..length])));
         wire.bytes += length;
         wire.wake();
+        world.writes += 1;
         Poll::Ready(Ok(length))
     }
 

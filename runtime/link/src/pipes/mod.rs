@@ -82,6 +82,12 @@ impl Pipes {
         self.change(World::heal);
     }
 
+    /// Returns the number of writes so far, or `None` while one is unread. Two equal numbers show a silent network.
+    pub fn delivered_writes(&self) -> Option<u64> {
+        let world = self.0.world.lock();
+        world.wires.values().all(|wire| wire.bytes == 0 || wire.reader_gone).then_some(world.writes)
+    }
+
     /// Changes the world and wakes everything that waits on it.
     fn change<T>(&self, change: impl FnOnce(&mut World) -> T) -> T {
         let mut world = self.0.world.lock();

@@ -16,6 +16,8 @@ pub(super) struct World {
     pub frozen: BTreeSet<String>,
     /// The last life of each address that was removed.
     pub removed: BTreeMap<String, u64>,
+    /// The number of writes so far.
+    pub writes: u64,
     /// The faults, by the sender's address and then the receiver's.
     paths: BTreeMap<String, BTreeMap<String, Path>>,
     /// The number of listeners so far, which is the life of the latest.

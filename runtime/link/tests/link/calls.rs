@@ -2,7 +2,7 @@
 
 use crate::pair::{A, B, HELLO, Pair, assert_broken, assert_unsent, ended, link, pattern, settle};
 use futures::FutureExt;
-use leasehold_link::{Channel, Failure, MESSAGE_BYTES_MAX, serve};
+use leasehold_link::{Channel, Failure, MESSAGE_BYTES_MAX, Pool, serve};
 use std::sync::Arc;
 use tokio::io::AsyncReadExt;
 
@@ -87,7 +87,9 @@ async fn thousands_of_cancelled_streams_leave_the_connection_open() {
                     (_, 0) => {
                         tasks.push(tokio::spawn(async move { drop(link.call(Channel::Data, "echo", HELLO).await) }));
                     }
-                    _ => tasks.push(tokio::spawn(async move { drop(link.open(Channel::Data, "once", HELLO).await) })),
+                    _ => tasks.push(tokio::spawn(async move {
+                        drop(link.open(Channel::Data, Pool::Requests, "once", HELLO).await);
+                    })),
                 }
             }
             settle().await;
@@ -120,7 +122,7 @@ async fn dropping_the_server_drops_its_handlers_and_a_later_one_goes_on() {
 #[tokio::test(start_paused = true)]
 async fn dropping_the_link_closes_its_connections() {
     let pair = Pair::new();
-    let mut answers = pair.link.open(Channel::Control, "held", HELLO).await.unwrap();
+    let mut answers = pair.link.open(Channel::Control, Pool::Requests, "held", HELLO).await.unwrap();
     drop(Arc::into_inner(pair.link).unwrap());
     assert_broken(answers.next().await.unwrap());
     settle().await;

@@ -2,12 +2,12 @@
 
 use crate::pair::{HELLO, Pair, SIZES, assert_broken, ended, pattern, settle};
 use futures::FutureExt;
-use leasehold_link::{Channel, Failure};
+use leasehold_link::{Channel, Failure, Pool};
 
 #[tokio::test(start_paused = true)]
 async fn answers_keep_their_order_and_bounds_when_reads_are_cancelled() {
     let pair = Pair::new();
-    let mut answers = pair.link.open(Channel::Data, "sizes", HELLO).await.unwrap();
+    let mut answers = pair.link.open(Channel::Data, Pool::Requests, "sizes", HELLO).await.unwrap();
     let mut read = Vec::new();
     loop {
         match answers.next().now_or_never() {
@@ -23,7 +23,7 @@ async fn answers_keep_their_order_and_bounds_when_reads_are_cancelled() {
 #[tokio::test(start_paused = true)]
 async fn one_answer_or_refusal_is_read_whether_it_is_ready_or_late() {
     let pair = Pair::new();
-    let open = |route| pair.link.open(Channel::Data, route, HELLO);
+    let open = |route| pair.link.open(Channel::Data, Pool::Requests, route, HELLO);
     assert_eq!(open("other").await.unwrap_err(), Failure::Refused("no route other".into()));
     assert_broken(open("huge").await);
     let (ready, late, mut refused) = (open("echo").await, open("held").await, open("held").await.unwrap());
@@ -38,7 +38,7 @@ async fn one_answer_or_refusal_is_read_whether_it_is_ready_or_late() {
 #[tokio::test(start_paused = true)]
 async fn an_unread_stream_pauses_only_its_own_handler() {
     let pair = Pair::new();
-    let mut answers = pair.link.open(Channel::Data, "endless", pattern(100)).await.unwrap();
+    let mut answers = pair.link.open(Channel::Data, Pool::Requests, "endless", pattern(100)).await.unwrap();
     settle().await;
     let paused_at = pair.seen.items();
     assert!(paused_at * 100 <= 1 << 20, "{paused_at}");
@@ -57,7 +57,7 @@ async fn an_unread_stream_pauses_only_its_own_handler() {
 #[tokio::test(start_paused = true)]
 async fn a_broken_connection_is_no_clean_end() {
     let pair = Pair::new();
-    let mut answers = pair.link.open(Channel::Data, "once", HELLO).await.unwrap();
+    let mut answers = pair.link.open(Channel::Data, Pool::Requests, "once", HELLO).await.unwrap();
     assert_eq!(answers.next().await, Some(Ok(HELLO)));
     pair.server.abort();
     assert_broken(answers.next().await.unwrap());

@@ -1,7 +1,7 @@
 //! Real sockets on the loopback address, with and without TLS.
 
 use crate::pair::{A, B, HELLO, Seen, assert_broken, assert_unsent, endpoint, link, pattern};
-use leasehold_link::{Channel, Link, Tcp, Tls, local_address_towards, serve};
+use leasehold_link::{Channel, Link, Pool, Tcp, Tls, local_address_towards, serve};
 use leasehold_platform::SystemClock;
 use leasehold_services::Authority;
 use std::convert::Infallible;
@@ -33,7 +33,7 @@ async fn calls_and_questions_work_with_and_without_tls_whatever_the_name() {
             link.call(Channel::Control, "echo", HELLO)
         );
         assert!(large == Ok(pattern(20 << 20)) && small == Ok(HELLO));
-        let mut answers = link.open(Channel::Data, "once", HELLO).await.unwrap();
+        let mut answers = link.open(Channel::Data, Pool::Requests, "once", HELLO).await.unwrap();
         assert_eq!(answers.next().await, Some(Ok(HELLO)));
 
         server.abort();

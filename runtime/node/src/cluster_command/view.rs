@@ -1,4 +1,7 @@
-//! Reads the state of a cluster at one moment.
+//! Reads the state of a cluster at one moment, for the subcommands of `leasehold cluster`.
+//!
+//! The store supplies the partitions' owners and the *roster*: the registered nodes and the operator's placement
+//! overrides. Each live node can also be asked for its own report.
 
 use super::CommandError;
 use super::access::{Access, in_time, link, report};
@@ -22,6 +25,7 @@ const SHORT_DIGITS: usize = 8;
 /// The data that a view requests from the nodes, in addition to reading the store.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Asking {
+    /// Nothing. Only the store is read.
     Nobody,
     /// One report from each node.
     Reports,
@@ -69,12 +73,12 @@ pub fn short(node: NodeId) -> String {
     node.to_string().chars().take(SHORT_DIGITS).collect()
 }
 
-/// Returns a partition as the commands take it.
+/// Formats a partition as the command line accepts it: its family's prefix, a colon and its index.
 pub fn spelled(partition: Partition) -> String {
     format!("{}:{}", partition.family.prefix(), partition.index)
 }
 
-/// Formats thousandths with one decimal.
+/// Divides by 1000 and formats the result with one decimal. For example, 1500 with the unit `s` gives `1.5 s`.
 pub fn tenths(thousandths: u64, unit: &str) -> String {
     format!("{}.{} {unit}", thousandths / 1000, thousandths % 1000 / 100)
 }
@@ -91,6 +95,7 @@ impl Member {
         self.card.as_ref().map_or_else(|| format!("node {id}"), |info| format!("node {id} ({})", info.label))
     }
 
+    /// Asks a live node for its report. For rates, it asks twice and compares the counters.
     async fn ask(&mut self, endpoint: &Endpoint, asking: Asking) {
         let Some(info) = self.live_info() else { return };
         let (link, clock) = (link(endpoint, self.node, &info.address), &endpoint.clock);
@@ -133,10 +138,13 @@ impl View {
         };
         let mut members: Vec<_> = roster.members.iter().map(member).collect();
 
+        // Compute each live node's share of the partitions, with the placement code that the nodes use.
         let live = members.iter().filter(|one| one.lease_ms > 0);
         let roles = live.map(|one| (one.node, NodeRole::of(one.node, one.card.as_ref(), &overrides))).collect();
         let pins = placement::pins(&overrides, members.iter().filter_map(|one| Some((one.node, one.live_info()?))));
-        let table = PlacementTable::new(&access.partitions, roles, |at| owners.get(&at).map(|owner| owner.node), pins);
+        let owner_of = |at| owners.get(&at).map(|owner| owner.node);
+        let process_of = |node| Some(members.iter().find(|one| one.node == node)?.card.as_ref()?.process);
+        let table = PlacementTable::new(&access.partitions, roles, owner_of, process_of, pins);
 
         members.sort_by_key(|one| one.card.as_ref().map(|info| info.started_at));
         if asking != Asking::Nobody {

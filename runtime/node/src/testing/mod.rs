@@ -22,23 +22,25 @@
 
 mod actors;
 mod clock;
+mod cluster;
 mod ending;
 #[doc(hidden)]
 pub mod skip;
 mod snapshot;
 mod tasks;
 
+pub use cluster::TestCluster;
 pub use tasks::run_task;
 
 use crate::client::Outcome;
 use crate::codec::Codec;
-use crate::embed::EngineOptions;
+use crate::embed::{EngineHandle, EngineOptions};
 use crate::worker::{FleetHealth, IntoHandler};
 use crate::{Node, NodeBuilder, Submission, WorkerBuilder};
 use clock::SkippingClock;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_contract::EngineResult;
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::ids::{ExecutionId, NodeId};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::steps::NEVER;
 use leasehold_core::time::TimestampMs;
@@ -52,8 +54,12 @@ use std::time::Duration;
 /// The default bound of the real time that one call takes.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A length that no jump reaches.
+/// A duration that is longer than any jump of the clock.
 const ENDLESS: Duration = Duration::from_millis(NEVER.0 as u64);
+
+/// Each jump of the clock first asks every partition whether it is idle, so few partitions keep tests fast.
+const PARTITIONS: PartitionConfig =
+    PartitionConfig { num_flow_partitions: 4, num_budget_partitions: 1, num_quota_partitions: 1 };
 
 /// The kind under which [`run`] submits.
 const KIND: &str = "test";
@@ -65,6 +71,21 @@ pub async fn run<Marker>(handler: impl IntoHandler<Marker>, payload: &(impl Seri
     let node = TestNode::start().await;
     let worker = node.worker(KIND).on(KIND, handler);
     node.run_alone(worker, node.client().submit_json(KIND, &payload)).await
+}
+
+/// Opens a node whose clock jumps. Replaces the builder's options and clock.
+async fn open_node(
+    mut builder: NodeBuilder,
+    clock: Arc<SkippingClock>,
+    partitions: PartitionConfig,
+) -> EngineResult<Node> {
+    // A jump of the clock must not expire the node's lease, or time out a command in progress.
+    let options =
+        EngineOptions { partitions, node_lease: ENDLESS, command_deadline: ENDLESS, ..EngineOptions::default() };
+    builder.keeps_all = true;
+    let node = builder.options(options).clock(clock).open().await?;
+    leasehold_actors::apps::live::enable_encoding_checks(node.engine());
+    Ok(node)
 }
 
 /// A [`Node`] for one test. Its clock runs at the usual speed, and jumps on request. Retention removes nothing.
@@ -103,9 +124,12 @@ pub struct TestNode {
     node: Node,
     skipper: Skipper,
     patience: Duration,
+    /// True if the test goes on after a failed message has paused an actor's mailbox. Otherwise it panics.
     allows_poison: bool,
     codec: Codec,
-    /// Only a node on the application's database has this, because that database is about to be dropped.
+    /// The nodes of a [`TestCluster`] that have crashed.
+    crashed: Vec<NodeId>,
+    /// Set only by `start_on`. It closes the node's connections, so that the test's database can be dropped.
     _closer: Option<ShutdownOnDrop>,
 }
 
@@ -171,20 +195,21 @@ impl TestNode {
     ///
     /// Those of [`NodeBuilder::open`].
     #[doc(hidden)]
-    pub async fn open(mut builder: NodeBuilder, time: TimestampMs, runs: bool) -> EngineResult<Self> {
-        let options = EngineOptions {
-            partitions: PartitionConfig { num_flow_partitions: 4, num_budget_partitions: 1, num_quota_partitions: 1 },
-            // A jump of the clock must not expire the node's lease, or time out a command in progress.
-            node_lease: ENDLESS,
-            command_deadline: ENDLESS,
-            ..EngineOptions::default()
-        };
+    pub async fn open(builder: NodeBuilder, time: TimestampMs, runs: bool) -> EngineResult<Self> {
         let clock = Arc::new(SkippingClock::new(time, runs));
-        builder.keeps_all = true;
-        let node = builder.options(options).clock(clock.clone()).open().await?;
-        leasehold_actors::apps::live::enable_encoding_checks(node.engine());
-        let skipper = Skipper::new(node.engine().clone(), clock);
-        Ok(Self { node, skipper, patience: PATIENCE, allows_poison: false, codec: Codec::new(), _closer: None })
+        Ok(Self::new(open_node(builder, clock.clone(), PARTITIONS).await?, clock))
+    }
+
+    fn new(node: Node, clock: Arc<SkippingClock>) -> Self {
+        Self {
+            skipper: Skipper::new(node.engine().clone(), clock),
+            node,
+            patience: PATIENCE,
+            allows_poison: false,
+            codec: Codec::new(),
+            crashed: Vec::new(),
+            _closer: None,
+        }
     }
 
     /// Sets the real time after which a call gives up. The default is 30 seconds.
@@ -210,7 +235,8 @@ impl TestNode {
         self.advance(Duration::ZERO).await;
     }
 
-    /// Settles, and skips this time. On the way each timer fires in order, and the work that it starts runs.
+    /// Waits as [`Self::settle`] does, and then moves the clock forward by `time`. On the way each timer fires in
+    /// order, and the work that it starts runs.
     ///
     /// That includes the timers of live actors. The methods that wait for an execution skip over those instead, and an
     /// overdue timer fires once after each jump of the clock.
@@ -218,9 +244,16 @@ impl TestNode {
         self.skip_or_panic(Skip { by: Some(time), ..Skip::default() }).await;
     }
 
+    /// Like [`Self::advance`], but does not stop at the timers of live actors, so days pass quickly despite a fast tick.
+    ///
+    /// An overdue timer fires once after each jump of the clock. The timers of tasks and workflows still fire in order.
+    pub async fn fast_forward(&self, time: Duration) {
+        self.skip_or_panic(Skip { by: Some(time), passes_actor_timers: true, ..Skip::default() }).await;
+    }
+
     /// Skips time until an execution has ended and its undos have run, and returns its outcome.
     ///
-    /// Panics at once if no time can end it, as when it waits for an approval.
+    /// Panics at once if skipping time cannot end it, as when it waits for an approval.
     pub async fn outcome(&self, id: ExecutionId) -> Outcome {
         self.skip_or_panic(Skip { until: Some(id), ..Skip::default() }).await;
         let outcome = self.client().codec(self.codec.clone()).wait(id, self.patience).await;
@@ -234,7 +267,7 @@ impl TestNode {
         outcome.json().unwrap_or_else(|error| panic!("the result of {id} does not have the expected type: {error}"))
     }
 
-    /// Skips time for a caller that names lanes and leases itself.
+    /// Skips time, with the lanes and leases to wait for taken from `skip` instead of from this node's workers.
     ///
     /// # Errors
     ///
@@ -244,12 +277,14 @@ impl TestNode {
         self.skipper.skip(skip).await
     }
 
+    /// Starts the worker, runs one submission to its end, and shuts the node down.
     async fn run_alone(&self, worker: WorkerBuilder, submission: Submission) -> Outcome {
         worker.start().await.unwrap_or_else(|error| panic!("could not start the worker: {error}"));
         let submitted = submission.send().await.unwrap_or_else(|error| panic!("the submission was rejected: {error}"));
         let outcome = self.outcome(submitted.execution_id).await;
         if !outcome.is_success() {
-            // An outcome has no reason, and the node is about to end. A test shows this only if it fails.
+            // An `Outcome` does not say why it failed, and the node is about to shut down, so print the reason now. The
+            // test harness shows this output only if the test fails.
             #[expect(clippy::print_stderr, reason = "the test harness captures only the macro")]
             {
                 eprintln!("{}", self.explanation(submitted.execution_id).await);
@@ -261,10 +296,11 @@ impl TestNode {
 
     /// Skips with the lanes of the node's workers, and panics unless the goal is met.
     async fn skip_or_panic(&self, mut skip: Skip) {
-        let mut fleets = self.engine().fleets();
+        let mut fleets: Vec<_> = self.skipper.nodes.engines.iter().flat_map(EngineHandle::fleets).collect();
         fleets.retain(|fleet| fleet.status().health == FleetHealth::Claiming && !fleet.is_paused());
         skip.lanes = Some(fleets.iter().flat_map(|fleet| fleet.options().lanes.clone()).collect());
         skip.wait = self.patience;
+        skip.crashed.clone_from(&self.crashed);
         let skipped = self.skip(&skip).await.unwrap_or_else(|error| panic!("could not skip time: {error}"));
         self.panic_if_poisoned().await;
         if !matches!(skipped.stop, Stop::Reached | Stop::Ended) {

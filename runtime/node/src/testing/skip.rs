@@ -12,13 +12,14 @@
 
 use super::clock::SkippingClock;
 use super::ending::{Declines, Ending, Endings, store_failed};
-use super::snapshot::NodeSnapshot;
+use super::snapshot::{Awaited, NodeSnapshot, Nodes};
 pub use super::snapshot::{Held, held_leases};
 use crate::embed::EngineHandle;
 use leasehold_backend::Clock;
 use leasehold_contract::{EngineError, EngineResult, Leases, Work};
 use leasehold_core::command::RenewLease;
-use leasehold_core::ids::{ExecutionId, LaneId, LeaseId};
+use leasehold_core::ids::{ExecutionId, LaneId, LeaseId, NodeId};
+use leasehold_core::record::Holder;
 use leasehold_core::steps::NEVER;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::collections::BTreeSet;
@@ -57,6 +58,10 @@ pub struct Skip {
     pub keep: Vec<LeaseId>,
     /// Leases that are not waited for, and expire as time passes.
     pub lapse: Vec<LeaseId>,
+    /// Nodes that have crashed. The leases of their workers expire too.
+    pub crashed: Vec<NodeId>,
+    /// True if the clock does not stop at the timers of live actors.
+    pub passes_actor_timers: bool,
 }
 
 /// The reason for which a skip has stopped.
@@ -114,10 +119,12 @@ struct Unclaimed {
     since: Instant,
 }
 
-/// Moves the clock of one node.
+/// Moves the clock of one node, or of all nodes of a cluster.
 #[derive(Debug)]
 pub(super) struct Skipper {
+    /// The node that answers questions about executions.
     engine: EngineHandle,
+    pub nodes: Nodes,
     clock: Arc<SkippingClock>,
     /// This stays locked from a snapshot to its jump, so that a concurrent skip cannot jump on an outdated snapshot.
     unclaimed: Mutex<Option<Unclaimed>>,
@@ -146,7 +153,8 @@ enum Next {
 
 impl Skipper {
     pub fn new(engine: EngineHandle, clock: Arc<SkippingClock>) -> Self {
-        Self { engine, clock, unclaimed: Mutex::default(), endings: Endings::default() }
+        let nodes = Nodes { engines: vec![engine.clone()], network: None };
+        Self { engine, nodes, clock, unclaimed: Mutex::default(), endings: Endings::default() }
     }
 
     pub async fn skip(&self, skip: &Skip) -> EngineResult<Skipped> {
@@ -198,27 +206,19 @@ impl Skipper {
         snapshot.alarm.map_or(Duration::MAX, |at| at.saturating_sub(self.clock.monotonic()))
     }
 
-    /// Takes a snapshot that is idle only if the inbox is empty and no partition has changed between two passes.
-    ///
-    /// A single pass could miss work that moves from a partition that is asked later to one that was asked earlier.
+    /// Takes a snapshot that is idle only if the inbox is empty too.
     async fn snapshot(&self, skip: &Skip) -> EngineResult<NodeSnapshot> {
+        let awaited = match skip {
+            // A wait for an execution passes over live actors, because one may itself be waiting for that execution.
+            Skip { until: Some(_), .. } => Awaited::Sending,
+            Skip { passes_actor_timers: true, .. } => Awaited::Methods,
+            _ => Awaited::Timers,
+        };
+
         // The inbox comes first, because an entry leaves it in the commit that creates its execution.
         let is_inbox_empty = self.is_inbox_empty().await?;
-        let first = NodeSnapshot::take(&self.engine).await;
-        let mut snapshot = NodeSnapshot::take(&self.engine).await;
-        snapshot.is_idle &= is_inbox_empty && first.is_idle && first.versions == snapshot.versions;
-
-        // A wait for an execution passes over live actors, because one may itself be waiting for that execution.
-        if skip.until.is_none() {
-            let actors = leasehold_actors::apps::live::outlook(&self.engine);
-            snapshot.is_idle &= actors.busy.is_none();
-            snapshot.alarm = snapshot.alarm.into_iter().chain(actors.next_timer).min();
-            snapshot.busy_actor = actors.busy;
-            // An actor that has just finished may have submitted a task.
-            snapshot.is_idle &=
-                actors.is_unused || NodeSnapshot::take(&self.engine).await.versions == snapshot.versions;
-        }
-
+        let mut snapshot = self.nodes.snapshot(awaited).await;
+        snapshot.is_idle &= is_inbox_empty;
         snapshot.ready.retain(|lane| skip.lanes.as_ref().is_none_or(|lanes| lanes.contains(lane)));
         Ok(snapshot)
     }
@@ -257,8 +257,7 @@ impl Skipper {
 
         // Ready work normally means that a handler is about to start. But workers may be unable to claim it, for
         // example because they lack a capability. That shows only when nothing changes although they have free slots.
-        let free = self.engine.dispatcher().get().free_slots();
-        if !snapshot.ready.iter().all(|lane| free.get(lane).is_some_and(|slots| *slots > 0)) {
+        if !snapshot.ready.iter().all(|lane| self.nodes.has_free_slot(lane)) {
             return false;
         }
         unclaimed.take_if(|period| period.versions != snapshot.versions);
@@ -356,7 +355,8 @@ impl Skipper {
 impl Skip {
     /// Returns true if the clock must not jump while this lease is held.
     fn waits_for(&self, held: &Held) -> bool {
-        !self.keep.contains(&held.lease.lease_id) && !self.lapse.contains(&held.lease.lease_id)
+        let has_crashed = matches!(held.lease.holder, Holder::Node(node) if self.crashed.contains(&node));
+        !has_crashed && !self.keep.contains(&held.lease.lease_id) && !self.lapse.contains(&held.lease.lease_id)
     }
 }
 

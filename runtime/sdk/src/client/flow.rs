@@ -1,5 +1,5 @@
 //! Builds a flow, a graph of executions that depend on each other, and submits it as a whole. The nodes here are the
-//! members of that graph.
+//! members of that graph. A node's *upstreams* are the nodes for which it waits.
 
 use super::DEFAULT_NAMESPACE;
 use super::draft::{FlowDraft, NodeDraft};
@@ -107,8 +107,11 @@ impl Flow {
         self.depends(upstreams, false)
     }
 
-    /// Acts as [`Self::after`], and makes a result the node's payload: that of the upstream whose success lets the node
-    /// run. Of several upstreams, it needs a quorum, or [`Self::with_results`] to pass them all.
+    /// Acts as [`Self::after`], and replaces the node's payload with the result of the upstream whose success lets it
+    /// run.
+    ///
+    /// With several upstreams, also call [`Self::any_of`] or [`Self::quorum`], or [`Self::with_results`] to pass all
+    /// their results.
     ///
     /// If the upstream returns no result, the node keeps its own payload.
     pub fn takes<N: Into<String>>(self, upstreams: impl IntoIterator<Item = N>) -> Self {
@@ -150,7 +153,7 @@ impl Flow {
                 node.upstreams.extend(upstreams.into_iter().map(|name| (name.into(), takes)));
                 self
             }
-            None => self.refuse(no_node("after")),
+            None => self.refuse(no_node(if takes { "takes" } else { "after" })),
         }
     }
 
@@ -166,7 +169,7 @@ impl Flow {
                 node.policy = Some(policy);
                 self
             }
-            None => self.refuse(no_node("policy")),
+            None => self.refuse(no_node("any_of, quorum or always")),
         }
     }
 
@@ -179,6 +182,8 @@ impl Flow {
     pub async fn send(mut self) -> EngineResult<SubmittedFlow> {
         self.draft.nodes.iter().try_for_each(refuse_dropped_results)?;
         self.draft.encode(&*self.target).await?;
+        // If a live actor submits the flow, its stored state must be durable first.
+        super::target::after_stored_state().await?;
         self.target.submit_flow(self.draft).await
     }
 }

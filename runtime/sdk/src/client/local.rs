@@ -1,15 +1,14 @@
 //! Connects a client to an engine in the same process. It generates the ids of executions itself, and retries the
-//! calls that a busy node refuses.
+//! calls that a busy node refuses. In a cluster, it also retries a submit whose partition has no reachable owner.
 
 use super::codec::encode_all;
 use super::draft::{Draft, FlowDraft};
 use super::key_order::{KeyOrder, Position};
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
-use super::overload::{ClockTimer, retrying};
+use super::overload::{ClockTimer, retrying, retrying_if};
 use super::target::{Outboxes, Target, in_order, sendable};
 use super::{Client, Flow, lost_response};
 use crate::codec::Codec;
-use futures::FutureExt;
 use leasehold_actors::EngineHandle;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::retry::{OVERLOAD_MAX, is_overload, resend_refused};
@@ -41,12 +40,22 @@ type Create = (CreateExecution, bool);
 
 type Results = Vec<EngineResult<CreateOutcome>>;
 
+/// Returns true if a submit has certainly not run, because the node was busy or the partition had no reachable owner.
+fn is_unsent(error: &EngineError) -> bool {
+    is_overload(error) || matches!(error.root(), EngineError::PartitionUnavailable { .. })
+}
+
 impl Local {
     fn new(engine: EngineHandle, codec: Codec) -> Self {
         Self { engine, outboxes: Outboxes::default(), codec, order: KeyOrder::default() }
     }
 
-    /// Sends creates, and retries those that are refused for overload.
+    /// Returns true if a submit that has failed with this error is worth sending again.
+    fn is_retried(&self, error: &EngineError) -> bool {
+        is_overload(error) || (is_unsent(error) && self.engine.awaits_failovers())
+    }
+
+    /// Sends creates, and retries those that are refused for overload or during a failover.
     ///
     /// `key_guards` holds back this client's later submissions of the same keys. See [`KeyOrder`].
     async fn create_all<F: Future<Output = Results>>(
@@ -55,8 +64,9 @@ impl Local {
         mut key_guards: Vec<OwnedMutexGuard<u64>>,
         send: impl Fn(Vec<Create>) -> F,
     ) -> Results {
-        // Without a codec, the keys are released after the first poll, because the engine keeps the order of arrival.
-        // Holding a key until the commit would cost one commit for each submit.
+        // Send the creates once. Without a codec, the keys are released after the future's first poll: the engine then
+        // has the creates, and keeps their order of arrival. Holding a key until the commit would cost one commit for
+        // each submit.
         let position = Position::of(&key_guards);
         let mut results = {
             let mut first_try = pin!(send(creates.to_vec()));
@@ -69,25 +79,28 @@ impl Local {
             })
             .await
         };
-        if !results.iter().any(|result| result.as_ref().is_err_and(is_overload)) {
+
+        // Return unless one of the errors is worth a retry.
+        let Some(refusal) = results.iter().filter_map(|result| result.as_ref().err()).find(|it| self.is_retried(it))
+        else {
             return results;
-        }
+        };
+        let refusal = refusal.clone();
 
         // Retry only if no later submission of these keys was sent meanwhile, because the retry could replace it.
         let key_guards = if key_guards.is_empty() { position.reenter().await } else { Some(key_guards) };
         if key_guards.is_some() {
-            let resend = |refused| send(refused).map(Ok);
-            Box::pin(resend_refused(
-                &ClockTimer(self.clock()),
-                OVERLOAD_MAX,
-                creates,
-                &mut results,
-                is_overload,
-                resend,
-            ))
-            .await;
+            let waits_for_owner = self.engine.awaits_failovers();
+            let is_retried = if waits_for_owner { is_unsent } else { is_overload };
+            let resend = |refused| async {
+                // A node that has begun to shut down rejects every submit, so the caller need not wait any longer.
+                let has_stopped = waits_for_owner && !self.engine.awaits_failovers();
+                if has_stopped { Err(refusal.clone()) } else { Ok(send(refused).await) }
+            };
+            let timer = ClockTimer(self.clock());
+            Box::pin(resend_refused(&timer, OVERLOAD_MAX, creates, &mut results, is_retried, resend)).await;
         }
-        results
+        results.into_iter().map(|result| result.map_err(|error| self.engine.name_unreachable_owner(error))).collect()
     }
 
     /// Sends one create. It returns a list, so that it can serve as the `send` of [`Self::create_all`].
@@ -118,7 +131,7 @@ impl Client {
 }
 
 impl Flow {
-    /// The declaration it would be submitted as.
+    /// Returns the flow in the form that the engine takes, without submitting it.
     ///
     /// # Errors
     ///
@@ -231,7 +244,8 @@ impl Target for Local {
                 self.engine.submit_flow(spec).await
             }
         };
-        let outcome = retrying(self, submit).await?;
+        let outcome = retrying_if(self, |error| self.is_retried(error), submit).await;
+        let outcome = outcome.map_err(|error| self.engine.name_unreachable_owner(error))?;
         Ok(SubmittedFlow { flow_id, members, duplicate: matches!(outcome, SubmitFlowOutcome::AlreadySatisfied { .. }) })
     }
 

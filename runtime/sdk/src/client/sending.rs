@@ -44,7 +44,7 @@ pub(super) enum Verb {
     Ask,
 }
 
-/// The content of a message.
+/// A message to a durable actor with its options, before it is sent.
 pub(super) struct Unsent {
     pub target: Arc<dyn Target>,
     pub to: Destination,
@@ -79,9 +79,10 @@ impl<T: Send + 'static> Sending<T> {
         Self { unsent: Some(unsent), start, running: std::future::pending().boxed() }
     }
 
-    /// Makes a repeat a duplicate, which gets the first one's outcome. The key counts for this actor and this method.
+    /// Sets an idempotency key. A later message to this actor and method with the same key does not run, and gets the
+    /// first message's outcome.
     ///
-    /// A duplicate whose content differs is logged; see [`Self::refuse_different`].
+    /// Such a duplicate is logged if its content differs; see [`Self::refuse_different`].
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         if let Some(unsent) = &mut self.unsent {
             unsent.message.idempotency_key = Some(key.into());
@@ -101,7 +102,7 @@ impl<T: Send + 'static> Sending<T> {
         self
     }
 
-    /// Names the span that sends. The method extracts it as [`Trace`](crate::Trace).
+    /// Sets the trace context of the sender. The method extracts it as [`Trace`](crate::Trace).
     pub fn trace(self, trace: &TraceContext) -> Self {
         self.options(|child| child.with_member("trace_context", serde_json::json!(trace)))
     }
@@ -153,6 +154,8 @@ impl Unsent {
         let Self { target, to, verb, mut message, mut child, refuses_different, timeout, line } = self;
         // This fails if an actor's method sends through a client, where it should use `Me::tell` or `Steps::ask`.
         check_send(line, (verb == Verb::Ask).then_some((to.namespace.as_ref(), &*to.name, &*to.key)))?;
+        // If a live actor sends the message, its stored state must be durable first.
+        super::target::after_stored_state().await?;
 
         // Every message gets an idempotency key, so that `deliver` can safely retry it.
         if let Some(mailbox) = child.queueing.mailbox.take() {
@@ -165,6 +168,7 @@ impl Unsent {
             child = child.with_member("dedup_window_ms", GENERATED_KEY_TTL_MS);
         }
 
+        // Copy the argument and the options into the message.
         let request = *child.into_request(target.codec()).map_err(EngineError::invalid_input)?;
         let bytes = request.size();
         let payload = request.payload.as_ref().map(|json| json.bytes().clone()).unwrap_or_default();
@@ -176,6 +180,7 @@ impl Unsent {
         message.tags = request.tags;
         message.execution_deadline_at = request.execution_deadline_at;
 
+        // The outbox calls `send` with each batch of messages for this actor.
         let sender = target.clone();
         let args = SendToActor::new(&to.name, &to.key).in_namespace(to.namespace.clone());
         let send = move |letters| deliver(sender.clone(), args.clone(), letters).boxed();
@@ -199,6 +204,7 @@ async fn deliver(
     mut args: SendToActor,
     letters: Vec<Letter>,
 ) -> Vec<EngineResult<SentMessage>> {
+    // If the batch has an ask, the request waits briefly, so that a fast method's result comes with the response.
     args.wait_ms = letters
         .iter()
         .filter_map(|letter| letter.result_timeout)
@@ -207,6 +213,7 @@ async fn deliver(
     args.items = letters.into_iter().map(|letter| letter.message).collect();
     let count = args.items.len();
 
+    // Encode the payloads, and upload the large ones.
     let mut encoder = target.codec().encoder(target.engine(), || ()).parallel();
     for item in &mut args.items {
         let role = Role::Payload(item.idempotency_key.as_deref().unwrap_or_default());
@@ -218,9 +225,10 @@ async fn deliver(
         return vec![Err(error); count];
     }
 
+    // Send the batch until each message has a definite result, or `RETRY_MAX` has passed.
     let clock = target.clock();
     let began = clock.monotonic();
-    let mut is_repeat = false;
+    let mut is_retry = false;
     loop {
         let mut items = send_once(&*target, args.clone()).await;
         let resend = |refused| {
@@ -233,7 +241,7 @@ async fn deliver(
         // If the engine is still overloaded, the caller gets that error, unless an earlier try may have stored the
         // message.
         let is_unresolved =
-            |error: &EngineError| is_temporary(error) && (is_repeat || error.code() != "resource_exhausted");
+            |error: &EngineError| is_temporary(error) && (is_retry || error.code() != "resource_exhausted");
         if !items.iter().any(|item| item.as_ref().is_err_and(is_unresolved)) {
             return items;
         }
@@ -251,7 +259,7 @@ async fn deliver(
             }
             return items;
         }
-        is_repeat = true;
+        is_retry = true;
         clock.sleep(elapsed.clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }

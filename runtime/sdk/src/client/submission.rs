@@ -104,7 +104,8 @@ impl<T> Submission<T> {
         }
     }
 
-    /// Sets the namespace, which separates tenants. The default is that of a confined key, or else `default`.
+    /// Sets the namespace, which separates tenants. The default is the namespace to which the API key is confined, or
+    /// else `default`.
     pub fn namespace(mut self, namespace: impl AsRef<str>) -> Self {
         match Namespace::try_new(namespace) {
             Ok(namespace) => {
@@ -148,7 +149,7 @@ impl<T> Submission<T> {
         }
     }
 
-    /// As [`Self::policy`], as JSON. An unknown member is refused with the nearest known name.
+    /// As [`Self::policy`], as JSON. An unknown field is an error, which suggests the nearest known name.
     pub fn policy_json(mut self, json: impl Into<Bytes>) -> Self {
         let given = json.into();
         if given.is_empty() {
@@ -179,7 +180,8 @@ impl<T> Submission<T> {
         self
     }
 
-    /// Keeps it for this time after its end, in place of the rule of its lane. Less than a second is refused.
+    /// Keeps the finished execution for this long, in place of its lane's retention rule. Less than a second is
+    /// refused.
     pub fn keep_for(mut self, time: Duration) -> Self {
         self.draft.retention_ms = Some(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
         match leasehold_core::retention::check_age("keep_for", self.draft.retention_ms) {
@@ -194,7 +196,7 @@ impl<T> Submission<T> {
         self
     }
 
-    /// Starts it no earlier than this time. A number that can only be seconds, not milliseconds, is refused.
+    /// Starts it no earlier than this time. A value that looks like Unix seconds instead of milliseconds is refused.
     pub fn delay_until(mut self, at: TimestampMs) -> Self {
         self.draft.args.delay_until = Some(at);
         self.check("delay_until", instant_ms(at.0))
@@ -212,7 +214,8 @@ impl<T> Submission<T> {
         self.check("deadline_at", instant_ms(at.0))
     }
 
-    /// Makes a repeat with the same key and namespace a duplicate. One whose content differs is logged.
+    /// Sets an idempotency key. A later submit with the same key and namespace is a duplicate: it returns the first
+    /// execution, and is logged if its content differs.
     ///
     /// By default the key lasts a day from the first submission, or until the end if that is later.
     /// See [`Self::keep_key`] and [`Self::refuse_different`].
@@ -220,8 +223,8 @@ impl<T> Submission<T> {
     /// A key has at most 256 bytes. It also works on messages to a durable actor. If you repeat a failed `ask` with the
     /// same key, you get the original error, so use a new key to run the method again. To see how a duplicate differs
     /// from the first submit, use `send_compared`.
-    pub fn idempotency_key(mut self, key: impl Into<Arc<str>>) -> Self {
-        self.draft.args.idempotency_key = Some(key.into());
+    pub fn idempotency_key(mut self, key: impl AsRef<str>) -> Self {
+        self.draft.args.idempotency_key = Some(key.as_ref().into());
         self
     }
 
@@ -231,7 +234,7 @@ impl<T> Submission<T> {
         self
     }
 
-    /// Names the span that submits. The handler extracts it as [`Trace`](crate::Trace).
+    /// Sets the trace context of the submitter. The handler extracts it as [`Trace`](crate::Trace).
     pub fn trace(mut self, trace: impl Into<Option<TraceContext>>) -> Self {
         self.draft.trace = trace.into();
         self
@@ -286,6 +289,8 @@ impl<T: 'static> IntoFuture for Submission<T> {
 
 /// Sends one submission. One with an ordered key goes through the outbox of its mailbox, which keeps the order.
 async fn submit(target: &Arc<dyn Target>, draft: Draft) -> EngineResult<Submitted> {
+    // If a live actor submits, its stored state must be durable first.
+    super::target::after_stored_state().await?;
     // The review keeps what is needed to warn about mistakes once the response has arrived.
     let review = Review::of(&draft);
     let created = match draft.destination() {
@@ -312,8 +317,13 @@ pub(super) async fn submit_many(
     target: &dyn Target,
     submissions: impl Iterator<Item = Draft>,
 ) -> Vec<EngineResult<Submitted>> {
+    if let Err(error) = super::target::after_stored_state().await {
+        return submissions.map(|_| Err(error.clone())).collect();
+    }
+
     let mut submissions = submissions.peekable();
     let mut answers = Vec::with_capacity(submissions.size_hint().0);
+    // The mailboxes for which a send has failed temporarily, each with the error for its later submissions.
     let mut held = HashMap::new();
     while submissions.peek().is_some() {
         let mut batch: Vec<_> = submissions.by_ref().take(BATCH_MAX).collect();

@@ -1,4 +1,6 @@
-//! Defines what differs between an engine in this process and a server, and the loops that both share.
+//! Defines [`Target`], through which a `Client` reaches its engine, and the helpers that both implementations share.
+//!
+//! `local.rs` implements it for an engine in this process, and `remote.rs` for a server.
 
 use super::draft::{Draft, FlowDraft};
 use super::outbox::Outbox;
@@ -97,6 +99,16 @@ pub(super) fn in_order(
 ) -> Vec<EngineResult<Created>> {
     let mut next = || replies.next().unwrap_or(Err(EngineError::OutcomeUnknown { op: "create_executions" }));
     places.into_iter().map(|place| place.and_then(|()| next())).collect()
+}
+
+/// If a live actor's method makes the call, waits until the actor's stored state is durable. The call could otherwise
+/// act on a change that a crash then loses. For any other caller, it returns at once.
+pub(super) async fn after_stored_state() -> EngineResult<()> {
+    #[cfg(feature = "engine")]
+    if let Some(stored) = leasehold_actors::apps::live::before_call() {
+        stored.await?;
+    }
+    Ok(())
 }
 
 /// Waits at most `max` for an execution to end, retrying during an outage, and decodes its result.

@@ -1,4 +1,5 @@
-//! Decodes the values in a task or an answer.
+//! Decodes the values in a claimed task or in a response of the engine. An encoded value is wrapped in an
+//! [envelope](super::envelope).
 //!
 //! Each `open_*` method decodes the values in one kind of response. A value is *stale* if this codec would now write it
 //! with another layer or key.
@@ -46,7 +47,8 @@ pub(super) fn mentions_envelope(data: &[u8]) -> bool {
     std::str::from_utf8(data).is_ok_and(|text| text.contains("$leasehold"))
 }
 
-/// Returns the envelope of a state without its public fields, even if an editor has indented the JSON.
+/// Returns the envelope of an actor's state in its usual form, or `None` if the state has none. It removes the fields
+/// that `Codec::public` has copied beside the envelope, and the whitespace that an editor may have put around its key.
 pub(super) fn unindented(data: &[u8]) -> Option<Bytes> {
     data.strip_prefix(b"{")?.trim_ascii_start().strip_prefix(br#""$leasehold""#)?;
     let whole: Object = serde_json::from_slice(data).ok()?;
@@ -67,7 +69,8 @@ impl Codec {
         Ok(())
     }
 
-    /// Replaces an unreadable reason by the cause, because a client still needs the rest of its answer.
+    /// Decodes the reason of a failure. If that fails, the reason becomes the decoding error, because a client still
+    /// needs the rest of the response.
     pub(crate) async fn open_reason(&self, reason: &mut Option<String>) {
         if let Err(error) = self.open_text(reason).await {
             *reason = Some(error.to_string());
@@ -97,8 +100,9 @@ impl Codec {
         }
         let opened = self.open_text(&mut entry.reason).await;
 
-        // Two reasons may be undecodable without harm. The reason of a `kept` entry, which records a failed undo, may
-        // be stored truncated, and the reason of a cancel never passed through a codec.
+        // Ignore a reason that does not decode in two cases:
+        // * A `kept` entry records a failed undo, and its reason may have been truncated.
+        // * The reason of a cancellation never passed through a codec.
         if entry.kind != EntryKind::Kept && entry.outcome != Some(PublicState::Cancelled) {
             opened?;
         }
@@ -131,7 +135,7 @@ impl Codec {
     }
 
     /// Decodes the state of an actor, and also returns true if it is stale.
-    pub(super) async fn open_stored(&self, mut stored: ActorSnapshot) -> EngineResult<(ActorSnapshot, bool)> {
+    pub(crate) async fn open_stored(&self, mut stored: ActorSnapshot) -> EngineResult<(ActorSnapshot, bool)> {
         let Some(state) = &stored.state else { return Ok((stored, false)) };
         let Some(envelope) = unindented(state.bytes()) else { return Ok((stored, self.has_layers())) };
         let (data, is_stale) = self.decode_stored(envelope.clone()).await?;
@@ -162,7 +166,8 @@ impl Codec {
         let (stored, is_stale) = self.open_stored(actor.stored).await?;
         actor.stored = stored;
 
-        // The batch ends before a message that needs a download or cannot be decoded. That message gets its own claim.
+        // The followers are the queued messages that came with the claim, to run in one batch. The batch ends before a
+        // message that needs a download or cannot be decoded. That message gets its own claim.
         for mut follower in std::mem::take(&mut actor.followers) {
             let data = follower.payload.bytes().clone();
             if data.starts_with(STORED) {
@@ -193,6 +198,7 @@ impl Codec {
     /// Decodes the values that the engine has put together: the results of upstreams, or the reason of a failure.
     async fn open_parts(&self, data: &[u8]) -> EngineResult<Bytes> {
         let mut whole: Object = serde_json::from_slice(data).map_err(unreadable)?;
+        // Decode the failure's reason and the task's own payload, where present.
         if let Some(stored) = whole.get_mut("reason") {
             let mut reason = serde_json::from_str(stored.get()).map_err(unreadable)?;
             self.open_text(&mut reason).await?;
@@ -235,6 +241,7 @@ impl Codec {
 
     /// Decodes a frame of output, or the result or failure at the end of a followed execution.
     async fn open_item(self, mut item: FollowItem) -> EngineResult<FollowItem> {
+        // The item's value as text, with the field that says whether that text is UTF-8 or base64.
         let spelled = match &mut item {
             FollowItem::Frame(frame) => Some((&mut frame.payload, &mut frame.encoding)),
             FollowItem::Ended(end) => {

@@ -1,5 +1,8 @@
 //! Rewrites actor states and schedules with the current encryption key, so that an old key can be retired. Executions
 //! need no rewrite because they expire, but these two never do.
+//!
+//! A value is *stale* if the codec would now encode it with another key or other *layers*. A layer is one reversible
+//! transformation, such as encryption.
 
 use super::encoder::targets;
 use super::envelope::Codec;
@@ -18,8 +21,8 @@ pub struct Reencrypted {
     pub states: u64,
     /// The schedules that were written.
     pub schedules: u64,
-    /// The places that keep their key: a state in use, a declared schedule, a value that cannot be decoded, or one
-    /// that was changed during the call.
+    /// The names of the values that keep their old key: a state in use, a declared schedule, a value that cannot be
+    /// decoded, or one that was changed during the call.
     pub skipped: Vec<String>,
 }
 
@@ -37,6 +40,7 @@ fn tally(written: EngineResult<bool>, place: String, skipped: &mut Vec<String>) 
 }
 
 impl Codec {
+    /// Rewrites all stale actor states, and then all stale schedules.
     pub(crate) async fn reencrypt(&self, engine: &dyn Engine) -> EngineResult<Reencrypted> {
         let mut done = Reencrypted::default();
         let mut actors = walk::actors(engine);
@@ -44,6 +48,7 @@ impl Codec {
             let (place, stored) = walk::state(engine, &actor).await?;
             done.states += tally(self.rewrite_state(engine, actor, stored).await, place, &mut done.skipped)?;
         }
+
         let mut schedules = walk::schedules(engine);
         while let Some(listed) = schedules.try_next().await? {
             let (place, answer) = walk::definition(engine, listed).await?;
@@ -62,13 +67,21 @@ impl Codec {
     ) -> EngineResult<bool> {
         let (ActorSnapshot { state, schema, version, .. }, is_stale) = self.open_stored(stored).await?;
         let Some(state) = state.filter(|_| is_stale) else { return Ok(false) };
+
+        // Encoding makes a value larger. A codec with an object store moves a large value there, but without one the
+        // result must fit the engine's limit.
         if self.size(state.bytes().len()) > STATE_BYTES_MAX {
             return Err(EngineError::invalid_input("the state is too large to be encrypted without a store"));
         }
+
+        // The state's version seeds the salts, so each write gets new ones, and a retry of this write gets the same.
         let state = self.encoder(engine, || version).state(&actor.name, state).await?;
         let mut put = PutActor::new(actor.name, actor.key, state).in_namespace(actor.namespace);
         put.schema = schema;
         put.if_version = version;
+        // Replacing the state of a live actor normally stops that actor. This flag keeps it running, since the value is
+        // unchanged.
+        put.reencrypts = actor.is_live;
         engine.put_actor(put).await.map(|_| true)
     }
 
@@ -78,6 +91,7 @@ impl Codec {
         let ScheduleAnswer { schedule: Some(view), mut execution, mut flow, version, .. } = answer else {
             return Ok(false);
         };
+        // Decode the payloads in place. The result is true if any of them was stale.
         if !self.open_targets(targets(execution.as_mut(), flow.as_mut())).await? {
             return Ok(false);
         }
@@ -86,6 +100,8 @@ impl Codec {
                 "this schedule is declared in code; deploy its workers with the new key to re-encrypt it",
             ));
         }
+
+        // Store the same definition again, with newly encoded payloads.
         let mut put = PutSchedule::new(view.name);
         put.namespace = Some(view.namespace);
         put.cron = view.cron;

@@ -124,6 +124,8 @@ mod members;
 mod middleware;
 mod serve;
 
+#[cfg(feature = "engine")]
+pub(crate) use codec::{Baseline, Layout};
 pub use definition::{Address, AnyActor, DurableActor, Method};
 pub use function::{MethodFn, StepsMethodFn};
 pub use leasehold_core::mailbox::OnFailure;

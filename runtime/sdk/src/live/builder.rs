@@ -6,7 +6,7 @@ use crate::worker::DataMap;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::EngineHandle;
 use leasehold_actors::apps::live::{
-    self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply,
+    self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply, ToJson,
 };
 use leasehold_contract::{EngineError, EngineResult};
 use std::borrow::Cow;
@@ -16,23 +16,29 @@ use std::sync::Arc;
 /// A method without its types. It takes the argument that `convert` has prepared.
 type Function<A> = Box<dyn for<'a> Fn(&'a mut Live<A>, Payload) -> BoxFuture<'a, Reply> + Send + Sync>;
 
+/// Reads the argument of one method from JSON.
+type FromJson = fn(&[u8]) -> Result<Payload, String>;
+
 /// One method of the actor.
 struct Registered<A> {
     name: Cow<'static, str>,
     /// Turns an argument into the method's type, which for one from another node means decoding it.
     convert: fn(&mut Payload) -> EngineResult<()>,
     function: Function<A>,
+    may_reply_late: bool,
+    /// Only for an exposed method.
+    json: Option<(FromJson, ToJson)>,
 }
 
 /// Registers a [`LiveActor`] on a node. Get one from `node.live_actor::<A>()`.
 ///
 /// Register the same actors on every node, right after you open it. During a deploy, a call to an actor or a method
-/// that the key's owner lacks is retried until its timeout, provided that the caller's node has registered it.
+/// that the key's owner lacks or cannot read is retried until its timeout, provided that the caller's node has registered it.
 #[must_use = "the actor is registered only by `start`"]
 pub struct LiveActorBuilder<A> {
-    engine: EngineHandle,
+    pub(super) engine: EngineHandle,
     options: ActorOptions,
-    data: DataMap,
+    pub(super) data: DataMap,
     methods: Vec<Registered<A>>,
     always_running: Vec<String>,
     /// The first invalid method.
@@ -63,9 +69,31 @@ impl<A: LiveActor> LiveActorBuilder<A> {
         self.methods.push(Registered {
             name: method.into_name(),
             convert: live::convert::<I>,
+            may_reply_late: function.may_reply_late(),
+            json: None,
             function: Box::new(move |me, argument| function.begin(me, live::take(argument))),
         });
         self
+    }
+
+    /// Like [`Self::method`], and also lets processes that are no node call the method with JSON: over HTTP, with a
+    /// remote [`Client`](crate::Client), and with `leasehold actor`.
+    ///
+    /// Every API key that may message durable actors can call it, unless the key is confined to a namespace.
+    pub fn exposed_method<I: LiveValue, O: LiveValue>(
+        self,
+        method: Method<A, I, O>,
+        function: impl for<'a> LiveMethodFn<'a, A, I, O>,
+    ) -> Self {
+        let to_json: ToJson = |reply| {
+            let json = crate::json::to_vec(&live::take::<O>(reply));
+            json.map(Into::into).map_err(|error| EngineError::invalid_input(error.to_string()))
+        };
+        let mut builder = self.method(method, function);
+        if let Some(registered) = builder.methods.last_mut() {
+            registered.json = Some((live::from_json::<I>, to_json));
+        }
+        builder
     }
 
     /// Remembers the first invalid method, which [`Self::start`] reports.
@@ -130,10 +158,18 @@ struct Code<A> {
 impl<A: LiveActor> Definition for Code<A> {
     /// Finds the method of a call and decodes its argument, before the call reaches the instance.
     fn prepare(&self, message: &mut Message) -> EngineResult<()> {
-        let Message::Call { method, index, argument } = message else { return Ok(()) };
-        let position = self.methods.iter().position(|known| known.name == *method);
-        *index = position.ok_or_else(|| live::lacks_method(A::NAME, method))?;
-        (self.methods[*index].convert)(argument)
+        let position = self.methods.iter().position(|known| known.name == message.method);
+        message.index = position.ok_or_else(|| live::lacks_method(A::NAME, &message.method, "method"))?;
+        let known = &self.methods[message.index];
+        message.may_reply_late = known.may_reply_late;
+        (known.convert)(&mut message.argument).map_err(|error| live::unreadable(A::NAME, &error))
+    }
+
+    fn read_json(&self, method: &str, argument: &[u8]) -> EngineResult<(Message, ToJson)> {
+        let exposed = self.methods.iter().find(|known| known.name == method).and_then(|known| known.json);
+        let (from_json, to_json) = exposed.ok_or_else(|| live::lacks_method(A::NAME, method, "exposed_method"))?;
+        let argument = from_json(argument).map_err(|error| live::unreadable(A::NAME, &error))?;
+        Ok((Message::call(method.to_owned().into(), argument), to_json))
     }
 
     fn start(&self, inputs: Inputs) -> BoxFuture<'_, Result<Box<dyn Instance>, HookError>> {
@@ -154,8 +190,7 @@ struct Running<A> {
 
 impl<A: LiveActor> Instance for Running<A> {
     fn call(&mut self, message: Message) -> BoxFuture<'_, Reply> {
-        let Message::Call { index, argument, .. } = message else { unreachable!("the engine passes only calls") };
-        (self.methods[index].function)(&mut self.me, argument)
+        (self.methods[message.index].function)(&mut self.me, message.argument)
     }
 
     fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>> {

@@ -1,10 +1,13 @@
-//! Gives an instance its key, its shared data, its timers, its streams and its topics.
+//! Defines [`Live`] and [`LiveContext`], through which a live actor's code sets timers, follows streams, publishes
+//! items and messages other actors.
+//!
+//! An *instance* is one life of an actor in memory, from its start to its stop.
 
-use super::{LiveActor, LiveValue, Topic};
+use super::{LiveActor, LiveError, LiveValue, Topic};
 use crate::worker::DataMap;
 use crate::{Address, Client, Data, Method};
 use futures::{Stream, StreamExt, stream};
-use leasehold_actors::apps::live::{Inputs, Message, check_encoding};
+use leasehold_actors::apps::live::{Inputs, Message, Published, StopReason, check_encoding};
 use leasehold_contract::EngineError;
 use leasehold_core::wire;
 use std::any::type_name;
@@ -14,11 +17,11 @@ use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-/// The surroundings of a [`LiveActor`] that is starting. It has the same methods as [`Live`], but no state yet.
+/// The argument of [`LiveActor::start`]. It has the same methods as [`Live`], but no state yet.
 pub struct LiveContext<A> {
     /// The instance's link to the engine, which holds its timers, streams and topics.
     pub(super) inputs: Inputs,
-    data: Arc<DataMap>,
+    pub(super) data: Arc<DataMap>,
     /// Created on first use.
     client: OnceLock<Client>,
     actor: PhantomData<fn() -> A>,
@@ -53,7 +56,8 @@ macro_rules! context_methods {
             /// Returns a number that is higher for each later owner of this key. It always fits an `i64`.
             ///
             /// A node that was frozen or cut off can finish a method or a stop hook after the key's next instance has
-            /// started elsewhere. So store the fence with your data in `start`, and make each write conditional on it.
+            /// started elsewhere. Stored state is safe from that. For data in another system, store the fence with it in
+            /// `start`, and make each write conditional on it.
             /// Successive instances on the same node can have the same fence, but never overlap.
             ///
             /// ```sql
@@ -73,7 +77,10 @@ macro_rules! context_methods {
                 self$(.$context)?.data.get().map(Data).ok_or_else(|| missing_data(A::NAME, type_name::<T>()))
             }
 
-            /// Returns a client of this node. Two actors that `ask` each other at the same time wait until one times out.
+            /// Returns a client of this node. A call from a method or hook first waits for the actor's stored state.
+            ///
+            /// An ask that closes a cycle fails at once. Two actors that independently `ask` each other at the same time
+            /// wait until one times out.
             ///
             /// The client has no codec. To use one, share your own client with `.data(client)`.
             pub fn client(&self) -> &Client {
@@ -81,7 +88,7 @@ macro_rules! context_methods {
                 context.client.get_or_init(|| Client::embedded(context.inputs.engine().clone()))
             }
 
-            /// Calls a method once, after `delay`. It replaces the timer with the same name, if there is one.
+            /// Calls a method once, after `delay`. It replaces any timer or stream with the same name.
             ///
             /// The actor does not become idle while this timer is pending. But the timer ends with the instance, so it
             /// does not survive a move, a shutdown or a panic. Store an important deadline, and set it again in `start`.
@@ -89,9 +96,10 @@ macro_rules! context_methods {
                 self$(.$context)?.inputs.after(name, delay, Message::call(method.into_name(), Box::new(argument)));
             }
 
-            /// Calls a method after each `period`. It replaces the timer with the same name, if there is one.
+            /// Calls a method after each `period`. It replaces any timer or stream with the same name.
             ///
-            /// A busy actor skips ticks instead of queueing them. Ticks do not keep the actor from becoming idle.
+            /// A busy actor skips ticks instead of queueing them, also while the [`Later`](super::Later) of the last tick
+            /// runs. Ticks do not keep the actor from becoming idle.
             pub fn every<I: LiveValue + Clone, O>(
                 &mut self,
                 name: &str,
@@ -104,39 +112,73 @@ macro_rules! context_methods {
                 self$(.$context)?.inputs.every(name, period, Box::new(tick));
             }
 
-            /// Removes a timer. Returns false if there is none with this name.
+            /// Removes a timer or a stream. Returns false if there is none with this name.
             pub fn cancel(&mut self, name: &str) -> bool {
                 self$(.$context)?.inputs.cancel(name)
             }
 
-            /// Calls a method with `Some(item)` for each item of a stream, and once with `None` at its end.
+            /// Calls a method with `Some(item)` for each item of a stream, and once with `None` at its end. It replaces
+            /// any timer or stream with the same name. A stream that is replaced or cancelled gets no `None`.
             ///
             /// The stream is read only when the actor is free, and takes turns with messages and timers. The actor does
-            /// not become idle while a stream is attached. The stream is dropped when the instance stops or panics.
+            /// not become idle while it follows a stream. The stream is dropped when the instance stops or panics.
             ///
             /// Map items that are not serialisable first, such as an `io::Error` to its text.
-            pub fn attach<T: LiveValue, O>(
+            pub fn follow<T: LiveValue, O>(
                 &mut self,
+                name: &str,
                 items: impl Stream<Item = T> + Send + 'static,
                 method: Method<A, Option<T>, O>,
             ) {
                 let method = method.into_name();
                 let items = items.map(Some).chain(stream::once(async { None }));
                 let calls = items.map(move |item| Message::call(method.clone(), Box::new(item)));
-                self$(.$context)?.inputs.attach(calls.boxed());
+                self$(.$context)?.inputs.follow(name, calls.boxed());
             }
 
             /// Sends an item to the current subscribers of a topic, on all nodes. It never waits, and stores nothing.
+            ///
+            /// The item leaves once the actor's stored state so far is durable.
             pub fn publish<T: LiveValue + Clone + Sync>(&self, topic: Topic<A, T>, item: T) {
                 let inputs = &self$(.$context)?.inputs;
                 // On a `TestNode`, this warns about an item that could not be sent to another node.
-                check_encoding(inputs.engine(), A::NAME, &item, wire::decode_answer);
-                inputs.publish(topic.name(), Arc::new(item));
+                check_encoding(inputs.engine(), A::NAME, &item, wire::decode_value);
+                inputs.publish(topic.name(), Published::item(item));
+            }
+
+            /// Sends a message to a live actor without waiting. It leaves once this actor's stored state so far is durable.
+            ///
+            /// Messages to one address keep their order, also with this actor's later calls. One that has certainly not
+            /// run is retried for 30 seconds, and then dropped and logged. A crash of this node loses it.
+            ///
+            /// # Errors
+            ///
+            /// `resource_exhausted` if 1,024 messages to this address are undelivered, and `invalid_input` for an invalid
+            /// address.
+            pub fn tell<B: LiveActor, I: LiveValue, O>(
+                &self,
+                to: Address<B>,
+                method: Method<B, I, O>,
+                argument: I,
+            ) -> Result<(), LiveError> {
+                let inputs = &self$(.$context)?.inputs;
+                if to.name() != B::NAME {
+                    return Err(LiveError::wrong_kind(&to, B::NAME));
+                }
+                check_encoding(inputs.engine(), B::NAME, &argument, wire::decode_message);
+                let message = Message::call(method.into_name(), Box::new(argument));
+                inputs.tell(B::NAME, to.key(), message).map_err(LiveError::NotRun)
+            }
+
+            /// Returns the reason why [`LiveActor::on_stop`] runs, or `None` outside that hook.
+            pub const fn stop_reason(&self) -> Option<StopReason> {
+                self$(.$context)?.inputs.stop_reason()
             }
 
             /// Stops this instance after the current method, and runs its stop hook.
             ///
             /// The next message starts a new instance. So does a subscriber or `always_running`, without a message.
+            /// If you call it in `start`, the instance still runs its first message.
             pub const fn stop(&mut self) {
                 self$(.$context)?.inputs.stop();
             }

@@ -1,6 +1,6 @@
 //! Defines the error of a call to a live actor.
 
-use leasehold_actors::apps::live::METHOD_FAILED;
+use leasehold_actors::apps::live::{METHOD_FAILED, has_not_run};
 use leasehold_contract::EngineError;
 use std::fmt::{self, Display, Formatter};
 
@@ -10,16 +10,17 @@ use std::fmt::{self, Display, Formatter};
 pub enum LiveError {
     /// The method has returned an error with this text. The actor keeps running.
     Failed(String),
-    /// The method has panicked. The text names the actor and includes the panic's message.
+    /// The method has panicked or has exceeded its `method_timeout`. The text names the actor and the cause.
     Panicked(String),
     /// The method has not run, and never will. The error's `code()` is one of these:
     ///
     /// * `partition_unavailable`: no node took over the key before the timeout, or this node is shutting down.
     /// * `resource_exhausted`: a limit in `ActorOptions` was reached.
-    /// * `transport`: the actor's start hook failed.
+    /// * `transport`: the actor's start hook failed, the ask would close a cycle, or the calling actor's state is not stored.
     /// * `invalid_input`: the owner lacks the actor or the method, or cannot decode the argument, or the key is invalid.
     NotRun(EngineError),
-    /// The method may have run, fully or partly: the call timed out, or a node or a connection failed during it.
+    /// The method may have run, fully or partly: the call timed out, a node or a connection failed during it, or the
+    /// store refused its changes.
     Unknown(EngineError),
 }
 
@@ -29,15 +30,19 @@ impl LiveError {
         !matches!(self, Self::NotRun(_))
     }
 
+    /// Returns the error for an address whose actor name is not `kind`. Such an address was deserialised, or built with
+    /// `Address::named`.
+    pub(super) fn wrong_kind(address: &dyn Display, kind: &str) -> Self {
+        let detail = format!("the address {address} does not belong to the live actor {kind:?}");
+        Self::NotRun(EngineError::invalid_input(detail))
+    }
+
     /// Classifies the engine's error by whether the method can have run. Anything unfamiliar counts as unknown.
     pub(super) fn of(error: EngineError) -> Self {
         match error {
             EngineError::Transport { backend: METHOD_FAILED, message, .. } => Self::Failed(message),
             EngineError::Bug { detail, .. } => Self::Panicked(detail),
-            EngineError::Validation { .. }
-            | EngineError::ResourceExhausted { .. }
-            | EngineError::PartitionUnavailable { .. }
-            | EngineError::Transport { backend: "actor", .. } => Self::NotRun(error),
+            _ if has_not_run(&error) => Self::NotRun(error),
             _ => Self::Unknown(error),
         }
     }

@@ -1,6 +1,6 @@
 //! Calls a live actor from any node.
 
-use super::{LiveActor, LiveError, LiveValue, Subscriber, Topic};
+use super::{LiveActor, LiveError, LiveValue, Subscriber, Topic, remote};
 use crate::{Address, Client, Method};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::apps::live::{Message, Route, check_encoding, unpack};
@@ -18,11 +18,11 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(30);
 impl Client {
     /// Returns the handle of a [`LiveActor`], without sending anything.
     ///
-    /// Live actors need an embedded node. With a client of a server, each call fails with `invalid_input`.
+    /// A client of a server can call only [exposed methods](super::LiveActorBuilder::exposed_method), and cannot subscribe.
     pub fn live<A: LiveActor>(&self, address: Address<A>) -> LiveHandle<A> {
         LiveHandle(match self.local() {
             Some(engine) => Reach::Node(Arc::new(Route::new(engine, address.name(), address.key()))),
-            None => Reach::NoNode(Arc::new(address)),
+            None => Reach::Server(Arc::new((self.clone(), address))),
         })
     }
 }
@@ -66,37 +66,53 @@ pub struct LiveHandle<A>(Reach<A>);
 /// The way to an actor.
 enum Reach<A> {
     Node(Arc<Route>),
-    /// The handle comes from a client of a server, so it knows only the address.
-    NoNode(Arc<Address<A>>),
+    /// A client of a server, with the actor's address.
+    Server(Arc<(Client, Address<A>)>),
 }
 
 impl<A: LiveActor> LiveHandle<A> {
     /// Calls a method and waits for its result, by default for 30 seconds. See [`LiveAsk::timeout`].
     pub fn ask<I: LiveValue, O: LiveValue>(&self, method: Method<A, I, O>, argument: I) -> LiveAsk<O> {
-        let unsent = self.route().map(|route| (route.clone(), Self::message(route, method, argument)));
+        let unsent = self.reach().map(|reach| match reach {
+            Reach::Node(route) => Unsent::Node(route.clone(), Self::message(route, method, argument)),
+            Reach::Server(server) => {
+                Unsent::Server(Box::new(remote::Call::new(&server.0, &server.1, method, &argument)))
+            }
+        });
         LiveAsk { unsent: Some(unsent), timeout: ASK_TIMEOUT, running: None }
     }
 
     /// Calls a method, and waits only until the call is in the actor's mailbox. It is lost if that node crashes.
     ///
-    /// The actor's node logs the method's error.
+    /// The actor's node logs the method's error. In a live actor, prefer [`Live::tell`](super::Live::tell), which does
+    /// not wait.
     pub async fn tell<I: LiveValue, O>(&self, method: Method<A, I, O>, argument: I) -> Result<(), LiveError> {
-        let route = self.route()?;
-        route.tell(Self::message(route, method, argument)).await.map_err(LiveError::of)
+        match self.reach()? {
+            Reach::Node(route) => route.tell(Self::message(route, method, argument)).await.map_err(LiveError::of),
+            Reach::Server(server) => {
+                let call = remote::Call::new(&server.0, &server.1, method, &argument);
+                Box::pin(call.send(None)).await.map(drop)
+            }
+        }
     }
 
-    /// Starts the actor if necessary, and returns the items that it publishes from now on.
+    /// Starts the actor if necessary, and returns the items that it publishes from now on. It waits for no method and
+    /// no start hook, so it does not report a failed start.
     ///
     /// The actor does not become idle while it has a subscriber. A subscriber that reads slowly delays nobody.
     pub async fn subscribe<T: LiveValue + Clone>(&self, topic: Topic<A, T>) -> Result<Subscriber<T>, LiveError> {
-        self.route()?.subscribe(topic.name().into()).await.map(Subscriber::new).map_err(LiveError::of)
+        let Reach::Node(route) = self.reach()? else {
+            let detail = format!("a subscription to {} needs an embedded node; use `node.client()`", self.address());
+            return Err(LiveError::NotRun(EngineError::invalid_input(detail)));
+        };
+        route.subscribe(topic.name().into()).await.map(Subscriber::new).map_err(LiveError::of)
     }
 
     /// Returns the actor's address, which you can put into a message or a task.
     pub fn address(&self) -> Address<A> {
         match &self.0 {
             Reach::Node(route) => Address::named(route.kind(), route.key()),
-            Reach::NoNode(address) => Address::clone(address),
+            Reach::Server(server) => server.1.clone(),
         }
     }
 
@@ -107,16 +123,15 @@ impl<A: LiveActor> LiveHandle<A> {
         Message::call(method.into_name(), Box::new(argument))
     }
 
-    /// Returns the route, unless the address is that of another kind of actor. One that was deserialised or built with
+    /// Returns the way to the actor, unless the address is that of another kind. One that was deserialised or built with
     /// `Address::named` can have any name.
     #[inline]
-    fn route(&self) -> Result<&Arc<Route>, LiveError> {
-        let detail = match &self.0 {
-            Reach::Node(route) if route.kind() == A::NAME => return Ok(route),
-            Reach::Node(_) => format!("the address {} does not belong to the live actor {:?}", self.address(), A::NAME),
-            Reach::NoNode(address) => format!("the live actor {address} needs an embedded node; use `node.client()`"),
+    fn reach(&self) -> Result<&Reach<A>, LiveError> {
+        let kind = match &self.0 {
+            Reach::Node(route) => route.kind(),
+            Reach::Server(server) => server.1.name(),
         };
-        Err(LiveError::NotRun(EngineError::invalid_input(detail)))
+        if kind == A::NAME { Ok(&self.0) } else { Err(LiveError::wrong_kind(&self.address(), A::NAME)) }
     }
 }
 
@@ -124,7 +139,7 @@ impl<A> Clone for LiveHandle<A> {
     fn clone(&self) -> Self {
         Self(match &self.0 {
             Reach::Node(route) => Reach::Node(route.clone()),
-            Reach::NoNode(address) => Reach::NoNode(address.clone()),
+            Reach::Server(server) => Reach::Server(server.clone()),
         })
     }
 }
@@ -133,7 +148,7 @@ impl<A> Debug for LiveHandle<A> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Reach::Node(route) => f.debug_tuple("LiveHandle").field(route).finish(),
-            Reach::NoNode(address) => f.debug_tuple("LiveHandle").field(address).finish(),
+            Reach::Server(server) => f.debug_tuple("LiveHandle").field(&server.1).finish(),
         }
     }
 }
@@ -142,9 +157,14 @@ impl<A> Debug for LiveHandle<A> {
 #[must_use = "a call does nothing until it is awaited"]
 pub struct LiveAsk<O> {
     /// The call, or the error from building it, until the first poll takes it.
-    unsent: Option<Result<(Arc<Route>, Message), LiveError>>,
+    unsent: Option<Result<Unsent, LiveError>>,
     timeout: Duration,
     running: Option<BoxFuture<'static, Result<O, LiveError>>>,
+}
+
+enum Unsent {
+    Node(Arc<Route>, Message),
+    Server(Box<remote::Call>),
 }
 
 impl<O> LiveAsk<O> {
@@ -160,8 +180,10 @@ impl<O: LiveValue> Future for LiveAsk<O> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some(unsent) = self.unsent.take() {
-            let (route, message) = unsent?;
-            self.running = Some(ask(route, message, self.timeout).boxed());
+            self.running = Some(match unsent? {
+                Unsent::Node(route, message) => ask(route, message, self.timeout).boxed(),
+                Unsent::Server(call) => call.ask(self.timeout).boxed(),
+            });
         }
         self.running.as_mut().expect("a finished call must not be polled").as_mut().poll(context)
     }
@@ -170,7 +192,7 @@ impl<O: LiveValue> Future for LiveAsk<O> {
 async fn ask<O: LiveValue>(route: Arc<Route>, message: Message, timeout: Duration) -> Result<O, LiveError> {
     let reply = route.ask(message, timeout).await.map_err(LiveError::of)?;
     let result = unpack(reply).map_err(LiveError::Unknown)?;
-    check_encoding(route.engine(), route.kind(), &result, wire::decode_answer);
+    check_encoding(route.engine(), route.kind(), &result, wire::decode_value);
     Ok(result)
 }
 

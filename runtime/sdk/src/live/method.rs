@@ -26,21 +26,29 @@ use std::fmt::{self, Debug, Formatter};
 /// }
 /// ```
 ///
-/// The future is dropped if its asker stops waiting. It keeps the actor from becoming idle, and counts toward
-/// `messages_max`. It outlives a stop or a move of the actor, and a graceful shutdown waits for it after the stop hooks.
-/// If it waits on a channel whose sender is in the actor's state, a move drops that sender, so the caller must ask again.
+/// The future starts once the actor's stored state is durable, and runs to its end even if its asker leaves. For a long
+/// poll, use [`Later::cancellable`]. An actor can have 4,096 unfinished calls of methods that return a `Later`.
+///
+/// It keeps the actor from becoming idle, unless a periodic timer has made the call. It outlives a stop or a move of the
+/// actor, and a graceful shutdown waits for it after the stop hooks. If it waits on a channel whose sender is in the
+/// actor's state, a move drops that sender, so the caller must ask again.
 #[must_use = "return it from the method"]
 pub struct Later<O>(Pending<O>);
 
 enum Pending<O> {
     Ready(O),
-    Future(BoxFuture<'static, Result<O, HookError>>),
+    Future { result: BoxFuture<'static, Result<O, HookError>>, is_cancellable: bool },
 }
 
 impl<O> Later<O> {
     /// Replies with the output of this future.
     pub fn new(result: impl Future<Output = Result<O, HookError>> + Send + 'static) -> Self {
-        Self(Pending::Future(result.boxed()))
+        Self(Pending::Future { result: result.boxed(), is_cancellable: false })
+    }
+
+    /// Like [`Self::new`], but drops the future if its asker stops waiting. Use it for a future that only waits.
+    pub fn cancellable(result: impl Future<Output = Result<O, HookError>> + Send + 'static) -> Self {
+        Self(Pending::Future { result: result.boxed(), is_cancellable: true })
     }
 
     /// Replies at once, for a method that only sometimes has to wait.
@@ -61,20 +69,28 @@ impl<O> Debug for Later<O> {
     label = "expected a function that returns `Ok` with `{O}` or `Later<{O}>`"
 )]
 pub trait IntoReply<O> {
+    const MAY_BE_LATE: bool;
+
     fn into_reply(self) -> Reply;
 }
 
 impl<O: LiveValue> IntoReply<O> for O {
+    const MAY_BE_LATE: bool = false;
+
     fn into_reply(self) -> Reply {
         Reply::Now(Ok(Box::new(self)))
     }
 }
 
 impl<O: LiveValue> IntoReply<O> for Later<O> {
+    const MAY_BE_LATE: bool = true;
+
     fn into_reply(self) -> Reply {
         match self.0 {
             Pending::Ready(result) => Reply::Now(Ok(Box::new(result))),
-            Pending::Future(result) => Reply::Later(result.map_ok(|result| Box::new(result) as Payload).boxed()),
+            Pending::Future { result, is_cancellable } => {
+                Reply::Later { result: result.map_ok(|result| Box::new(result) as Payload).boxed(), is_cancellable }
+            }
         }
     }
 }
@@ -92,6 +108,10 @@ pub trait LiveMethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
     /// Calls the function.
     #[doc(hidden)]
     fn begin(&self, me: &'a mut Live<A>, argument: I) -> BoxFuture<'a, Reply>;
+
+    /// Returns true if the function returns a [`Later`].
+    #[doc(hidden)]
+    fn may_reply_late(&self) -> bool;
 }
 
 #[diagnostic::do_not_recommend]
@@ -105,5 +125,9 @@ where
     fn begin(&self, me: &'a mut Live<A>, argument: I) -> BoxFuture<'a, Reply> {
         let reply = |result: Result<R, E>| result.map_or_else(|error| Reply::Now(Err(error.into())), R::into_reply);
         self(me, argument).map(reply).boxed()
+    }
+
+    fn may_reply_late(&self) -> bool {
+        R::MAY_BE_LATE
     }
 }

@@ -6,6 +6,8 @@ mod context;
 mod error;
 mod handle;
 mod method;
+mod remote;
+mod stored;
 mod topic;
 
 pub use actor::LiveActor;
@@ -13,7 +15,9 @@ pub use builder::LiveActorBuilder;
 pub use context::{Live, LiveContext};
 pub use error::LiveError;
 pub use handle::{LiveAsk, LiveHandle};
+pub use leasehold_actors::apps::live::StopReason;
 pub use method::{Later, LiveMethodFn};
+pub use stored::Stored;
 pub use topic::{Gap, Subscriber, Topic};
 
 use serde::Serialize;
@@ -21,10 +25,11 @@ use serde::de::DeserializeOwned;
 
 /// An argument or a result of a live actor's method. It is encoded only on its way to another node.
 ///
-/// A few types cannot travel between nodes, such as a struct with `#[serde(tag)]` or an `IpAddr` inside a tagged enum,
-/// and `Some(())` arrives as `None`. A `TestNode` logs a warning for a value that would fail.
+/// A value that survives JSON arrives unchanged. As in JSON, `Some(None)` arrives as `None`, and a `#[serde(skip)]`
+/// field as its default. A `TestNode` logs a warning for a value that would fail.
 ///
 /// During a deploy, an old node rejects an argument with a field that it does not know, unless that field is `None`.
+/// The call is then retried until its timeout. Under `tag`, `untagged` and `flatten`, serde drops unknown fields instead.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be sent to or from a live actor",
     note = "derive `serde::Serialize` and `serde::Deserialize`, and use owned types such as `String`",

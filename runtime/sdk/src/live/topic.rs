@@ -44,7 +44,7 @@ impl<A, T> Debug for Topic<A, T> {
 
 /// Tells a [`Subscriber`] that it may have missed items. Ask the actor for its current state, and keep reading.
 ///
-/// The subscriber has fallen 1,024 items behind, or the actor has restarted or moved. The subscription is already
+/// The subscriber has fallen 16 MiB behind, or the actor has restarted or moved. The subscription is already
 /// working again when you get this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -1,4 +1,7 @@
-//! Holds the state of one run. Each part guards its own fields, and the rules here connect several parts.
+//! Holds the state of one run of a workflow, which its steps share with the [driver](super::driver).
+//!
+//! Each field's type is defined and explained in its own module. This file has the rules that involve several of them,
+//! above all which step may go on next.
 
 use super::Name;
 use super::abandoned::Abandoned;
@@ -61,6 +64,7 @@ pub(super) struct RunState {
     pub fallbacks: Fallbacks,
     /// The steps that the handler has dropped.
     pub abandoned: Abandoned,
+    /// The run's extra state if it is an actor's method, or sends messages to actors.
     pub actor: ActorRun,
     /// The waits whose outcome this run stores.
     pub saved_waits: SavedWaits,
@@ -81,7 +85,8 @@ impl RunState {
         self.bodies.suspect_stall();
     }
 
-    /// Parks without a timer. That replaces the handler's outcome, which ignores the effect of the body.
+    /// Parks until an operator promotes the execution, because a body has run and left no stored outcome. This replaces
+    /// an earlier reason to stop, such as the handler's result, which does not account for that body's effect.
     pub fn stop_for_operator(&mut self, reason: String) {
         self.stop.take_if(|stop| !matches!(stop, Stop::Leave | Stop::Unstored(_)));
         self.stop(Stop::Unstored(reason));
@@ -135,7 +140,11 @@ impl RunState {
         }
     }
 
-    /// Lets the next step of a quiet handler go on. Returns false if nothing can move.
+    /// Gives the next step its [turn](super::order) to return or to start its body. Call it when no branch of the
+    /// handler can move.
+    ///
+    /// If no step may go on, it checks for a [stalled body](super::bodies), which the handler no longer polls. Returns
+    /// false if neither gave it anything to do.
     pub fn advance(&mut self) -> bool {
         if self.is_stopping() {
             return self.bodies.probe();
@@ -143,16 +152,19 @@ impl RunState {
         self.record_abandoned();
 
         let is_granted = self.order.grant(|turn| match turn.place {
-            // A choice has had its turn already, so no other step may overtake it while it is stored.
+            // A `receive` or `first` has had its turn, and its result is being stored. No other step may overtake it
+            // meanwhile.
             _ if self.waiters.is_storing_choice() => false,
             // A body starts only once the entries that must precede it are stored.
             OutcomePosition::START => !self.writes.blocks_bodies() && !self.failures.is_holding_back(),
-            // Raising a failure beside a body could cut that body short.
+            // A handler that gets a failure may drop its other branches, so wait until no body is running.
             _ if turn.kind == TurnKind::Failure => self.bodies.is_empty(),
-            // So could any other outcome, and a shielded body would then lose its undo.
+            // Any other outcome can also make it drop a branch. That matters only for a shielded body, one with an undo
+            // or a transaction, whose result must be stored.
             _ => !self.bodies.has_shielded(),
         });
         if is_granted {
+            // If anything else is waiting or running, the handler awaits several things at once.
             if !(self.waiters.is_empty() && self.bodies.is_empty()) {
                 self.order.note_branch();
             }
@@ -164,7 +176,7 @@ impl RunState {
         awaits_bodies && self.bodies.probe()
     }
 
-    /// Returns true if a branch needs something that this run cannot bring about.
+    /// Returns true if a branch waits for something from outside the run, such as a time, a message or a child.
     pub const fn is_waiting(&self) -> bool {
         self.waiters.has_waits() && !self.is_stopping()
     }

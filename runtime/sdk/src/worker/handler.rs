@@ -8,11 +8,10 @@
 //!
 //! The end of the file implements [`KindHandler`] for async functions.
 
-use super::extract::{Call, DataMap, DataType, FromCall, Origin, unknown_variant};
+use super::extract::{Call, DataMap, DataType, Origin, unknown_variant};
 use super::middleware::{Middleware, Next};
 use super::options::TaskOptions;
-use super::outcome::{IntoOutcome, in_mailbox, with_clock};
-use super::task_handler::{Extractors, erase};
+use super::outcome::{in_mailbox, with_clock};
 use super::{Coded, category};
 use crate::codec::Codec;
 use crate::durable::{Registered, Serving};
@@ -335,30 +334,3 @@ async fn leave_to_newer_code(context: &Coded, reason: &str) {
         Err(error) => tracing::debug!(%execution, %error, "could not decline a task"),
     }
 }
-
-/// Makes a handler of each async function with this number of extractors.
-macro_rules! function_handler {
-    ($($argument:ident),*) => {
-        impl<F, Fut, $($argument,)*> IntoHandler<(Fut, $($argument,)*)> for F
-        where
-            F: Fn($($argument),*) -> Fut + Send + Sync + 'static,
-            Fut: Future + Send + 'static,
-            Fut::Output: IntoOutcome,
-            $($argument: FromCall + 'static,)*
-        {
-            #[allow(non_snake_case, reason = "each value is named after its type")]
-            fn into_handler(self) -> Arc<dyn KindHandler> {
-                erase::<($($argument,)*)>(Box::new(move |call| {
-                    let ($($argument,)*) = <($($argument,)*)>::extract(call)?;
-                    Ok(self($($argument),*).map(IntoOutcome::into_outcome).boxed())
-                }))
-            }
-        }
-    };
-}
-
-function_handler!();
-function_handler!(A);
-function_handler!(A, B);
-function_handler!(A, B, C);
-function_handler!(A, B, C, D);

@@ -23,7 +23,13 @@ impl WorkerBuilder {
                 let handler = |handlers: Arc<Handlers>| {
                     Arc::new(move |task, context| handlers.run(task, Origin::Local(context))) as _
                 };
-                let (worker, declaring) = self.plan(&engine)?.start(&engine, handler).await?;
+                let plan = self.plan(&engine)?;
+                // A live actor on this node then refuses to store its state unless it was given a codec too.
+                if plan.handlers.codec.is_set() {
+                    engine.note_worker_codec();
+                }
+                let (worker, declaring) = plan.start(&engine, handler).await?;
+                // Keep declaring the worker's schedules in the background until the fleet ends.
                 declaring.spawn(engine, worker.fleet().clone());
                 Ok(worker)
             }

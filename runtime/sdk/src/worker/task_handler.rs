@@ -5,7 +5,7 @@
 
 use super::defaults::decode_input;
 use super::extract::{Call, DataType, FromCall, Rejection, decode_payload};
-use super::handler::KindHandler;
+use super::handler::{IntoHandler, KindHandler};
 use super::outcome::{HandlerError, IntoOutcome, Json};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_fleet::HandlerOutcome;
@@ -70,7 +70,7 @@ where
 type Start = dyn Fn(&Call) -> Result<BoxFuture<'static, HandlerOutcome>, Rejection> + Send + Sync;
 
 /// Returns the handler for a function that takes the extractors `Args`.
-pub(super) fn erase<Args: Extractors>(start: Box<Start>) -> Arc<dyn KindHandler> {
+fn erase<Args: Extractors>(start: Box<Start>) -> Arc<dyn KindHandler> {
     Arc::new(ErasedHandler { start, takes_steps: Args::takes_steps(), data: Args::required_data() })
 }
 
@@ -176,3 +176,30 @@ task_function!(A, B, C);
 task_function!(A, B, C, D);
 task_function!(A, B, C, D, E);
 task_function!(A, B, C, D, E, F);
+
+/// Makes a handler of each async function with this number of extractors.
+macro_rules! function_handler {
+    ($($argument:ident),*) => {
+        impl<F, Fut, $($argument,)*> IntoHandler<(Fut, $($argument,)*)> for F
+        where
+            F: Fn($($argument),*) -> Fut + Send + Sync + 'static,
+            Fut: Future + Send + 'static,
+            Fut::Output: IntoOutcome,
+            $($argument: FromCall + 'static,)*
+        {
+            #[allow(non_snake_case, reason = "each value is named after its type")]
+            fn into_handler(self) -> Arc<dyn KindHandler> {
+                erase::<($($argument,)*)>(Box::new(move |call| {
+                    let ($($argument,)*) = <($($argument,)*)>::extract(call)?;
+                    Ok(self($($argument),*).map(IntoOutcome::into_outcome).boxed())
+                }))
+            }
+        }
+    };
+}
+
+function_handler!();
+function_handler!(A);
+function_handler!(A, B);
+function_handler!(A, B, C);
+function_handler!(A, B, C, D);

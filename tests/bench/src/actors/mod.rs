@@ -4,6 +4,7 @@
 //! or deletes, from the submission to the end. Messages are numbers, while a plain drain has payloads of 1 KiB.
 
 pub(super) mod idle;
+pub(super) mod stored;
 pub(super) mod tally;
 
 use super::crew::Door;

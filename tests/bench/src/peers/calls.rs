@@ -12,8 +12,8 @@ pub(super) const CALLERS: usize = 16;
 pub(super) const WARM_UP: usize = 5000;
 
 /// No call starts after these times.
-pub(super) const WARM_CALLS_FOR: Duration = Duration::from_secs(1);
-pub(super) const CALLS_FOR: Duration = Duration::from_millis(1500);
+pub(crate) const WARM_CALLS_FOR: Duration = Duration::from_secs(1);
+pub(crate) const CALLS_FOR: Duration = Duration::from_millis(1500);
 
 /// Measures calls after a second of the same. Returns the number of all, and the rate of the measured ones.
 pub(super) async fn warm_calls<F>(rig: &Rig, most: usize, call: impl Fn() -> F) -> BenchResult<(usize, f64)>
@@ -26,7 +26,7 @@ where
 }
 
 /// Makes calls from several callers, each with one open at a time. Returns their number and their rate.
-pub(super) async fn calls<F>(
+pub(crate) async fn calls<F>(
     rig: &Rig,
     most: usize,
     time: Duration,

@@ -15,7 +15,7 @@ pub(super) const fn store_title(store: BackendName) -> &'static str {
 
 /// The language of a side's callers and handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(super) enum Language {
+pub(crate) enum Language {
     Node,
     Python,
     Rust,

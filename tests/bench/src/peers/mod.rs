@@ -4,7 +4,7 @@
 //! The peers are programs in `tests/bench/peers`, which are installed outside the workspace.
 //! Each result goes into a file as it arrives. Only a whole run with the default options writes the manual.
 
-mod calls;
+pub(crate) mod calls;
 mod chart;
 mod counters;
 mod figure;
@@ -17,13 +17,15 @@ mod pages;
 mod program;
 mod roster;
 mod sheet;
+pub(crate) mod stored;
 mod table;
 mod theirs;
 
 use super::options::{BackendName, Common, Sync};
 use super::report::{Report, line};
 use super::{BenchResult, machine, stores};
-use figure::{Language, STORES};
+pub(crate) use figure::Language;
+use figure::STORES;
 use install::Installed;
 use roster::{Launch, OURS};
 use serde_json::json;
@@ -85,7 +87,7 @@ impl Args {
     }
 
     fn peers_folder(&self) -> PathBuf {
-        self.peers_dir.clone().unwrap_or_else(|| std::env::temp_dir().join("leasehold-peers"))
+        self.peers_dir.clone().unwrap_or_else(default_folder)
     }
 
     fn common(&self, store: BackendName) -> Common {
@@ -112,6 +114,10 @@ impl Args {
         ];
         options.into_iter().flatten().fold(PUBLISHED.to_owned(), |command, option| format!("{command} {option}"))
     }
+}
+
+fn default_folder() -> PathBuf {
+    std::env::temp_dir().join("leasehold-peers")
 }
 
 /// Runs the bench. Fails if a side finishes nothing, or other work than it was given.

@@ -59,9 +59,15 @@ impl Output {
         Ok(samples.map_err(|cause| format!("{cause}. The output:\n{}", self.text))?)
     }
 
-    /// Reads `figure NAME FINISHED SECONDS whole|cut`.
-    fn sample(&self, figure: Figure, count: usize) -> BenchResult<Sample> {
-        let name = figure.source();
+    /// Returns the rate of a figure that is not in the tables, or an error with all output.
+    pub fn rate(&self, name: &str, count: usize) -> BenchResult<f64> {
+        let (finished, seconds, _) =
+            self.line(name, count).map_err(|cause| format!("{cause}. The output:\n{}", self.text))?;
+        Ok(finished as f64 / seconds)
+    }
+
+    /// Reads `figure NAME FINISHED SECONDS whole|cut`. The last result is true for `cut`.
+    fn line(&self, name: &str, count: usize) -> BenchResult<(usize, f64, bool)> {
         let opening = format!("figure {name} ");
         let line =
             self.text.lines().find_map(|line| line.strip_prefix(&opening)).ok_or(format!("no figure of {name}"))?;
@@ -72,13 +78,18 @@ impl Output {
         if !(1..=count).contains(&finished) || !seconds.is_normal() || seconds < 0.0 {
             return Err(format!("{name} has finished {finished} of {count} in {seconds} s").into());
         }
+        Ok((finished, seconds, end == "cut"))
+    }
+
+    fn sample(&self, figure: Figure, count: usize) -> BenchResult<Sample> {
+        let (finished, seconds, cut_off) = self.line(figure.source(), count)?;
         let value = match (figure, &self.marks[..]) {
             (Figure::P99, _) => seconds * 1000.0,
             (Figure::Processor, &[before, after]) if after > before => (after - before) / finished as f64,
             (Figure::Processor, _) => return Err("the paced tasks were too few to read their processor time".into()),
             _ => finished as f64 / seconds,
         };
-        Ok(Sample { figure, value, cut_off: end == "cut" })
+        Ok(Sample { figure, value, cut_off })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Ends a storm, and judges how soon the cluster serves and is balanced again.
 
 use super::process::Process;
-use super::{Cluster, Invariant, NEWS_TIME, NODE_LEASE, NODES_MIN};
+use super::{Cluster, HEARTBEAT_EVERY, Invariant, NEWS_TIME, NODE_LEASE, NODES_MIN};
 use crate::sim::world::{pass, settle};
 use futures::FutureExt;
 use leasehold_backend::Membership;
@@ -50,12 +50,28 @@ impl Cluster {
         self.unsettle(NODE_LEASE + NEWS_TIME);
         self.weather.lock().is_stormy = false;
         let after_crash = self.ledger.lock().crashed_at.map(|at| at + NODE_LEASE + AFTER_LAPSE);
-        let due = after_crash.unwrap_or_default().max(self.now() + AFTER_CALM);
+        let due = after_crash.unwrap_or_default().max(self.now() + self.recovery_time());
         while let Some(ms) = self.awaits_service(due).await {
             pass(&self.clock, ms).await;
         }
         self.probe(due).await;
         self.balance().await;
+    }
+
+    /// Returns the time from the end of all faults until every partition must be served.
+    ///
+    /// A node that has missed a heartbeat suspects an outage of the store. For a lease after its next heartbeat, it
+    /// leaves the free partitions of other nodes to their former owners.
+    fn recovery_time(&self) -> Duration {
+        let has_missed_one = |process: &Arc<Process>| {
+            process.backend.faults().injected().keys().any(|name| name.starts_with("heartbeat_"))
+        };
+        let was_frozen = self.ledger.lock().faults.contains_key("node_freezes");
+        if was_frozen || self.living().iter().any(has_missed_one) {
+            HEARTBEAT_EVERY + NODE_LEASE + AFTER_LAPSE
+        } else {
+            AFTER_CALM
+        }
     }
 
     /// Sends a command from every node to every partition of flows, and repeats it until its owner has decided it.

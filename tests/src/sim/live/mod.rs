@@ -1,32 +1,77 @@
 //! An act with live actors, under crashes, freezes, moves, and store outages that lose no commit.
 //!
 //! Every node sends numbered calls to a few keys, and subscribes to them. The actors and their callers write a
-//! [`history`], which is judged at the end. Half of the seeds have only graceful events, so that nothing may be lost.
+//! [`history`], which is judged at the end. Two of the keys keep a [`book`] in stored state, and show its last entry in
+//! every way that an actor has: in replies, errors and items, and in messages to a [`witness`].
 
 mod actor;
+mod book;
+mod callers;
 mod history;
+mod judge;
 mod nodes;
+mod witness;
 
 use super::{Outcome, run_acts};
-use actor::{ADD, COUNTED, Counter, KEYS, PANIC, SINGLETON, STOP, UNWATCHED, Work};
-use history::{Answer, Event, History};
+use actor::{KEYS, STORED_KEYS, WATCHED, Work};
+use book::Style;
+use callers::Caller;
+use history::{Event, History};
 use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_generators::Dice;
-use leasehold_sdk::Client;
-use leasehold_sdk::live::{LiveActor, LiveError};
-use nodes::{LEASE, Nodes, pass};
+use leasehold_memory::MemoryStore;
+use nodes::{FAILING_COMMITS, LEASE, Nodes, SLOW_COMMITS, pass};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// The cases that a long run must meet, or its judge had nothing to judge.
-pub const LIVE_CASES: &[&str] =
-    &["crash", "freeze", "gap", "join", "leave", "memory_survived", "moved", "outage", "reload", "store_restart"];
+pub const LIVE_CASES: &[&str] = &[
+    "crash",
+    "freeze",
+    "gap",
+    "join",
+    "leave",
+    "memory_survived",
+    "moved",
+    "outage",
+    "reload",
+    "store_restart",
+    "commit_late",
+    "commit_lost",
+    "commit_shared",
+    "edit_stored",
+    "letter_received",
+    "operator_stop",
+    "rolled_back",
+    "shown_by_call",
+    "shown_by_error",
+    "shown_by_flush",
+    "shown_by_item",
+    "shown_by_later",
+    "shown_by_reply",
+    "shown_by_tell",
+    "steady_restart",
+    "update_lost",
+];
 
 const FAULTS: u64 = 6;
 
 /// The time in which a cluster recovers from any fault, and all calls end.
 const RECOVERY: Duration = Duration::from_secs(45);
+
+/// The time in which the first nodes divide the keys.
+const BALANCING: Duration = Duration::from_secs(5);
+
+/// The events that a seed has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Weather {
+    /// Only graceful events, so that nothing may be lost.
+    Gentle,
+    /// Only restarts of the store, so that no actor may stop.
+    Steady,
+    Rough,
+}
 
 /// Runs the act of live actors.
 ///
@@ -47,26 +92,42 @@ struct Act {
 
 async fn play(outcome: &mut Outcome, is_clustered: bool) {
     let dice = Dice::new(outcome.seed ^ 0x11fe);
-    let is_gentle = dice.one_in(2);
-    let nodes = Nodes::new(outcome.seed, is_clustered);
-    let mut act = Act { dice, nodes, history: Arc::new(History::new()), calm: CancellationToken::new() };
+    let weather = dice.pick(&[Weather::Gentle, Weather::Gentle, Weather::Steady, Weather::Rough, Weather::Rough]);
+    let rates = if weather != Weather::Steady && dice.one_in(2) { FAILING_COMMITS } else { SLOW_COMMITS };
+    let store = MemoryStore::new();
+    let history = Arc::new(History::new(store.clone()));
+    let nodes = Nodes::new(outcome.seed, is_clustered, store, rates);
+    let mut act = Act { dice, nodes, history, calm: CancellationToken::new() };
     for _ in 0..if is_clustered { 3 } else { 1 } {
         act.join().await;
     }
 
+    if weather == Weather::Steady {
+        pass(BALANCING).await;
+        act.history.note(Event::Steady);
+    }
+
     for _ in 0..FAULTS {
         pass(Duration::from_millis(act.dice.below(5000))).await;
-        let fault = act.disturb(is_gentle).await;
+        let fault = if weather == Weather::Steady {
+            act.restart_store().await;
+            "steady_restart"
+        } else {
+            act.disturb(weather).await
+        };
         *outcome.faults.entry(fault).or_default() += 1;
     }
     act.calm.cancel();
+    for (fault, count) in act.nodes.calm_store() {
+        *outcome.faults.entry(fault).or_default() += count;
+    }
     pass(RECOVERY).await;
 
     // One last call to each key must reach every subscriber that is left.
     act.history.note(Event::Calm { nodes: act.nodes.alive() });
-    let client = act.nodes.client(act.nodes.alive()[0]);
     for key in KEYS {
-        call(&client, &act.history, key, Work { sender: usize::MAX, number: 0, millis: 0 }, true).await;
+        let work = Work { sender: usize::MAX, number: 0, millis: 0 };
+        act.caller(act.nodes.alive()[0], key).call(work, Style::Writes, true).await;
     }
     pass(Duration::from_secs(2)).await;
 
@@ -79,30 +140,32 @@ impl Act {
     async fn join(&mut self) {
         let node = self.nodes.start().await;
         actor::register(self.nodes.engine(node), node, self.history.clone());
+        witness::register(self.nodes.engine(node), self.history.clone());
         for (index, key) in KEYS.into_iter().enumerate() {
-            let (client, history) = (self.nodes.client(node), self.history.clone());
-            let calls = send(
-                client.clone(),
-                history.clone(),
-                key,
-                node * KEYS.len() + index,
-                self.dice.number(),
-                self.calm.clone(),
-            );
+            let calls = self.caller(node, key).send(node * KEYS.len() + index, self.dice.number(), self.calm.clone());
             self.nodes.spawn(node, calls);
-            // The last key has no subscriber, so that it can become idle.
-            if key != SINGLETON && key != UNWATCHED {
-                self.nodes.spawn(node, listen(client, history, key, node));
+            if WATCHED.contains(&key) {
+                self.nodes.spawn(node, self.caller(node, key).listen(node));
             }
         }
+        self.nodes.spawn(node, self.caller(node, STORED_KEYS[0]).read_along());
+    }
+
+    fn caller(&self, node: usize, key: &'static str) -> Caller {
+        Caller::new(&self.nodes.client(node), self.history.clone(), key)
+    }
+
+    async fn restart_store(&self) {
+        self.history.note(Event::Trouble { until: LEASE * 6 });
+        self.nodes.restart_store(&self.dice).await;
     }
 
     /// Causes one event, and returns its name.
-    async fn disturb(&mut self, is_gentle: bool) -> &'static str {
+    async fn disturb(&mut self, weather: Weather) -> &'static str {
         let alive = self.nodes.alive();
         let node = self.dice.pick(&alive);
         let can_lose_one = alive.len() > 1;
-        match self.dice.below(if is_gentle { 4 } else { 9 }) {
+        match self.dice.below(if weather == Weather::Gentle { 5 } else { 11 }) {
             0 if self.nodes.is_clustered() && alive.len() < 4 => {
                 self.join().await;
                 "join"
@@ -112,7 +175,17 @@ impl Act {
                 self.history.note(Event::Left { lost: report.dropped_messages + report.failed_stop_hooks });
                 "leave"
             }
-            4 if can_lose_one => {
+            4 => {
+                let caller = self.caller(node, self.dice.pick(&STORED_KEYS));
+                let engine = self.nodes.engine(node).clone();
+                if self.dice.one_in(2) {
+                    self.nodes.spawn(node, caller.edit(engine));
+                    return "operator_edit";
+                }
+                self.nodes.spawn(node, caller.stop(engine));
+                "operator_stop"
+            }
+            9 | 10 if can_lose_one => {
                 self.history.note(Event::Trouble { until: LEASE * 3 });
                 self.nodes.crash(node).await;
                 "crash"
@@ -126,8 +199,7 @@ impl Act {
                 if is_outage { "outage" } else { "freeze" }
             }
             7 => {
-                self.history.note(Event::Trouble { until: LEASE * 4 });
-                self.nodes.restart_store(&alive).await;
+                self.restart_store().await;
                 "store_restart"
             }
             8 if can_lose_one => {
@@ -143,60 +215,5 @@ impl Act {
                 "reload"
             }
         }
-    }
-}
-
-/// Sends calls one after another, and sometimes makes the actor stop or panic.
-async fn send(
-    client: Client,
-    history: Arc<History>,
-    key: &'static str,
-    sender: usize,
-    seed: u64,
-    calm: CancellationToken,
-) {
-    let dice = std::sync::Mutex::new(Dice::new(seed));
-    let below = |count| dice.lock().expect("dice do not panic").below(count);
-    for number in 0.. {
-        // Some pauses are longer than the idle time.
-        let pause = if below(10) == 0 { 6000 } else { 900 };
-        if calm.run_until_cancelled(pass(Duration::from_millis(below(pause)))).await.is_none() {
-            return;
-        }
-
-        let counter = client.live(Counter::at(key));
-        match below(40) {
-            // These may be lost. The history shows what they have caused.
-            0 => drop(counter.tell(STOP, ()).await),
-            1 => drop(counter.tell(PANIC, ()).await),
-            _ => {
-                call(&client, &history, key, Work { sender, number, millis: below(3) * below(200) }, below(3) == 0)
-                    .await;
-            }
-        }
-    }
-}
-
-async fn call(client: &Client, history: &History, key: &'static str, work: Work, is_ask: bool) {
-    let counter = client.live(Counter::at(key));
-    let result = if is_ask { counter.ask(ADD, work).await.map(drop) } else { counter.tell(ADD, work).await };
-    let answer = match result {
-        Ok(()) if is_ask => Answer::Replied,
-        Ok(()) => Answer::Accepted,
-        Err(LiveError::NotRun(_)) => Answer::NotRun,
-        Err(_) => Answer::Unknown,
-    };
-    history.note(Event::Answered { key, call: (work.sender, work.number), answer });
-}
-
-async fn listen(client: Client, history: Arc<History>, key: &'static str, node: usize) {
-    let mut subscriber = loop {
-        match client.live(Counter::at(key)).subscribe(COUNTED).await {
-            Ok(subscriber) => break subscriber,
-            Err(_) => pass(Duration::from_secs(1)).await,
-        }
-    };
-    while let Some(item) = subscriber.next().await {
-        history.note(Event::Heard { key, node, item: item.ok() });
     }
 }

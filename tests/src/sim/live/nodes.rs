@@ -1,13 +1,14 @@
 //! The nodes of the act, on one memory store in tokio's paused time.
 
+use futures::future::join_all;
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env, ShutdownReport};
-use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, SeededEntropy, Sleep};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
+use leasehold_generators::Dice;
 use leasehold_link::Pipes;
-use leasehold_memory::{MemoryBackend, MemoryStore};
+use leasehold_memory::{HeartbeatFault, MemoryBackend, MemoryStore, Rates};
 use leasehold_sdk::Client;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 pub const LEASE: Duration = Duration::from_secs(6);
+/// A node must have registered again within one lease of the store's return.
+const RECONNECT_MAX: Duration = Duration::from_millis(5500);
 const GRACE: Duration = Duration::from_secs(30);
+
+/// Commits take time, so that there is a period in which an update is not durable.
+pub const SLOW_COMMITS: Rates = Rates { commit_delay: 0.8, delay_ms_max: 80, ..Rates::NONE };
+/// Some commits also fail, or leave their outcome open.
+pub const FAILING_COMMITS: Rates = Rates { commit_busy: 0.03, commit_lost: 0.03, commit_late: 0.03, ..SLOW_COMMITS };
 
 pub async fn pass(time: Duration) {
     sleep_until(Instant::now() + time).await;
@@ -47,6 +55,7 @@ struct Node {
 pub struct Nodes {
     seed: u64,
     is_clustered: bool,
+    rates: Rates,
     store: MemoryStore,
     clock: Arc<PausedClock>,
     pipes: Pipes,
@@ -58,9 +67,9 @@ fn address(node: usize) -> String {
 }
 
 impl Nodes {
-    pub fn new(seed: u64, is_clustered: bool) -> Self {
+    pub fn new(seed: u64, is_clustered: bool, store: MemoryStore, rates: Rates) -> Self {
         let clock = Arc::new(PausedClock(Instant::now()));
-        Self { seed, is_clustered, store: MemoryStore::new(), pipes: Pipes::new(clock.clone()), clock, all: Vec::new() }
+        Self { seed, is_clustered, rates, store, pipes: Pipes::new(clock.clone()), clock, all: Vec::new() }
     }
 
     pub const fn is_clustered(&self) -> bool {
@@ -74,6 +83,7 @@ impl Nodes {
         let options =
             EngineOptions { partitions, node_lease: LEASE, heartbeat_every: LEASE / 3, ..EngineOptions::default() };
         let entropy = Arc::new(SeededEntropy::new(self.seed.wrapping_mul(100) + node as u64));
+        backend.faults().random(self.rates, entropy.clone());
         let mut env = Env::new(backend.clone(), self.clock.clone(), entropy, options);
         if self.is_clustered {
             let mut cluster = ClusterOptions::new(self.pipes.at(&address(node)), address(node));
@@ -136,14 +146,31 @@ impl Nodes {
         }
     }
 
-    /// Keeps the store away until all leases have expired, and makes every node register again.
-    pub async fn restart_store(&self, nodes: &[usize]) {
-        let identities: Vec<_> = nodes.iter().filter_map(|node| self.engine(*node).identity()).collect();
-        self.freeze(nodes, false, LEASE).await;
-        let store = MemoryBackend::new(self.store.clone(), self.clock.clone());
-        for identity in identities {
-            store.bury_node(identity, false).await.expect("the store works");
-        }
+    /// Restarts the store, which is away for a moment or for longer than a lease.
+    ///
+    /// The nodes reconnect at once, or at different times within a lease. Each finds out at its next heartbeat, and then
+    /// registers again, as on PostgreSQL and Valkey.
+    pub async fn restart_store(&self, dice: &Dice) {
+        let away = dice.pick(&[Duration::from_millis(300), LEASE / 2, LEASE * 2]);
+        let spread_ms = dice.pick(&[1, RECONNECT_MAX.as_millis() as u64]);
+        let restarts = self.alive().into_iter().map(|node| {
+            let (backend, late) = (&self.all[node].backend, Duration::from_millis(dice.below(spread_ms)));
+            async move {
+                backend.freeze();
+                backend.faults().next_heartbeat(HeartbeatFault::Lost);
+                pass(away + late).await;
+                backend.thaw();
+            }
+        });
+        join_all(restarts).await;
+    }
+
+    /// Ends the failures of commits, and returns how many of each kind there were.
+    pub fn calm_store(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.all.iter().flat_map(|node| {
+            node.backend.faults().calm();
+            node.backend.faults().injected()
+        })
     }
 
     pub fn sever(&self, one: usize, other: usize) {

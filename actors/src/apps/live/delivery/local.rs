@@ -6,14 +6,15 @@
 //! A mailbox belongs to one [ownership term](crate::apps::ownership_term), and `supervisor.rs` has the task that runs
 //! its actor. An [ask](crate::apps::live) also carries a channel for its reply.
 
-use super::{ASK, Mode, Target, is_inside_actor, supervisor};
-use crate::apps::live::envelope::{Delivery, Envelope, MessagePermit, Receipt};
-use crate::apps::live::errors::{full, not_registered};
+use super::json::deliver_json;
+use super::{ASK, Mode, Target, supervisor};
+use crate::apps::live::envelope::{Delivery, Envelope, LaterSlot, MessagePermit, Receipt};
+use crate::apps::live::errors::{full, not_registered, not_run};
 use crate::apps::live::handover::{self, Until};
-use crate::apps::live::kind::{Kind, Opened};
+use crate::apps::live::kind::Opened;
 use crate::apps::live::mailbox::Mailbox;
 use crate::apps::live::payload::{Message, Payload};
-use crate::apps::ownership_term::OwnershipTerm;
+use crate::apps::live::scope;
 use crate::cluster::protocol::ToActor;
 use crate::engine::EngineHandle;
 use crate::write::router::unserved;
@@ -21,7 +22,8 @@ use bytes::Bytes;
 use leasehold_contract::{EngineError, EngineResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tracing::Instrument;
 
 impl Target {
     /// Delivers a message to an actor on this node, and returns the reply to an ask.
@@ -34,14 +36,30 @@ impl Target {
         message: &mut Option<Message>,
         mode: Mode,
     ) -> EngineResult<Option<Payload>> {
+        loop {
+            let open = self.open_here(engine, mode, message.as_mut()).await?;
+            match open.post(message, mode).await? {
+                Delivery::Done(reply) => return Ok(reply),
+                Delivery::Returned(returned) => *message = Some(returned),
+            }
+        }
+    }
+
+    /// Finds or opens the key's mailbox on this node, and converts `message` to the actor's types.
+    pub(super) async fn open_here<'a>(
+        &self,
+        engine: &'a EngineHandle,
+        mode: Mode,
+        mut message: Option<&mut Message>,
+    ) -> EngineResult<Open<'a>> {
         let partition = self.partition(engine);
         // A forwarded message waits only for the owners after the one that accepted it.
         let until = Until::Forwarded { after_epoch: mode.forwarded_from().unwrap_or(0) };
         loop {
             let term = engine.term(partition).await?;
             let kind = engine.node.kinds.get(&self.kind);
-            if let (Some(kind), Some(message)) = (&kind, &mut *message) {
-                kind.prepare(message)?;
+            if let Some(kind) = &kind {
+                message.as_deref_mut().map_or(Ok(()), |message| kind.definition.prepare(message))?;
                 if mode.forwarded_from().is_some() {
                     // Keep the partition from moving on while the previous owner is still forwarding.
                     term.departure.note_forwarding(engine.env.clock.monotonic());
@@ -57,94 +75,121 @@ impl Target {
             }
 
             let kind = kind.ok_or_else(|| not_registered(&self.kind))?;
-            match self.post(engine, &kind, term, message, mode).await? {
-                Delivery::Done(reply) => return Ok(reply),
-                Delivery::Returned(returned) => *message = Some(returned),
+            let Some((mailbox, opened)) = kind.mailbox(&self.key, term)? else { continue };
+            // This caller has waited for all earlier owners, so later senders may use the fast path.
+            if mode.forwarded_from().is_none() {
+                mailbox.is_direct.store(true, Ordering::Release);
             }
+            return Ok(Open { engine, mailbox, opened });
         }
     }
 
-    /// Returns true if a shutdown rejects the message. Work that has been accepted may still send messages.
+    /// Returns true if a shutdown rejects the message. Until the grace period ends, a shutdown still admits the
+    /// messages that already accepted work needs in order to finish.
     fn is_closed(&self, engine: &EngineHandle, mode: Mode) -> bool {
         let activity = &engine.node.kinds.activity;
         let continues_work = || match mode {
             Mode::Forward(_) => true,
             // A stop hook may ask from a spawned task or through another node.
-            Mode::Ask => is_inside_actor() || activity.lock().awaited_stop_hooks > 0,
-            // An actor that keeps telling itself would use the whole grace period.
-            Mode::Tell => is_inside_actor() && !self.is_caller(),
+            // So while such a hook runs, asks from outside an actor are admitted too.
+            Mode::Ask => scope::is_inside(|_| true) || activity.lock().awaited_stop_hooks > 0,
+            // Admit only tells from other actors. One that keeps telling itself would use the whole grace period.
+            Mode::Tell | Mode::Outbox => scope::is_inside(|caller| caller != self),
             Mode::Subscribe => false,
         };
         activity.phases.closed.is_set() && (activity.phases.expired.is_set() || !continues_work())
     }
 
-    /// Puts a message into its mailbox, and waits for the reply to an ask. Leaves the message in `unsent` at a limit.
-    async fn post(
-        &self,
-        engine: &EngineHandle,
-        kind: &Arc<Kind>,
-        term: OwnershipTerm,
-        unsent: &mut Option<Message>,
-        mode: Mode,
-    ) -> EngineResult<Delivery> {
+    /// Returns the encoded reply for another process. The method has run, so a failure leaves the outcome unknown.
+    pub(super) fn encoded_reply(&self, reply: Option<EngineResult<Bytes>>) -> EngineResult<Option<Bytes>> {
+        reply.transpose().map_err(|error| {
+            tracing::error!(
+                kind = &*self.kind,
+                %error,
+                "the reply of a live actor cannot be encoded; the message was handled, but the caller gets \
+                 `outcome_unknown`"
+            );
+            EngineError::OutcomeUnknown { op: ASK }
+        })
+    }
+}
+
+/// A mailbox on this node. If it is new, its supervisor starts at the latest when this is dropped.
+///
+/// A supervisor ends at once if nobody wants its actor, so the caller first queues its message or subscribes.
+pub(super) struct Open<'a> {
+    engine: &'a EngineHandle,
+    pub mailbox: Arc<Mailbox>,
+    opened: Option<Opened>,
+}
+
+impl Open<'_> {
+    fn start(&mut self) {
+        if let Some(opened) = self.opened.take() {
+            supervisor::start(self.engine, self.mailbox.clone(), opened);
+        }
+    }
+
+    /// Queues a message, and waits for the reply to an ask. Leaves the message in `unsent` if it is refused.
+    async fn post(mut self, unsent: &mut Option<Message>, mode: Mode) -> EngineResult<Delivery> {
         let take = |unsent: &mut Option<Message>| unsent.take().ok_or(EngineError::OutcomeUnknown { op: mode.op() });
-        let Some((mailbox, opened)) = kind.mailbox(&self.key, term)? else {
-            return take(unsent).map(Delivery::Returned);
-        };
-        // This message has waited for all earlier owners, so later senders may use the fast path.
-        if mode.forwarded_from().is_none() {
-            mailbox.is_direct.store(true, Ordering::Release);
+        let mailbox = &self.mailbox.clone();
+        let options = &mailbox.kind.options;
+
+        // Refuse an ask that would deadlock.
+        if let Some(cycle) = unsent.as_ref().and_then(|message| mailbox.cycle(message)) {
+            return Err(not_run(format!(
+                "these actors would wait for each other: {cycle}; use tell for one of the calls"
+            )));
         }
 
-        // A new supervisor ends at once if its mailbox is empty, so it starts only after the first message is queued.
-        let mut unstarted = Unstarted { engine, mailbox: &mailbox, opened };
-        let room = match mailbox.room.try_acquire() {
-            Ok(room) => Ok(room),
-            Err(_) => {
-                // A waiting sender holds no permit, or one flooded actor could use up those of its whole kind. So this
-                // only checks the kind's limit.
-                drop(MessagePermit::take(mailbox.clone())?);
-                unstarted.start();
-                tokio::select! {
-                    biased;
-                    room = mailbox.room.acquire() => room,
-                    () = engine.env.clock.sleep(engine.env.options.permit_wait) => {
-                        return Err(full("actor_mailbox", kind.options.mailbox));
-                    }
-                }
-            }
+        // Reserve capacity: for the reply if the method computes it after returning, and then for the message.
+        let mut later = None;
+        if unsent.as_ref().is_some_and(|message| message.may_reply_late) {
+            let permit = self.acquire(&mailbox.later_room, full("actor_laters", options.laters)).await?;
+            later = permit.map(|permit| LaterSlot::new(mailbox, permit));
+        }
+        let Some(room) = self.acquire(&mailbox.room, full("actor_mailbox", options.mailbox)).await? else {
+            return take(unsent).map(Delivery::Returned);
         };
-        // The mailbox has closed.
-        let Ok(room) = room else { return take(unsent).map(Delivery::Returned) };
 
-        let (reply_to, reply) = matches!(mode, Mode::Ask | Mode::Subscribe).then(oneshot::channel).unzip();
-        let receipt = Receipt { reply_to, permit: MessagePermit::take(mailbox.clone())? };
-        let pushed = mailbox.push(room, Envelope { message: take(unsent)?, span: self.message_span(mode), receipt });
-        unstarted.start();
+        // Queue the message. Dropping `self` then starts the supervisor of a new mailbox.
+        let (reply_to, reply) = (mode == Mode::Ask).then(oneshot::channel).unzip();
+        let receipt = Receipt { reply_to, permit: MessagePermit::take(mailbox.clone())?, later };
+        let span = mailbox.target.message_span(mode);
+        let pushed = mailbox.push(room, Envelope { message: take(unsent)?, span, receipt });
+        drop(self);
         match (pushed, reply) {
             (Err(message), _) => Ok(Delivery::Returned(message)),
             (Ok(()), Some(reply)) => reply.await.map_err(|_| EngineError::OutcomeUnknown { op: ASK })?,
             (Ok(()), None) => Ok(Delivery::Done(None)),
         }
     }
-}
 
-/// Starts the supervisor of a new mailbox, at the latest when it is dropped.
-struct Unstarted<'a> {
-    engine: &'a EngineHandle,
-    mailbox: &'a Arc<Mailbox>,
-    opened: Option<Opened>,
-}
+    /// Waits briefly for a permit, and then fails with `full`. Returns `None` if the mailbox has closed.
+    async fn acquire<'s>(
+        &mut self,
+        room: &'s Semaphore,
+        full: EngineError,
+    ) -> EngineResult<Option<SemaphorePermit<'s>>> {
+        if let Ok(permit) = room.try_acquire() {
+            return Ok(Some(permit));
+        }
 
-impl Unstarted<'_> {
-    fn start(&mut self) {
-        if let Some(opened) = self.opened.take() {
-            supervisor::start(self.engine, self.mailbox.clone(), opened);
+        // Fail at once if the whole kind is at its message limit. Do not keep that permit during the wait, or the
+        // senders to one flooded actor could use up the permits of all actors of its kind.
+        drop(MessagePermit::take(self.mailbox.clone())?);
+        self.start();
+        let env = &self.engine.env;
+        tokio::select! {
+            biased;
+            permit = room.acquire() => Ok(permit.ok()),
+            () = env.clock.sleep(env.options.permit_wait) => Err(full),
         }
     }
 }
 
-impl Drop for Unstarted<'_> {
+impl Drop for Open<'_> {
     fn drop(&mut self) {
         self.start();
     }
@@ -152,17 +197,14 @@ impl Drop for Unstarted<'_> {
 
 /// Delivers the message of a peer. It is never passed on: the peer finds the next owner itself.
 pub(crate) async fn answer(engine: EngineHandle, request: ToActor) -> EngineResult<Option<Bytes>> {
-    let target = Target { kind: request.kind.into(), key: request.key.into() };
-    let mut message = Some(Message::received(request.call));
+    let target = Target::new(&request.kind, &request.key);
     let mode = if request.is_ask { Mode::Ask } else { request.forwarded_from.map_or(Mode::Tell, Mode::Forward) };
-    let reply = target.deliver_here(&engine, &mut message, mode).await?;
-    reply.map(|reply| reply.encode()).transpose().map_err(|error| {
-        tracing::error!(
-            kind = &*target.kind,
-            %error,
-            "the reply of a live actor cannot be encoded; the message was handled, but the caller gets \
-             `outcome_unknown`"
-        );
-        EngineError::OutcomeUnknown { op: ASK }
-    })
+    let span = leasehold_fleet::remote_call_span(request.trace.as_ref());
+
+    if request.is_json {
+        return deliver_json(&engine, &target, &request.call, mode).instrument(span).await;
+    }
+    let mut message = Some(Message::received(request.call));
+    let reply = target.deliver_here(&engine, &mut message, mode).instrument(span).await?;
+    target.encoded_reply(reply.map(|reply| reply.encode()))
 }

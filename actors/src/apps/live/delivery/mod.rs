@@ -10,13 +10,20 @@
 //! | `local` | Puts a message into a mailbox on this node |
 //! | `supervisor` | Runs the task of one key, and forwards its queue after a move |
 //! | `successor` | Asks the next owner whether it can run the queued messages |
+//! | `json` | Calls an exposed method for a caller that is no node |
+//! | `hold` | Stops an actor for an operator |
 //! | `upstream` | Carries the items of a subscription to the subscribing node |
 
+mod hold;
+mod json;
 mod local;
 mod successor;
 mod supervisor;
 mod upstream;
 
+pub(crate) use hold::stream_hold;
+pub use hold::{Hold, hold};
+pub use json::call_json;
 pub(crate) use local::answer;
 pub(crate) use successor::check_message;
 pub(super) use upstream::Upstream;
@@ -24,19 +31,19 @@ pub(crate) use upstream::stream_topic;
 
 use super::check_name;
 use super::envelope::Envelope;
-use super::errors::is_missing_code;
-use super::mailbox::Mailbox;
+use super::errors::{LACKS_CODE, UNREADABLE, for_caller, has_not_run};
 use super::payload::{Encoded, Message, Payload};
+use super::scope;
 use super::target::Target;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
-use crate::cluster::protocol::{Subscribe, ToActor};
+use crate::cluster::protocol::{MethodCall, ToActor};
 use crate::engine::EngineHandle;
+use crate::shared::meters::table::Metric;
 use crate::write::router::unserved;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
-use leasehold_core::partition::{Partition, PartitionFamily};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -46,24 +53,11 @@ use tracing::{Instrument, Span};
 /// The name of an ask in errors.
 pub(super) const ASK: &str = "ask_actor";
 
-/// The `backend` of the transport error that carries the error of a method.
-pub const METHOD_FAILED: &str = "actor_method";
-
 /// A longer timeout counts as this one.
 pub(super) const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
 
 /// The longest pause between two tries of a message.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
-
-tokio::task_local! {
-    /// The mailbox of the actor whose code this task runs.
-    static CURRENT: Arc<Mailbox>;
-}
-
-/// Returns true if the current task is running a live actor's method or hook.
-fn is_inside_actor() -> bool {
-    CURRENT.try_with(|_| ()).is_ok()
-}
 
 pub(super) const fn timed_out(mode: Mode, timeout: Duration) -> EngineError {
     EngineError::Timeout { op: mode.op(), elapsed_ms: timeout.as_millis() as u64 }
@@ -76,9 +70,11 @@ pub(super) enum Mode {
     Ask,
     /// The sender waits only until the message is in the mailbox.
     Tell,
-    /// A tell that the actor of this epoch had accepted.
+    /// A tell from an outbox, whose sender does not wait.
+    Outbox,
+    /// A tell that a previous owner of the key had queued, and now forwards. The number is that owner's epoch.
     Forward(u64),
-    /// The sender subscribes to a topic of the actor.
+    /// There is no message: the sender subscribes to a topic of the actor, or stops it for an operator (`hold.rs`).
     Subscribe,
 }
 
@@ -86,7 +82,7 @@ impl Mode {
     pub const fn op(self) -> &'static str {
         match self {
             Self::Ask => ASK,
-            Self::Tell | Self::Forward(_) => "tell_actor",
+            Self::Tell | Self::Outbox | Self::Forward(_) => "tell_actor",
             Self::Subscribe => "subscribe_to_actor",
         }
     }
@@ -97,16 +93,6 @@ impl Mode {
 }
 
 impl Target {
-    /// Hashes the key alone, so the actors of one key share a node. All releases must agree on this.
-    pub fn partition(&self, engine: &EngineHandle) -> Partition {
-        engine.env.options.partitions.partition_of(PartitionFamily::Flow, self.key.as_bytes())
-    }
-
-    /// Returns true in the methods and hooks of this actor itself.
-    pub fn is_caller(&self) -> bool {
-        CURRENT.try_with(|mailbox| mailbox.target == *self).unwrap_or(false)
-    }
-
     pub fn span(&self, parent: Option<tracing::Id>) -> Span {
         tracing::info_span!(parent: parent, "live_actor", kind = &*self.kind, key = &*self.key)
     }
@@ -119,7 +105,7 @@ impl Target {
             return Span::none();
         }
         let sender = Span::current();
-        if mode == Mode::Ask || !is_inside_actor() {
+        if mode == Mode::Ask || !scope::is_inside(|_| true) {
             return self.span(sender.id());
         }
 
@@ -148,14 +134,15 @@ impl Target {
             let mut failure = None;
             let mut rejected = Vec::new();
             for Envelope { message, span, receipt } in tells {
-                // The next epoch may be on this node, and takes a permit of its own.
+                // The next actor may be on this node too, where the message needs a second permit. Counting the message
+                // as outgoing keeps its first permit from using up `messages_max`.
                 let counters = receipt.permit.mailbox.kind.counters.clone();
-                counters.forwarding.fetch_add(1, Ordering::Relaxed);
+                counters.outgoing.fetch_add(1, Ordering::Relaxed);
                 let mut unsent = Some(message);
                 let began = engine.env.clock.monotonic();
                 let sent = self.send(engine, &mut unsent, Mode::Forward(term.epoch), began, TIMEOUT_MAX);
                 let sent = sent.instrument(span.clone()).await;
-                counters.forwarding.fetch_sub(1, Ordering::Relaxed);
+                counters.outgoing.fetch_sub(1, Ordering::Relaxed);
 
                 let Err(error) = sent else {
                     receipt.permit.settle();
@@ -194,12 +181,6 @@ impl Target {
         began: Duration,
         timeout: Duration,
     ) -> EngineResult<Option<Payload>> {
-        check_name("kind", &self.kind)?;
-        check_name("key", &self.key)?;
-        let clock = &engine.env.clock;
-        let timeout = timeout.min(TIMEOUT_MAX);
-        let partition = self.partition(engine);
-
         // Holds the message while it has certainly not started.
         let unsent = &Mutex::new(message);
         let once = |peer: Option<Arc<Peer>>| async move {
@@ -211,9 +192,42 @@ impl Target {
             **unsent.lock() = message;
             answer
         };
+
+        // A forwarded message has no caller who would see a timeout, so log once if it takes long.
+        let mut warn_at = mode.forwarded_from().map(|_| began + engine.env.options.command_deadline);
+        let may_retry = |error: &EngineError| {
+            if warn_at.take_if(|at| engine.env.clock.monotonic() >= *at).is_some() {
+                let Self { kind, key } = self;
+                tracing::warn!(%kind, %key, %error, "an actor's messages cannot be forwarded; the node keeps retrying");
+            }
+            self.may_retry(engine, error, mode, unsent.lock().as_mut())
+        };
+
+        let answer = self.at_owner(engine, began, timeout, once, may_retry).await.unwrap_or_else(|| {
+            Err(if unsent.lock().is_some() { unserved(self.partition(engine)) } else { timed_out(mode, timeout) })
+        });
+        if answer.as_ref().is_err_and(has_not_run) {
+            engine.node.kinds.activity.count(Metric::LiveCalls, &self.kind, "not_run");
+        }
+        answer.map_err(|error| engine.name_unreachable_owner(error))
+    }
+
+    /// Makes a request at the key's owner, and repeats it after the errors that `may_retry` accepts. `once` gets the
+    /// owning peer, or `None` for this node. Returns `None` if a try is still under way at `timeout` from `began`.
+    async fn at_owner<T, F: Future<Output = EngineResult<T>>>(
+        &self,
+        engine: &EngineHandle,
+        began: Duration,
+        timeout: Duration,
+        once: impl Fn(Option<Arc<Peer>>) -> F + Copy,
+        mut may_retry: impl FnMut(&EngineError) -> bool,
+    ) -> Option<EngineResult<T>> {
+        let clock = &engine.env.clock;
+        let timeout = timeout.min(TIMEOUT_MAX);
         let retrying = async {
-            // A forwarded message has no caller who would see a timeout, so log once if it takes long.
-            let mut warn_after = mode.forwarded_from().map(|_| engine.env.options.command_deadline);
+            check_name("kind", &self.kind)?;
+            check_name("key", &self.key)?;
+            let partition = self.partition(engine);
             loop {
                 let error = match engine.router.at_owner(partition, once).await {
                     Ok(reply) => return Ok(reply),
@@ -223,15 +237,11 @@ impl Target {
                 let waited = clock.monotonic().saturating_sub(began);
                 // The pause grows with the wait, and reaches its maximum after a minute.
                 let pause = (waited / 30).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
-                // Stopping early gives the caller the cause, and not a timeout that leaves the outcome open.
+                // Keep time in reserve for the last try. The caller then gets the real error, instead of a timeout that
+                // does not say whether the message ran.
                 let last_try = (timeout / 10).clamp(LOOK_EVERY, RETRY_PAUSE_MAX);
-                let may_retry = self.may_retry(engine, &error, mode, unsent.lock().as_mut());
-                if waited + pause + last_try >= timeout || !may_retry {
-                    return Err(error);
-                }
-                if warn_after.take_if(|limit| waited >= *limit).is_some() {
-                    let Self { kind, key } = self;
-                    tracing::warn!(%kind, %key, %error, "an actor's messages cannot be forwarded; the node keeps retrying");
+                if waited + pause + last_try >= timeout || !may_retry(&error) {
+                    return Err(for_caller(error));
                 }
                 clock.sleep(pause).await;
             }
@@ -242,31 +252,51 @@ impl Target {
         };
         tokio::select! {
             biased;
-            answer = retrying => answer,
-            () = expired => {
-                Err(if unsent.lock().is_some() { unserved(partition) } else { timed_out(mode, timeout) })
-            }
+            answer = retrying => Some(answer),
+            () = expired => None,
         }
     }
 
     /// Returns true if an error means that the message has not started, and that another try may succeed.
     fn may_retry(&self, engine: &EngineHandle, error: &EngineError, mode: Mode, message: Option<&mut Message>) -> bool {
-        // A forwarded message has no caller who could retry it.
+        let phases = &engine.node.kinds.activity.phases;
         let is_forwarded = matches!(mode, Mode::Forward(_));
-        let is_stopping = engine.node.kinds.activity.phases.begun.is_set() || engine.env.terms.node_ended.is_set();
+        // Says whether this node could decode the message. It is `None` if this node lacks the actor's kind.
+        let could_run_here = || {
+            let (kind, message) = engine.node.kinds.get(&self.kind).zip(message)?;
+            Some(kind.definition.prepare(message).is_ok())
+        };
+
         match error {
-            EngineError::ResourceExhausted { .. } => is_forwarded,
-            EngineError::PartitionUnavailable { .. } => is_forwarded || !is_stopping,
-            // If this node has the code, the owner is probably starting, or about to be replaced in a rollout.
-            _ if is_missing_code(error) => {
-                let known = engine.node.kinds.get(&self.kind).zip(message);
-                known.is_some_and(|(kind, message)| kind.definition.prepare(message).is_ok())
+            // These messages have no caller who could retry them.
+            EngineError::ResourceExhausted { .. } => is_forwarded || mode == Mode::Outbox,
+            EngineError::PartitionUnavailable { .. } if mode == Mode::Outbox => !phases.closed.is_set(),
+            EngineError::PartitionUnavailable { .. } => {
+                is_forwarded || !(phases.begun.is_set() || engine.env.terms.node_ended.is_set())
             }
+            // If this node has the code, the owner is probably starting, or about to be replaced in a rollout.
+            EngineError::Transport { backend: LACKS_CODE, .. } => could_run_here().unwrap_or(false),
+            // The owner cannot decode the argument. A forwarded message is not retried here, because the next instance
+            // would wait for it. The supervisor offers it again later.
+            EngineError::Transport { backend: UNREADABLE, .. } => !is_forwarded && could_run_here().unwrap_or(true),
             _ => false,
         }
     }
 
-    /// Sends a message or a subscription to the peer that owns the key.
+    /// Returns the request that carries a call to another node.
+    fn request(&self, call: MethodCall, mode: Mode) -> ToActor {
+        ToActor {
+            kind: self.kind.to_string(),
+            key: self.key.to_string(),
+            call,
+            is_ask: mode == Mode::Ask,
+            forwarded_from: mode.forwarded_from(),
+            is_json: false,
+            trace: leasehold_fleet::current_trace(),
+        }
+    }
+
+    /// Sends a message to the peer that owns the key.
     async fn deliver_at(
         &self,
         peer: &Peer,
@@ -274,22 +304,7 @@ impl Target {
         mode: Mode,
     ) -> EngineResult<Option<Payload>> {
         let op = mode.op();
-        let (kind, key) = (self.kind.to_string(), self.key.to_string());
-        if let Some(Message::Subscribe(topic)) = message {
-            let request = Subscribe { kind, key, topic: topic.to_string() };
-            let mut responses = peer.open(&request).await?;
-            // The first response only confirms the subscription.
-            responses.next().await?;
-            return Ok(Some(Box::new(Upstream::Remote(responses))));
-        }
-
-        let request = ToActor {
-            kind,
-            key,
-            call: message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?,
-            is_ask: mode == Mode::Ask,
-            forwarded_from: mode.forwarded_from(),
-        };
+        let request = self.request(message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?, mode);
         let reply = match mode {
             Mode::Forward(_) => peer.call_once(op, &request).await?,
             _ => peer.ask_once(op, &request).await?,

@@ -22,7 +22,8 @@ const CHECKS_MAX: usize = 16;
 impl Target {
     /// Returns true if this node must run its queued messages itself, and no later actor can start meanwhile.
     ///
-    /// All are checked before any is forwarded, so that they keep their order. `None` means that one has no encoding.
+    /// All messages are checked before any is forwarded, so that they keep their order. `messages` is `None` if one of
+    /// them could not be encoded.
     pub(super) async fn must_keep(
         &self,
         engine: &EngineHandle,
@@ -67,10 +68,12 @@ impl Target {
     }
 }
 
-/// After a move, waits until another actor of the key may have been running for [`OVERLAP_MAX`].
+/// After a move, returns once [`is_alone`] has been false for [`OVERLAP_MAX`] without a break.
+///
+/// The next owner may have been running a second actor for the key during that time, so the old one must stop.
 pub(super) async fn overlapped(engine: &EngineHandle, term: &OwnershipTerm) {
     let clock = &engine.env.clock;
-    // The test kit has one node, and its clock would race through this loop.
+    // The test kit never takes a key from a running node, and its clock would race through this loop.
     if clock.skips() {
         return std::future::pending().await;
     }
@@ -99,5 +102,5 @@ pub(super) fn is_alone(engine: &EngineHandle, term: &OwnershipTerm) -> bool {
 pub(crate) async fn check_message(engine: EngineHandle, request: CheckMessage) -> EngineResult<bool> {
     engine.term(request.partition).await?.departure.note_forwarding(engine.env.clock.monotonic());
     let kind = engine.node.kinds.get(&request.kind);
-    Ok(kind.is_some_and(|kind| kind.prepare(&mut Message::received(request.call)).is_ok()))
+    Ok(kind.is_some_and(|kind| kind.definition.prepare(&mut Message::received(request.call)).is_ok()))
 }

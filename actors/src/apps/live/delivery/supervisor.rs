@@ -4,21 +4,22 @@
 //! The task has up to three stages:
 //!
 //! 1. It serves the mailbox until the key is idle or the [ownership term](crate::apps::ownership_term) ends
-//!    (`lifecycle.rs`).
+//!    (`start.rs` and `lifecycle.rs`).
 //! 2. It closes the mailbox. It returns the queued asks, whose callers wait for a reply, to those callers. It forwards
 //!    the tells, which expect no reply, to the next owner.
 //! 3. If that owner cannot decode the tells, this node keeps them. It extends the ownership term for this key and runs
 //!    them, while the next actor waits.
 
 mod lifecycle;
+mod start;
 
+use super::Target;
 use super::successor::overlapped;
-use super::{CURRENT, Target};
 use crate::apps::live::activity::{Phases, Registration};
 use crate::apps::live::envelope::Envelope;
 use crate::apps::live::kind::Opened;
-use crate::apps::live::kinds::shared;
 use crate::apps::live::mailbox::Mailbox;
+use crate::apps::live::scope::{self, Code};
 use crate::apps::ownership_term::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use crate::supervision::{Role, RunningGuard};
@@ -51,8 +52,13 @@ struct Supervisor {
 pub(super) fn start(engine: &EngineHandle, mailbox: Arc<Mailbox>, opened: Opened) {
     let Opened { registration, actor_permit } = opened;
     let running = engine.env.tree.enter(Role::LiveActor, 1);
-    let supervisor =
-        Supervisor { engine: shared(engine), mailbox, registration, is_extended: false, _running: running };
+    let supervisor = Supervisor {
+        engine: engine.node.kinds.shared(engine),
+        mailbox,
+        registration,
+        is_extended: false,
+        _running: running,
+    };
     engine.env.tasks.spawn_application(supervisor.run(actor_permit).boxed());
 }
 
@@ -68,6 +74,11 @@ impl Drop for Supervisor {
     /// Closes the mailbox. Queued asks return to their callers, who look for the next owner. Queued tells are lost.
     fn drop(&mut self) {
         self.mailbox.close();
+        self.mailbox.topics.close();
+        // At the node's end, these may still refer to the mailbox, and would keep it in memory.
+        self.mailbox.outbox.clear();
+        let commits = self.mailbox.commits.lock().take();
+        drop(commits);
     }
 }
 
@@ -105,7 +116,8 @@ impl Supervisor {
             // This branch never completes. It registers the task with the flags that `when` reads. It is polled before
             // the work, so a flag cannot be set unnoticed in between.
             () = async {
-                tokio::join!(biased; mailbox.term.ended.wait(), phases.stopping.wait(), phases.expired.wait());
+                poll_fn(|context| Poll::Ready(mailbox.task.get_or_init(|| context.waker().clone()))).await;
+                tokio::join!(biased; mailbox.term.ended.wait(), phases.closed.wait(), phases.stopping.wait(), phases.expired.wait());
                 std::future::pending::<()>().await;
             } => {}
             () = async {
@@ -117,14 +129,16 @@ impl Supervisor {
         }
     }
 
-    /// Serves the mailbox, and then hands it over. Returns the tells if this node must run them, at most once.
+    /// Serves the mailbox, and then hands it over. Returns the tells that this node must run itself.
+    ///
+    /// The second call, from [`Self::run_kept`], always returns none.
     async fn run_term(&self, actor_permit: Option<OwnedSemaphorePermit>) -> Vec<Envelope> {
         // Set once the last instance has stopped.
         let is_served = AtomicBool::new(false);
         let ((), kept) = tokio::join!(
             biased;
             async {
-                CURRENT.scope(self.mailbox.clone(), self.serve()).await;
+                scope::enter(self.mailbox.clone(), Code::Instance, self.serve()).await;
                 // The forwarded messages may need this permit, if the next actor is on this node too.
                 drop(actor_permit);
                 is_served.store(true, Ordering::Relaxed);
@@ -152,6 +166,7 @@ impl Supervisor {
             return tells;
         }
 
+        // Forward the tells while the last instance stops. The next owner waits for each of the two steps separately.
         let forward = async {
             let rejected = target.forward(&self.engine, tells, term).await;
             progress.forwarded.set();
@@ -200,7 +215,10 @@ impl Supervisor {
         self.mailbox.target.must_keep(&self.engine, &self.mailbox.term, messages.as_deref()).await
     }
 
-    /// Runs tells after their key has moved. If a later actor may be running, the rest is soon offered to it again.
+    /// Runs the tells that the next owner cannot decode, although their key has moved.
+    ///
+    /// If that owner may have stopped waiting for this node, this ends early and forwards the remaining tells after
+    /// all.
     async fn run_kept(&mut self, tells: Vec<Envelope>) {
         let Target { kind, key } = &self.mailbox.target;
         tracing::info!(

@@ -17,6 +17,7 @@
 //! | `executions_stuck` | The watchdog has found stuck executions |
 //! | `work_stalled` | Work has been ready for a minute, yet the workers that poll for it get nothing |
 //! | `commits_lost` | Within the last day, a node has noticed that the store lost acknowledged commits |
+//! | `live_actor_missing` | For a minute, a node has owned keys of a kind of live actor that it has not registered |
 //! | `work_stranded` | A workflow waits for a child that a Valkey Cluster has lost |
 //! | `undo_failed` | A workflow has finished, but a step is not reversed because its undo failed |
 //! | `undo_error` | An undo has failed in the last 10 to 15 minutes |
@@ -63,6 +64,7 @@ mod last_runs;
 mod live_actors;
 mod losses;
 mod mailboxes;
+mod missing_kinds;
 pub(crate) mod overdue;
 pub(crate) mod progress;
 mod records;
@@ -93,7 +95,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// If checks take longer than this, the store is pinged, to tell a slow store from an unreachable one.
 const PING_AFTER: Duration = Duration::from_secs(1);
 
-/// The delay between a scrape and the checks. The first scrape starts the census, which needs this head start.
+/// The delay between a scrape and the checks. The first scrape starts the count of the stored executions
+/// (`census.rs`), which needs this head start.
 const LEAD: Duration = Duration::from_secs(5);
 
 /// The pause between two rounds of checks for the metrics.
@@ -127,6 +130,7 @@ pub(crate) async fn list_findings(engine: &EngineHandle, args: ListFindings) -> 
     let mut page = check(engine, args.namespace.as_ref()).await?;
     let mut listed = BTreeMap::<_, usize>::new();
     page.items.sort_by_key(|found| found.severity);
+    // Keep only the first `LISTED_MAX` findings of each code.
     let all = page.items.len();
     page.items
         .retain(|found| *listed.entry(found.code.clone()).and_modify(|count| *count += 1).or_insert(1) <= LISTED_MAX);
@@ -144,6 +148,7 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
         ("Running work", overdue::check(scope).boxed()),
         ("Mailboxes", mailboxes::check(scope).boxed()),
         ("Live actors", live_actors::check(scope).boxed()),
+        ("Kinds of live actors", missing_kinds::check(scope).boxed()),
         ("Failures", failures::check(scope).boxed()),
         ("Lost work", losses::check(scope).boxed()),
         ("Failovers", failovers::check(scope).boxed()),
@@ -198,12 +203,13 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
     Ok(page)
 }
 
-/// Runs the checks. The flag is true if they were slow, and the store responded to a ping meanwhile.
+/// Awaits the checks, and pings the store if they take longer than `PING_AFTER`. The flag is true if that ping has
+/// succeeded.
 async fn with_ping<T>(engine: &EngineHandle, checks: impl Future<Output = T>) -> (T, bool) {
     let mut has_answered = false;
     let ping = async {
         engine.env.clock.sleep(PING_AFTER).await;
-        // It must not wait behind the reads of the checks.
+        // Mark the ping as urgent, so that it does not wait behind the reads of the checks.
         has_answered = urgency::marked(true, engine.env.backend.ping()).await.is_ok();
         std::future::pending::<Infallible>().await
     };

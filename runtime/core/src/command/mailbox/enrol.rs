@@ -77,7 +77,8 @@ pub(in crate::command) fn enrol(
     })
 }
 
-/// Refuses a message in another partition than its mailbox, and a client's message to a full one.
+/// Refuses a message in another partition than its mailbox, a message to a live actor's record, and a client's message
+/// to a full mailbox.
 pub(in crate::command) fn check_room(view: &mut View<'_>, new: &Execution, is_client: bool) -> Result<(), EngineError> {
     let Some(Message { address, .. }) = new.message()? else { return Ok(()) };
     if address.place(new.id.uuid(), &view.partitions()) != new.id {
@@ -86,7 +87,9 @@ pub(in crate::command) fn check_room(view: &mut View<'_>, new: &Execution, is_cl
         return Err(EngineError::invalid_input(detail));
     }
 
-    if is_client && open(view, &address).count >= OPEN_MESSAGES_MAX {
+    let mailbox = open(view, &address);
+    mailbox.check_durable("durable messages")?;
+    if is_client && mailbox.count >= OPEN_MESSAGES_MAX {
         let full =
             EngineError::ResourceExhausted { pool: "mailbox", max: OPEN_MESSAGES_MAX, retry_after_ms: Some(1000) };
         return Err(full.with_context(format!(

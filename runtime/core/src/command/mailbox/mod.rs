@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The *front* is the first message in the queue, and the only one that can be claimed. A front whose failure pauses
-//! the mailbox is its *poison* message. A rule edits a mailbox between `open` and `Mailbox::close`, which stages it.
+//! the mailbox is its *poison* message. To edit a mailbox, a rule gets a copy from `open`, changes it, and stages it
+//! with `Mailbox::close`.
 //!
 //! [`follow`] inspects the changes of every command, so the next message starts however the previous one finished.
 //!
@@ -14,12 +15,14 @@
 //! - `yields` records what is needed to break a deadlock, and `give_way` then reorders the queue.
 //! - The timer `LookAtMailbox` marks a mailbox as stuck if its front has not changed.
 //! - The timer `EndUnrun` finishes a message without running it.
+//! - `live` keeps the state of a live actor, in a mailbox that takes no messages.
 
 mod create;
 mod ending;
 mod enrol;
 mod finish;
 mod give_way;
+mod live;
 mod operate;
 mod queue;
 mod reminders;
@@ -33,6 +36,7 @@ mod unrun;
 pub(super) mod yields;
 
 pub use create::Sender;
+pub use live::{LiveWrite, LoadLiveState, WriteLiveState};
 pub use operate::{StartMailbox, StopMailbox};
 pub use reminders::{FireReminder, RemoveReminder};
 pub use send::SendMessages;

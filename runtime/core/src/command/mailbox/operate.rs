@@ -1,7 +1,8 @@
 //! Pauses and resumes a mailbox for an operator, and marks a mailbox as stuck if its first message makes no progress.
 //!
-//! If a failed message (the poison) has paused the mailbox, the operator must retry or skip it. A pause `is_ordered` if
-//! an operator requested it.
+//! That first message is the *front*. If a failed message (the *poison*) has paused the mailbox, the operator must
+//! retry or skip it. A pause `is_ordered` if an operator requested it. Being stuck only tells operators to look at the
+//! mailbox, and does not stop it.
 
 use super::{LookAtMailbox, follow, open};
 use crate::command::flow::{FlowView, Halt, On};
@@ -10,7 +11,7 @@ use crate::command::{
 };
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
-use crate::mailbox::{Mailbox, MailboxAddress, MailboxPause, PoisonChoice};
+use crate::mailbox::{LiveClaim, Mailbox, MailboxAddress, MailboxPause, PoisonChoice};
 use crate::view::View;
 use std::sync::Arc;
 
@@ -33,6 +34,7 @@ impl PartitionRule for StopMailbox {
         let view = &mut view.view;
         let now = on.context.now;
         let mut mailbox = open(view, &self.address);
+        mailbox.check_durable("pause")?;
         if mailbox.pause.is_none() {
             mailbox
                 .stop(view, MailboxPause { since: now, is_ordered: true, reason: self.reason.clone(), poison: None });
@@ -42,7 +44,7 @@ impl PartitionRule for StopMailbox {
     }
 }
 
-/// Ends the pause of a mailbox. Without a pause, `skip` cancels a front that is blocked.
+/// Ends the pause of a mailbox. Without a pause, `skip` cancels the first message if that makes no progress.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StartMailbox {
     /// The mailbox.
@@ -60,6 +62,7 @@ impl PartitionRule for StartMailbox {
         let view = &mut view.view;
         let address = &self.address;
         let mut mailbox = open(view, address);
+        mailbox.check_durable("pause")?;
         match (mailbox.poison(), self.poison) {
             (Some(id), None) => {
                 let detail = format!("poison: {address} is paused because {id} has failed; choose `retry` or `skip`");
@@ -109,6 +112,13 @@ impl PartitionRule for LookAtMailbox {
         let view = &mut view.view;
         let now = on.context.now;
         let mut mailbox = open(view, &self.address);
+
+        // The same timer removes the record of a live actor that has stored no state in time (see `live.rs`).
+        if mailbox.expires_at().is_some_and(|at| at <= now) {
+            mailbox.extensions.remove::<LiveClaim>();
+            return Ok(mailbox.close(view, now)?);
+        }
+
         // `look` holds the time of this check, and the message that was first when the check was scheduled.
         let Some((_, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
         // A long-running message is stuck only if others wait behind it, or if it has failed a try.

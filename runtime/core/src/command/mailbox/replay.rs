@@ -1,11 +1,15 @@
 //! Checks the replay of a message, so that it neither changes an actor twice nor silently reuses step results that were
 //! computed from an older state.
 //!
-//! A completed message cannot be replayed. To replay a message of `steps.ask`, replay the caller, unless the message
-//! has paused its mailbox. A message that its method has rejected with an error is not reported to operators as a
-//! finding, and a bulk replay skips it.
+//! `check_replay` refuses these replays:
 //!
-//! A failed message's `version` is that of the state which its steps saw.
+//! - That of an actor's completed message.
+//! - That of a message sent with `steps.ask`, unless it has paused its mailbox. Replay the caller instead.
+//! - That of a message which its method has rejected with an error, unless the replay names it by id. A rejection is
+//!   the method's answer, so it is not reported to operators as a finding, and a bulk replay skips it.
+//!
+//! A failed message's `version` is that of the actor's state which its steps saw. If the state has changed since, the
+//! replay needs a `StepChoice`, which says whether to keep the finished steps or to run them again.
 
 use super::{fail_unrun, is_poison, open};
 use crate::command::controls::replay_choice::{Selection, StepChoice};
@@ -25,8 +29,12 @@ pub(in crate::command) fn check_replay(
     selection: Selection,
 ) -> Result<(), EngineError> {
     let Some(Message { address, is_actor, on_failure, .. }) = ended.message()? else { return Ok(()) };
-    // No caller received this deadlock error, so it counts as lost work and not as a rejection.
+    super::open(view, &address).check_durable("durable messages")?;
+
+    // A deadlock error normally counts as a rejection. But `Pause` is the default of messages whose sender does not
+    // wait, so no caller has received this error, and a bulk replay includes the message.
     let is_dropped = ended.is_stopped_by_cycle() && on_failure == OnFailure::Pause;
+    // `is_lost` means that it has ended without success.
     let detail = if is_actor && !ended.is_lost() {
         format!("has completed, and a replay would change {address} a second time; send a new message instead")
     } else if ended.is_rejected() && !is_dropped && selection == Selection::Included {

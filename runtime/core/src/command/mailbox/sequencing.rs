@@ -3,11 +3,8 @@
 //! `join` queues a message as blocked, and `follow` removes it once it has settled. Both end in `Mailbox::close`, which
 //! unblocks the first message, the front, and sets the timer that detects a stuck mailbox.
 //!
-//! A mailbox's `is_free` means that its front has been unblocked, `has_failed` that its front has failed a try, and
-//! `look` is its pending check for being stuck. A pause `is_ordered` if an operator requested it. A message has a
-//! `page` only while it is queued.
-//!
-//! A failed front can pause the mailbox, and is then recorded as its poison. The sender of an ask waits for its result.
+//! A front that fails permanently can pause the mailbox, and is then recorded as its *poison*. An *ask* is a message
+//! whose sender waits for the result. [`Mailbox`] and [`Message`] document the fields that this file updates.
 
 use super::queue::replayed_ahead;
 use super::step_results::keeps_result;
@@ -61,6 +58,7 @@ pub(in crate::command) fn join(
         mailbox.insert(position, id);
         message.page = Some(0);
     } else if message.page.is_none() {
+        // It has no page, so it is not in the queue, and joins at the end.
         let is_new = next.replay_count == 0 && next.attempt.is_none();
         if is_new {
             mailbox.number_arrival(&mut next)?;
@@ -72,7 +70,8 @@ pub(in crate::command) fn join(
     }
     next.set_extension(&message)?;
 
-    // Every message starts blocked, with any hold saved for later. `close` unblocks it if it is the front.
+    // Every message starts blocked, and `close` unblocks it if it is the front. The state has room for only one reason
+    // to wait, so an operator's hold or a delay is saved until then.
     let hold = saved_hold::current(&next);
     saved_hold::write(view, &mut next, hold)?;
     let detail = format!("behind in the mailbox {}", message.address);
@@ -114,6 +113,7 @@ pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Resul
         if is_settled {
             mailbox.leave(view, &execution, message, now)?;
         } else if backs_off_outside(&execution)? {
+            // Take the ask out of the queue, so that the next message can run during its backoff.
             mailbox.is_free = false;
             mailbox.has_failed = false;
             mailbox.stuck_since.take_if(|_| mailbox.pause.is_none());
@@ -176,6 +176,9 @@ impl Mailbox {
             self.has_failed = false;
             self.stuck_since = self.stuck_since.filter(|_| self.pause.is_some());
         }
+
+        // `is_free` means that the front was unblocked. A message that ended while still blocked cannot pause the
+        // mailbox.
         if is_first && std::mem::take(&mut self.is_free) {
             // `batch` lets the next task carry further messages. Keep it only if this message has set it.
             self.batch = self.batch.filter(|(front, _)| *front == ended.id);
@@ -184,6 +187,7 @@ impl Mailbox {
                 let reason = self.pause.take().and_then(|pause| pause.reason);
                 self.stop(view, MailboxPause { since: now, is_ordered, reason, poison: Some(ended.id) });
             } else if has_failed(ended) && self.is_periodic_reminder(ended.id) {
+                // Nobody waits for a periodic reminder, so report its failure to operators as lost work.
                 let reason = format!("{}: {}", self.address, last_error(ended).unwrap_or_default());
                 losses::note(view, LossCause::Period, ended, &reason, now)?;
             }
@@ -198,7 +202,8 @@ impl Mailbox {
 
         // Remember which state its finished steps saw, so that a replay can detect a change.
         if message.is_actor && ended.is_lost() && ended.has_journal() && message.version.is_none() {
-            // A deadlocked ask runs again after its sender yields. It needs the same state only if it keeps a result.
+            // An ask that failed in a deadlock runs again after its sender has given way (see `yields.rs`). It needs
+            // the same state then only if it has a step result that no undo reverses.
             let is_bound = !ended.is_deadlocked() || keeps_result(view, ended, 0)?;
             message.version = is_bound.then(|| self.version(view));
         }
@@ -247,6 +252,8 @@ impl Mailbox {
             self.is_free = unblock_front(view, &self, id, now)?;
         }
 
+        // `look` is the pending check for being stuck. Cancel it if the mailbox is empty or already stuck. Set it if
+        // other messages wait behind the front, or the front has failed a try.
         match (self.look, self.front().filter(|_| self.stuck_since.is_none())) {
             (Some((at, _)), None) => {
                 view.cancel_timer(at, &self.timer_name(""));
@@ -289,6 +296,8 @@ fn unblock_front(
     if next.vector().is_terminal() {
         return Ok(false);
     }
+
+    // A duplicate, or a message whose steps saw an older state, is finished by a timer instead (see `unrun.rs`).
     if next.may_end_unrun() {
         if mailbox.ends_unrun(view, &next)? {
             return Ok(false);
@@ -298,6 +307,7 @@ fn unblock_front(
         }
     }
 
+    // Make it eligible, or apply the hold or delay that `join` has saved.
     let hold = saved_hold::read(view, &next, now)?;
     saved_hold::write(view, &mut next, None)?;
     let park = saved_hold::apply(&mut next, hold, now);
@@ -310,7 +320,8 @@ fn unblock_front(
     Ok(true)
 }
 
-/// The timer command that marks a mailbox as stuck if its first message is still the same.
+/// The timer command that marks a mailbox as stuck if its first message is still the same. It also removes the
+/// expired claim of a live actor.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct LookAtMailbox {
     /// The mailbox.

@@ -110,9 +110,10 @@ impl PartitionRule for ReadMailbox {
         let view = &mut view.view;
         let key = self.address.record_key(RecordKind::ActorState);
         let state = self.with_state.then(|| view.named::<ActorState>(&key)).flatten();
+        let mailbox = Arc::new(open(view, &self.address));
         Ok(ActorRecords {
-            mailbox: Arc::new(open(view, &self.address)),
-            stored: ActorSnapshot::of(state.as_deref()),
+            stored: ActorSnapshot { is_live: mailbox.is_live(), ..ActorSnapshot::of(state.as_deref()) },
+            mailbox,
             changed_at: state.and_then(|state| state.changed_at()),
         })
     }
@@ -133,6 +134,12 @@ pub struct EditActor {
     pub version: Uuid,
     /// True to edit even though a method has started.
     pub force: bool,
+    /// True if the state is a live actor's. An existing record must agree.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_live: bool,
+    /// True if only the encoding of the state changes, so that a live actor's instance may go on writing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reencrypts: bool,
 }
 
 impl PartitionRule for EditActor {
@@ -146,6 +153,13 @@ impl PartitionRule for EditActor {
         // Called only to validate the actor's name and key.
         MailboxPolicy::actor(&address.name, &address.key).address(&address.namespace)?;
         let mut mailbox = open(view, address);
+        // A live actor has a claim, which says which of its instances may write the state (see `live.rs`).
+        let mut claim = if self.is_live {
+            Some(mailbox.claim()?)
+        } else {
+            mailbox.check_durable("state of a durable actor")?;
+            None
+        };
         check_version(view, address, self.if_version)?;
 
         if let Some(front) = mailbox.front().filter(|_| !self.force).and_then(|id| view.find_execution(id))
@@ -165,13 +179,22 @@ impl PartitionRule for EditActor {
             return Err(EngineError::invalid_input(detail).into());
         }
 
+        let old_version = mailbox.version(view);
+        // An edit makes the next write of a live actor's instance fail. Re-encrypting does not, because it gives the
+        // new version the token that the instance already has.
+        match &mut claim {
+            Some(claim) if self.reencrypts => claim.alias = (self.version.as_u128(), claim.token(old_version)),
+            Some(claim) => claim.fence_out(old_version),
+            None => {}
+        }
         mailbox.store(view, &self.state, (self.schema, self.version), on.context.now)?;
+        mailbox.set_claim(view, claim, on.context.now)?;
         mailbox.close(view, on.context.now)?;
-        Ok(read(view, address))
+        Ok(ActorSnapshot { is_live: self.is_live, ..read(view, address) })
     }
 }
 
-/// Removes the state, the reminders and the pause of a mailbox without messages.
+/// Removes the state, the reminders, the pause and a live actor's claim from a mailbox without messages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RemoveActor {
     /// The actor.
@@ -199,6 +222,7 @@ impl PartitionRule for RemoveActor {
         }
 
         mailbox.remove_state(view);
+        mailbox.set_claim(view, None, on.context.now)?;
         mailbox.forget(view, on.context, None)?;
         mailbox.resume(view, on.context.now);
         Ok(mailbox.close(view, on.context.now)?)

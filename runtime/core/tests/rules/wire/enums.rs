@@ -24,6 +24,7 @@ operations! {
         DeclareTasks ExpireDeclaration AwaitHandler
         FinishMessages ReplayKeepingSteps SendMessages ReadMailbox EditActor RemoveActor StopMailbox StartMailbox
         FireReminder LookAtMailbox RemoveReminder EndUnrun NoteLoss ForgetLoss Erase EraseReasons
+        LoadLiveState WriteLiveState
         StoreCutOff ForgetCutOff CancelInGroup
         GiveBack SettleDelivery FreeSlot
         AppendSteps SendMessage ReplaySteps AdvanceJournal RecoverChild

@@ -1,9 +1,9 @@
 //! Samples of the commands on mailboxes, and of their answers.
 
-use super::sample::{filled, structs};
+use super::sample::{enums, filled, structs};
 use leasehold_core::command::{
-    ActorRecords, EditActor, EndUnrun, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, RemoveReminder,
-    SendMessages, StartMailbox, StopMailbox,
+    ActorRecords, EditActor, EndUnrun, FireReminder, LiveWrite, LoadLiveState, LookAtMailbox, ReadMailbox, RemoveActor,
+    RemoveReminder, SendMessages, StartMailbox, StopMailbox, WriteLiveState,
 };
 use leasehold_core::mailbox::{
     ActorSnapshot, FinishMessages, FinishOutcome, FinishedMessage, Mailbox, MailboxAddress, MessageRejection,
@@ -14,7 +14,9 @@ structs! {
     SendMessages { address creates }
     ReadMailbox { address with_state }
     ActorRecords { mailbox stored changed_at }
-    EditActor { address state schema if_version version force }
+    EditActor { address state schema if_version version force is_live reencrypts }
+    LoadLiveState { address fence token }
+    WriteLiveState { address fence replaces token state schema may_renew }
     RemoveActor { address if_version }
     StopMailbox { address reason }
     StartMailbox { address poison }
@@ -24,11 +26,15 @@ structs! {
     EndUnrun { execution_id }
 }
 
+enums! {
+    LiveWrite { Applied, Refused, Untraceable, Unclaimed }
+}
+
 filled! {
     draw;
     MailboxAddress = Self::new(draw.any(), "a", "b").unwrap() => { name key }
     Mailbox = Self::empty(draw.any()) => { count first pages is_free has_state stuck_since look }
-    ActorSnapshot = Self::default() => { state schema version }
+    ActorSnapshot = Self::default() => { state schema version is_live }
     FinishMessages = Self::new(draw.any(), draw.any(), draw.any()) => { state schema delete pure messages }
     FinishedMessage = Self::new(draw.any()) => { result rejected tells forget_all reminders }
     MessageRejection = Self::default() => { reason category }

@@ -11,6 +11,7 @@ mod sample;
 mod schedules;
 mod structs;
 mod tree;
+mod values;
 
 use std::cell::Cell;
 use std::sync::Arc;

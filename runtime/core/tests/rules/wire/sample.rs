@@ -15,7 +15,7 @@ use leasehold_core::command::{
 use leasehold_core::flow::StateCounts;
 use leasehold_core::record::flow::{FlowRecord, FlowSummary};
 use leasehold_core::record::{self, NamedRecord, Record, WaitRecord};
-use leasehold_core::retention::{self, SweepProgress};
+use leasehold_core::retention::SweepProgress;
 use leasehold_core::stream::{self, Frame, FrameId};
 use leasehold_core::tail::Tail;
 use leasehold_core::time::{Rfc3339, TimestampMs};

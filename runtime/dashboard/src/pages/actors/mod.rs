@@ -1,6 +1,7 @@
-//! Lists the durable actors, and the mailboxes of ordered tasks.
+//! Lists the durable and live actors, and the mailboxes of ordered tasks.
 
 mod actions;
+pub(crate) mod live;
 mod one;
 mod recent;
 mod send;
@@ -26,6 +27,12 @@ pub(super) const ROUTES: &[Route] = &[
         Scope::Operate,
         |cx| Box::pin(state::ask_delete(cx)),
         |cx| Box::pin(state::delete(cx)),
+    ),
+    Route::action(
+        "/actor/stop",
+        Scope::Operate,
+        |cx| Box::pin(async { live::ask_stop(cx) }),
+        |cx| Box::pin(live::stop(cx)),
     ),
     Route::action(
         "/actor/{action}",
@@ -57,9 +64,10 @@ fn line(mailbox: &MailboxView, words: &[&str]) -> EngineResult<String> {
     Ok(actor_command(words, &MailboxAddress::new(mailbox.namespace.clone(), &mailbox.name, &mailbox.key)?))
 }
 
-/// Returns the symbol, the tone and the word of a mailbox.
+/// Returns the icon, the colour and the text that show a mailbox's status.
 const fn label(mailbox: &MailboxView) -> (&'static str, Tone, &'static str) {
     match &mailbox.paused {
+        _ if mailbox.is_live => ("waiting", Tone::Idle, "Live actor"),
         Some(pause) if pause.poison.is_some() => ("failed", Tone::Bad, "Paused by a failure"),
         Some(_) => ("suspended", Tone::Late, "Paused"),
         None if mailbox.stuck_since.is_some() => ("warning", Tone::Late, "Stuck"),
@@ -69,6 +77,7 @@ const fn label(mailbox: &MailboxView) -> (&'static str, Tone, &'static str) {
 }
 
 async fn list(cx: &Cx) -> Answer {
+    // The search text is an actor's name, optionally followed by a slash and the start of a key.
     let typed = cx.query.get("q");
     let cursor = cx.query.raw("cursor");
     let (name, prefix) = typed.map_or(("", ""), |text| text.split_once('/').unwrap_or((text, "")));
@@ -85,6 +94,14 @@ async fn list(cx: &Cx) -> Answer {
     args.limit = Some(ROWS);
     let listed = cx.cached(&format!("{args:?}"), SHARED_MS, async { cx.engine.list_actors(args).await }).await;
 
+    // Live actors have their own card, which appears only on the first page of the tab "All".
+    let live = if is_stuck || cursor.is_some() {
+        html! {}
+    } else {
+        live::list(cx, name, prefix).await
+    };
+
+    // Build the tabs, and the table or the text that says why it is empty.
     let to = |is_stuck: bool| cx.links.actors().maybe("stuck", is_stuck.then_some(true));
     let choices = [("All", false), ("Stuck", true)].map(|(text, it)| (text, to(it).maybe("q", typed), it == is_stuck));
     let content = listed.as_ref().map_or_else(failed, |listed| {
@@ -97,6 +114,8 @@ async fn list(cx: &Cx) -> Answer {
                     small { @if has_pages { "sorted within this page" } @else { "by name and key" } }
                 }
                 (table("Actors", &headings, html! { @for mailbox in &listed.items { (row(cx, mailbox)) } }))
+            } @else if !live.0.is_empty() && !has_pages {
+                (empty("No stored states or mailboxes.", html! {}))
             } @else if typed.is_some() {
                 (sieve::nothing(&to(is_stuck), has_pages))
             } @else if has_pages {
@@ -112,12 +131,13 @@ async fn list(cx: &Cx) -> Answer {
 
     let body = html! {
         (title("Actors", html! {}, html! {
-            "Each actor stores a state and handles its messages one at a time, in order."
+            "Each actor has a state and handles its messages one at a time, in order."
         }))
         div.sieve {
             (tabs("Mailboxes", &choices))
             (sieve::field(cx, &to(is_stuck), "name and key, such as cart, cart/an or /an"))
         }
+        (live)
         section.card { (content) }
     };
     Page::new(Section::Actors, "Actors", body).every(5000).reply()

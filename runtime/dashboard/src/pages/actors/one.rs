@@ -1,6 +1,6 @@
 //! Shows one actor: why it is blocked, its state, its pending and finished messages, and its reminders.
 
-use super::{address, label, line, page, read, recent, state};
+use super::{address, label, line, live, page, read, recent, state};
 use crate::pages::schedules::words;
 use crate::parts::refusal::as_sentence;
 use crate::prelude::*;
@@ -11,11 +11,19 @@ use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::ORDERED;
 use leasehold_core::state::PublicState;
 
-/// The maximum number of messages that are read.
+/// The maximum number of queued messages that the page reads and shows.
 const MESSAGES_MAX: usize = 20;
 
 pub(super) async fn show(cx: &Cx) -> Answer {
+    if cx.query.parse("live")?.unwrap_or(false) {
+        return live::show(cx).await;
+    }
     let mailbox = &read(cx).await?;
+    if mailbox.is_live {
+        return live::show(cx).await;
+    }
+
+    // `line` is the CLI command that shows the same mailbox.
     let line = line(mailbox, &["show"])?;
     let (why, messages, ended, owner, state) = futures::join!(
         Box::pin(why(cx, mailbox)),
@@ -26,6 +34,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     );
 
     let address = address(mailbox);
+    // Tasks with an ordered key also queue in a mailbox, but have no state, methods or reminders.
     let is_actor = mailbox.name != ORDERED;
     let body = html! {
         div.title {
@@ -56,6 +65,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     Page::new(Section::Actors, address, body).live().reply()
 }
 
+/// Renders a button that opens the confirmation of an action, if the caller may operate.
 fn asks(cx: &Cx, mailbox: &MailboxView, text: &str, action: &str) -> Markup {
     html! { @if cx.may(Scope::Operate) { (ask(text, &page(cx, mailbox).at(action))) } }
 }
@@ -77,6 +87,7 @@ async fn cause(cx: &Cx, id: ExecutionId) -> Markup {
 async fn why(cx: &Cx, mailbox: &MailboxView) -> Markup {
     let pause = mailbox.paused.as_ref();
     let Some(since) = pause.map(|pause| pause.since).or(mailbox.stuck_since) else { return html! {} };
+    // The poison is the message whose failure paused the mailbox, and the front is the first message in the queue.
     let (heading, text, buttons) = match (pause, pause.and_then(|pause| pause.poison), mailbox.front) {
         (_, Some(poison), _) => {
             let buttons = html! { (asks(cx, mailbox, "Skip it", "skip")) (asks(cx, mailbox, "Retry it", "retry")) };
@@ -99,6 +110,7 @@ async fn why(cx: &Cx, mailbox: &MailboxView) -> Markup {
     }
 }
 
+/// Renders the card of the queued messages, with the CLI command `line` below them.
 async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
     let ids = &mailbox.messages[..mailbox.messages.len().min(MESSAGES_MAX)];
     let read = try_join_all(ids.iter().map(|id| cx.engine.read_execution_status(*id))).await;
@@ -128,6 +140,7 @@ async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
 fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
     let id = status.info.execution_id;
     let state = status.info.public_state;
+    // The usual names of these states would be misleading for a message.
     let word = match state {
         PublicState::WaitingChildren => "Queued",
         PublicState::Delayed if status.failure_reason.is_some() => "Waiting for a retry",

@@ -44,7 +44,8 @@ pub(super) async fn download(cx: &Cx) -> Answer {
     Reply::download(&format!("{}.json", address(mailbox)), state.bytes().clone())
 }
 
-/// Returns the schema that the actor's workers write. It is 1 if they do not say.
+/// Returns the schema, the version of the state's structure, that the actor's workers write. It is 1 if they do not
+/// say.
 async fn declared_schema(cx: &Cx, mailbox: &MailboxView) -> EngineResult<u32> {
     let methods = methods(cx, mailbox).await?;
     Ok(methods.iter().filter_map(|task| Some(task.actor.as_ref()?.schema)).max().unwrap_or(1))
@@ -75,6 +76,7 @@ pub(super) async fn ask_edit(cx: &Cx) -> Answer {
         p.soft {
             "The actor's code must be able to read the new state. If a message changes the state while you edit, \
              your edit is not saved."
+            @if mailbox.is_live { " Saving stops the running instance, which loses what it keeps only in memory." }
         }
         label.field {
             span { "State" }
@@ -98,6 +100,8 @@ pub(super) async fn edit(cx: &Cx) -> Answer {
     args.schema = cx.form.parse("schema")?;
     args.if_version = cx.form.parse("version")?;
     args.force = cx.form.get("force").is_some();
+
+    // A form without a version creates a new state. Its schema cannot be guessed once the workers are beyond schema 1.
     if args.schema.is_none()
         && args.if_version.is_none()
         && let declared @ 2.. = declared_schema(cx, mailbox).await?
@@ -124,11 +128,14 @@ pub(super) async fn ask_delete(cx: &Cx) -> Answer {
             p {
                 "This deletes the actor's state and "
                 (plural(mailbox.reminders.len() as u64, "reminder")) " permanently. "
+                @if mailbox.is_live { "It also stops the running instance. " }
                 span.soft { "A later message starts with the default state." }
             }
             input type="hidden" name="version" value=[version];
         }
     };
+
+    // An actor that still has messages gets no Delete button, and the suggested command cancels them.
     let version = version.map_or_else(|| "none".to_owned(), |version| version.to_string());
     let mut words = vec!["delete", "--if-version", &version];
     words.extend((mailbox.count > 0).then_some("--cancel"));

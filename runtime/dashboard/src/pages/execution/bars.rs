@@ -7,12 +7,14 @@ use leasehold_core::time::TimestampMs;
 /// The minimum width of a bar, in percent.
 const WIDTH_MIN: f64 = 0.9;
 
+/// The meaning of a bar, which decides how it is drawn.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Work,
     /// The lifetime of a child, during which this execution may be idle.
     Child,
     Wait,
+    /// The span of several steps or tries, such as an attempt with steps.
     Group,
 }
 
@@ -43,10 +45,12 @@ impl Ruler {
         Self { scale, now }
     }
 
+    /// Returns true if the scale has a *fold*: a long gap that is drawn at a small fixed width.
     pub fn is_folded(&self) -> bool {
         self.scale.folds().next().is_some()
     }
 
+    /// Renders the time labels above the bars, counted from `origin`.
     pub fn axis(&self, origin: TimestampMs) -> Markup {
         let mut ticks: Vec<_> = self.scale.ticks(origin).into_iter().map(|(ms, x)| (label(ms), x)).collect();
         ticks.dedup_by(|a, b| a.0 == b.0);
@@ -69,7 +73,8 @@ impl Ruler {
         }
     }
 
-    /// Renders the first bar, and the waits beside it that are wide enough for their dashes.
+    /// Renders the bars of one row. The first is always drawn, and the others only if they are wider than 2 %, which
+    /// the dashes of a wait need.
     pub fn track(&self, bars: &[Bar]) -> Markup {
         let is_wide = |bar: &Bar| self.scale.position(bar.end) - self.scale.position(bar.start) > 2.0;
         html! {

@@ -58,7 +58,9 @@ struct Subject {
     id: ExecutionId,
     status: ExecutionStatus,
     snapshot: ExecutionSnapshot,
+    /// Its policy, its parent, and its counts of retries and replays.
     terms: ExecutionTerms,
+    /// The result of `leasehold explain`. Its *blockers* are the reasons why the execution waits or has failed.
     explanation: EngineResult<Arc<Explanation>>,
 }
 
@@ -82,6 +84,7 @@ impl Subject {
             _ if status.completed_at_ms.is_some() => 1000,
             _ => 30_000,
         };
+        // While there is a lease, each renewal changes `last_mutation_at`, so the key leaves that time out.
         let changed = snapshot.current_lease.is_none().then_some(snapshot.last_mutation_at);
         let key = format!("{id} {:?} {changed:?}", status.info.state_vector);
         let explanation = cx.cached(&key, for_ms, cx.engine.explain_execution(ExplainExecution::new(id))).await;
@@ -133,8 +136,10 @@ async fn show(cx: &Cx) -> Answer {
         None => None,
     };
     let Some(subject) = subject else { return unknown(cx).await };
+    // `history.0` is the timeline's data, and `history.1` has the notices about what was left out.
     let history = history::read(cx, &subject).await?;
 
+    // `switch` is the row of tabs, which the selected tab's card shows in its header.
     let tab = cx.query.get("tab").filter(|tab| ["output", "events", "policy"].contains(tab));
     let link = |name, value| (name, cx.links.execution(subject.id).maybe("tab", value), tab == value);
     let links = [
@@ -176,9 +181,11 @@ async fn show(cx: &Cx) -> Answer {
     for (name, link) in parents(cx, &subject).await? {
         page = page.crumb(name, link);
     }
+    // Refresh a finished execution less often, unless its undos are still running.
     page.every(if subject.has_ended() && !subject.is_blocked_by("unwinding") { 10_000 } else { 2000 }).reply()
 }
 
+/// Renders the buttons beside the title: the first three of `Action::ALL`, and a menu with the others.
 fn buttons(cx: &Cx, subject: &Subject) -> Markup {
     let offered = |action: &Action| action.is_offered(cx, subject);
     // For other finished executions, the card that explains the outcome has the Replay button.

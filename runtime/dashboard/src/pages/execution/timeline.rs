@@ -1,4 +1,7 @@
 //! Renders one page of the rows of a timeline.
+//!
+//! `rows.rs` decides which rows there are. `Timeline::draw` turns each into a `Line` with a name, notes and bars, or
+//! into a remark such as an error. All bars of the page then share one time scale (`bars.rs`).
 
 use super::Subject;
 use super::answers::answers;
@@ -19,7 +22,7 @@ use std::collections::{BTreeSet, HashMap};
 /// The maximum number of children on a page whose kind and current state are read.
 const LOOKUPS_MAX: usize = 32;
 
-/// The symbol, the tone and the word of a mark.
+/// The icon, the colour and the text that show a status.
 pub(super) type Look = (&'static str, Tone, &'static str);
 
 /// A row with a name and bars.
@@ -55,11 +58,13 @@ impl Line {
         }
     }
 
+    /// Adds a note beside the name, if `applies` is true.
     fn note(&mut self, applies: bool, text: impl Into<String>) {
         self.notes.extend(applies.then(|| text.into()));
     }
 }
 
+/// A row that is ready to render: a line with bars, or a text across all columns.
 enum Drawn {
     Line(Line),
     Remark(Tone, Markup),
@@ -75,6 +80,7 @@ struct Timeline<'a> {
     end: TimestampMs,
 }
 
+/// Renders the card of the timeline. `switch` is the row of tabs.
 pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(History, Markup), switch: Markup) -> Markup {
     let toggled = toggled(cx);
     let rows = history.rows(&toggled);
@@ -82,6 +88,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
     let number = cx.query.parse::<usize>("page").ok().flatten().unwrap_or(1).clamp(1, pages.len());
     let page = pages[number - 1];
 
+    // Build all lines first, because the time scale depends on their bars.
     let end = subject.status.completed_at_ms.unwrap_or(cx.now);
     let timeline = Timeline { cx, subject, history, toggled, children: children(cx, page).await, end };
     let drawn: Vec<_> = page.iter().map(|row| (row, timeline.draw(&row.item))).collect();
@@ -236,6 +243,7 @@ impl Timeline<'_> {
     fn attempt(&self, index: usize, steps: usize) -> Line {
         let attempts = &self.history.attempts;
         let attempt = &self.history.attempts[index];
+        // An attempt without steps or waits is drawn as solid work. Any other is a thin bar that spans its rows.
         let is_plain = steps == 0 && attempt.suspended_at.is_none() && attempt.resumed_at.is_none();
         let form = if is_plain { Form::Work } else { Form::Group };
         let end = attempt.ended_at.unwrap_or(self.end);
@@ -244,6 +252,8 @@ impl Timeline<'_> {
         line.key = Some(format!("a{}", attempt.attempt_index.0));
         line.note(true, format!("on {}", attempt.worker_id));
         line.note(attempt.attempt_type == AttemptType::Replay, "replay");
+
+        // Add the time spent waiting before the attempt, and after it if it is the last one.
         let waited = |start, end| Bar { form: Form::Wait, tone: Tone::Idle, start, end };
         let created = (attempt.attempt_index.0 == 0).then_some(self.subject.status.created_at_ms);
         let since = index.checked_sub(1).map_or(created, |before| attempts[before].ended_at);
@@ -259,7 +269,7 @@ impl Timeline<'_> {
         line.key = Some("w".to_owned());
         line.bars[0].tone = Tone::Ask;
         if let Some(approval) = self.subject.explanation.as_ref().ok().and_then(|it| it.approval.as_ref()) {
-            let counted = approval.votes.iter().filter(|vote| vote.counted).count();
+            let counted = crate::pages::approvals::counted(approval);
             line.note(approval.missing > 0, format!("{counted} of {}", counted + approval.missing as usize));
         }
         line.notes.extend(answers(wait));
@@ -287,6 +297,7 @@ impl Timeline<'_> {
         };
         let mut line = Line::new(step_look(step, child), &step.name, form, step.start, self.end_of(step));
 
+        // A child's row can be expanded to show its steps, up to `CHILDREN_MAX` children at once.
         let key = branch.key(step);
         let is_open = self.history.children.contains_key(&key);
         let may_open = is_open || self.history.children.len() < CHILDREN_MAX;
@@ -295,12 +306,15 @@ impl Timeline<'_> {
         line.child_id = step.child_id;
         line.is_dimmed = self.is_dimmed(branch, step);
 
+        // Inside a group, show `page/7` as `7`.
         let has_stem = is_grouped && step.is_replayable();
         line.stem = step.name.find('/').filter(|at| has_stem && at + 1 < step.name.len()).map_or(0, |at| at + 1);
         line.took_ms = line.took_ms.filter(|_| step.is_timed);
+        // Name the kind, unless it is an ordinary step, or a child in a group, which shows its task's kind instead.
         line.note(noun(step.kind) != "step" && !(is_grouped && child.is_some()), noun(step.kind));
         line.notes.extend(child.map(|child| child.execution_kind.clone()));
 
+        // The last of several tries with the same error stands for them all while the series is collapsed.
         if let Some(repeat) = repeat {
             line.toggle = Some((repeat.key.clone(), repeat.is_unfolded));
         }
@@ -317,6 +331,7 @@ impl Timeline<'_> {
             line.notes.push(format!("try {}", step.try_number));
         }
 
+        // Show what is left of a sleep, or the backoff before the next try.
         match (step.kind, step.wake_at) {
             (Kind::Sleep, _) if step.end.is_none() && self.subject.has_ended() => {
                 line.look = look(PublicState::Skipped);

@@ -7,6 +7,7 @@ mod errors;
 mod frame;
 mod lanes;
 mod limits;
+mod live_actors;
 mod schedules;
 mod tasks;
 

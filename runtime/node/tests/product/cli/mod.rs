@@ -18,6 +18,7 @@ pub mod front;
 mod hints;
 pub mod http;
 mod inputs;
+pub mod live_actors;
 mod modes;
 mod mounted;
 mod outcomes;

@@ -1,20 +1,21 @@
-//! Live actors through a restart of their store.
+//! Live actors on real stores and connections: through a restart of their store, and with many subscriptions.
 
-use leasehold::embed::EngineOptions;
-use leasehold::{HookError, Live, LiveActor, LiveContext, Method, Node, NodeBuilder};
+use futures::future::{join_all, try_join_all};
+use futures::{StreamExt, TryStreamExt, stream};
+use leasehold::{HookError, Live, LiveActor, LiveContext, Method, Node, NodeBuilder, Topic};
 use leasehold::{PostgresOptions, RedisOptions, cluster};
-use leasehold_core::partition::PartitionConfig;
 use leasehold_services::{Flavour, Postgres, PostgresConfig, Redis, RedisConfig};
 use std::future::{Ready, ready};
 use std::time::Duration;
 use tokio::time::{interval, timeout};
 
-const ACTORS: usize = 30;
+const ACTORS: usize = 100;
 const PATIENCE: Duration = Duration::from_mins(2);
 
 struct Counter(u32);
 
 const NEXT: Method<Counter, (), u32> = Method::new("next");
+const COUNTS: Topic<Counter, u32> = Topic::new("counts");
 
 impl LiveActor for Counter {
     const NAME: &str = "counter";
@@ -26,6 +27,7 @@ impl LiveActor for Counter {
 
 fn next(me: &mut Live<Counter>, (): ()) -> Ready<Result<u32, HookError>> {
     me.0 += 1;
+    me.publish(COUNTS, me.0);
     ready(Ok(me.0))
 }
 
@@ -39,76 +41,168 @@ async fn until(condition: impl AsyncFn() -> bool) {
     timeout(PATIENCE, looking).await.unwrap();
 }
 
-/// Returns the number of actors that still have their memory after every node has registered again.
-async fn survivors(count: usize, store: impl Fn() -> NodeBuilder, restart: impl FnOnce() + Send + 'static) -> usize {
-    let mut nodes = Vec::new();
-    for _ in 0..count {
-        let partitions = PartitionConfig { num_flow_partitions: 12, num_budget_partitions: 1, num_quota_partitions: 1 };
-        let mut builder = store().options(EngineOptions { partitions, ..EngineOptions::default() });
-        if count > 1 {
-            let mut cluster = cluster::listen("127.0.0.1:0".parse().unwrap(), None).await.unwrap();
-            cluster.settle = Duration::from_secs(1);
-            builder = builder.cluster(cluster);
+/// Returns the number of actors that run on a node.
+async fn instances(node: &Node) -> usize {
+    let metrics = node.engine().metrics().await;
+    let line = metrics.lines().find(|line| line.starts_with("leasehold_live_actors{")).unwrap();
+    line.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+/// Nodes with default settings, whose actors have all been asked `rounds` times.
+struct Nodes {
+    nodes: Vec<Node>,
+    rounds: u32,
+}
+
+impl Nodes {
+    async fn start(count: usize, store: &Store) -> Self {
+        let mut nodes = Vec::new();
+        for _ in 0..count {
+            let mut builder = store.builder();
+            if count > 1 {
+                builder = builder.cluster(cluster::listen("127.0.0.1:0".parse().unwrap(), None).await.unwrap());
+            }
+            let node = builder.open().await.unwrap();
+            node.live_actor::<Counter>().method(NEXT, next).start().unwrap();
+            nodes.push(node);
         }
-        let node = builder.open().await.unwrap();
-        node.live_actor::<Counter>().method(NEXT, next).start().unwrap();
-        nodes.push(node);
-    }
-    let is_settled = |node: &Node| {
-        let report = node.engine().cluster_report();
-        report
-            .is_none_or(|report| report.is_balanced && report.links.len() == count - 1 && report.served == report.share)
-    };
-    until(async || nodes.iter().all(is_settled)).await;
 
-    let ask = |key: usize| nodes[0].client().live(Counter::at(key.to_string())).ask(NEXT, ()).timeout(PATIENCE);
-    for key in 0..ACTORS {
-        assert_eq!(ask(key).await, Ok(1));
+        let mut nodes = Self { nodes, rounds: 0 };
+        nodes.until_settled().await;
+        assert_eq!(nodes.survivors().await, ACTORS);
+        nodes
     }
-    let identities: Vec<_> = nodes.iter().map(|node| node.engine().identity()).collect();
-    tokio::task::spawn_blocking(restart).await.unwrap();
-    let has_rejoined = |(node, before): (&Node, &Option<_>)| node.engine().identity() != *before && is_settled(node);
-    until(async || nodes.iter().zip(&identities).all(has_rejoined)).await;
 
-    let mut survivors = 0;
-    for key in 0..ACTORS {
-        survivors += usize::from(ask(key).await.unwrap() == 2);
+    /// Waits until every node serves its share, so that no move is to come.
+    async fn until_settled(&self) {
+        let is_settled = |node: &Node| {
+            node.engine().cluster_report().is_none_or(|report| {
+                let peers = report.links.iter().filter(|link| link.is_up).count();
+                report.is_balanced && peers == self.nodes.len() - 1 && report.served == report.share
+            })
+        };
+        until(async || self.nodes.iter().all(is_settled)).await;
     }
-    futures::future::join_all(nodes.iter().map(Node::shutdown)).await;
-    survivors
+
+    /// Asks every actor, and returns the number of those that remember all earlier rounds.
+    async fn survivors(&mut self) -> usize {
+        self.rounds += 1;
+        let client = self.nodes[0].client();
+        let ask = async |key: usize| client.live(Counter::at(key.to_string())).ask(NEXT, ()).timeout(PATIENCE).await;
+        let counts = try_join_all((0..ACTORS).map(ask)).await.unwrap();
+        counts.into_iter().filter(|count| *count == self.rounds).count()
+    }
+
+    /// Restarts the store, and waits until every node has registered again.
+    async fn restart(&self, store: Store) -> Store {
+        let identities: Vec<_> = self.nodes.iter().map(|node| node.engine().identity()).collect();
+        let store = tokio::task::spawn_blocking(move || store.restart()).await.unwrap();
+        let has_rejoined = |(node, before): (&Node, &Option<_>)| node.engine().identity() != *before;
+        until(async || self.nodes.iter().zip(&identities).all(has_rejoined)).await;
+        self.until_settled().await;
+        store
+    }
+
+    async fn shut_down(self) {
+        join_all(self.nodes.iter().map(Node::shutdown)).await;
+    }
 }
 
-async fn on_postgres(nodes: usize) -> usize {
-    let mut server = Postgres::start(&PostgresConfig { durable: true, ..PostgresConfig::default() }).unwrap();
-    let (url, (keep, _kept)) = (server.url(), std::sync::mpsc::channel());
-    let restart = move || {
-        server.stop().and_then(|()| server.restart()).unwrap();
-        keep.send(server).unwrap();
-    };
-    survivors(nodes, || Node::builder().postgres(PostgresOptions::new(&url)), restart).await
+enum Store {
+    Postgres(Postgres),
+    Valkey(Redis),
 }
 
-async fn on_valkey(nodes: usize) -> usize {
-    let config = RedisConfig { flavour: Flavour::Valkey, durable: true, ..RedisConfig::default() };
-    let mut server = Redis::start(&config).unwrap();
-    let (url, (keep, _kept)) = (server.url(), std::sync::mpsc::channel());
-    let restart = move || {
-        server.stop().and_then(|()| server.restart()).unwrap();
-        keep.send(server).unwrap();
-    };
-    survivors(nodes, || Node::builder().redis(RedisOptions::new(&url)), restart).await
+impl Store {
+    fn postgres() -> Self {
+        Self::Postgres(Postgres::start(&PostgresConfig { durable: true, ..PostgresConfig::default() }).unwrap())
+    }
+
+    fn valkey() -> Self {
+        let config = RedisConfig { flavour: Flavour::Valkey, durable: true, ..RedisConfig::default() };
+        Self::Valkey(Redis::start(&config).unwrap())
+    }
+
+    fn builder(&self) -> NodeBuilder {
+        match self {
+            Self::Postgres(server) => Node::builder().postgres(PostgresOptions::new(server.url())),
+            Self::Valkey(server) => Node::builder().redis(RedisOptions::new(server.url())),
+        }
+    }
+
+    fn restart(mut self) -> Self {
+        match &mut self {
+            Self::Postgres(server) => server.stop().and_then(|()| server.restart()).unwrap(),
+            Self::Valkey(server) => server.stop().and_then(|()| server.restart()).unwrap(),
+        }
+        self
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restart_of_the_store_keeps_the_memory_of_all_actors_on_a_single_node() {
-    assert_eq!(tokio::join!(on_postgres(1), on_valkey(1)), (ACTORS, ACTORS));
+    let run = async |store: Store| {
+        let mut nodes = Nodes::start(1, &store).await;
+        let _store = nodes.restart(store).await;
+        assert_eq!(nodes.survivors().await, ACTORS);
+        nodes.shut_down().await;
+    };
+    tokio::join!(run(Store::postgres()), run(Store::valkey()));
 }
 
-/// A node that returns first may take partitions from the others, so the number varies.
 #[tokio::test(flavor = "multi_thread")]
-#[expect(clippy::print_stdout, reason = "the manual quotes these numbers")]
-async fn a_restart_of_the_store_keeps_the_memory_of_some_actors_on_three_nodes() {
-    let (postgres, valkey) = tokio::join!(on_postgres(3), on_valkey(3));
-    println!("of {ACTORS} actors, {postgres} survived on PostgreSQL and {valkey} on Valkey");
-    assert!(postgres > 0 && valkey > 0);
+async fn ten_restarts_of_the_store_keep_the_memory_of_all_actors_on_three_nodes_and_hide_no_crash() {
+    let run = async |mut store: Store| {
+        let mut nodes = Nodes::start(3, &store).await;
+        let moved = |nodes: &Nodes| -> Vec<_> {
+            nodes.nodes.iter().map(|node| node.engine().cluster_report().unwrap().moved).collect()
+        };
+        let moved_at_first = moved(&nodes);
+        for restart in 1..=10 {
+            store = nodes.restart(store).await;
+            assert_eq!(nodes.survivors().await, ACTORS, "after restart {restart}");
+        }
+        assert_eq!(moved(&nodes), moved_at_first);
+        for node in &nodes.nodes {
+            assert_eq!(node.engine().cluster_report().unwrap().lost, []);
+        }
+
+        // Only the actors of a node that crashes during a restart start afresh.
+        let crashed = nodes.nodes.pop().unwrap();
+        let on_crashed = instances(&crashed).await;
+        crashed.engine().crash().await;
+        let _store = nodes.restart(store).await;
+        assert_eq!(nodes.survivors().await, ACTORS - on_crashed);
+        nodes.shut_down().await;
+    };
+    tokio::join!(run(Store::postgres()), run(Store::valkey()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_many_subscriptions_to_a_peer_its_other_calls_succeed() {
+    let count = if std::env::var_os("LEASEHOLD_TEST_FULL_SIZE").is_some() { 60_000 } else { 1000 };
+    for store in [Store::postgres(), Store::valkey()] {
+        let mut nodes = Nodes::start(3, &store).await;
+        let (client, owner) = (nodes.nodes[0].client(), nodes.nodes[1].engine());
+        let is_on_owner = |key: &String| {
+            let partition = leasehold_actors::apps::live::partition_of(owner, Counter::NAME, key);
+            owner.router().routes().get(partition).is_some()
+        };
+        let keys: Vec<_> = (0..500_000).map(|key| format!("device-{key}")).filter(is_on_owner).take(count).collect();
+        let subscribe = async |key: &String| client.live(Counter::at(key)).subscribe(COUNTS).await;
+        let mut subscriptions: Vec<_> = stream::iter(&keys).map(subscribe).buffered(64).try_collect().await.unwrap();
+        assert_eq!(subscriptions.len(), count);
+
+        // At full size these calls take 12 s, which is longer than a ping of either connection needs to time out.
+        let mut pace = interval(Duration::from_millis(100));
+        for (key, subscription) in keys.iter().zip(&mut subscriptions).step_by(500) {
+            pace.tick().await;
+            assert_eq!(client.live(Counter::at(key)).ask(NEXT, ()).await, Ok(1));
+            // A reset of the link would put a gap before the item.
+            assert_eq!(timeout(PATIENCE, subscription.next()).await.unwrap(), Some(Ok(1)));
+            client.submit("task", "").idempotency_key(key).send().await.unwrap();
+        }
+        assert_eq!(nodes.survivors().await, ACTORS);
+        nodes.shut_down().await;
+    }
 }

@@ -18,6 +18,9 @@ use tokio_tungstenite::tungstenite::Message;
 
 const PATIENCE: Duration = Duration::from_mins(2);
 
+/// The number of lines that the example stores for each room.
+const LINES_KEPT: usize = 200;
+
 struct Copy {
     child: Child,
     address: String,
@@ -106,6 +109,18 @@ async fn chat(
     }
 }
 
+/// Returns the ids of the first lines that a new member of a room gets.
+async fn first_lines(copy: &Copy, room: usize, count: usize) -> Vec<String> {
+    let url = format!("ws://{}/socket?room={room}&name=late&after=0", copy.address);
+    let (mut socket, _) = tokio_tungstenite::connect_async(url).await.unwrap();
+    let mut ids = Vec::new();
+    while ids.len() < count {
+        let event: Value = serde_json::from_slice(&socket.next().await.unwrap().unwrap().into_data()).unwrap();
+        ids.extend(event["line"]["id"].as_str().map(str::to_owned));
+    }
+    ids
+}
+
 async fn wait_for(client: &watch::Receiver<Seen>, condition: impl FnMut(&Seen) -> bool) -> Seen {
     timeout(PATIENCE, client.clone().wait_for(condition)).await.expect("the chat continues").unwrap().clone()
 }
@@ -158,13 +173,16 @@ async fn every_client_ends_with_every_acknowledged_line_once_and_in_order() {
     for client in &clients {
         acknowledged.push(wait_for(client, |seen| seen.acknowledged == seen.sent).await.acknowledged);
     }
+    let total = |room| acknowledged.iter().skip(room).step_by(rooms).sum::<usize>();
+    let mut histories = Vec::new();
+    for (room, client) in clients.iter().enumerate().take(rooms) {
+        histories.push(wait_for(client, |seen| seen.lines.len() >= total(room)).await.lines);
+    }
     for (name, client) in clients.iter().enumerate() {
-        let room = name % rooms;
-        let stored = postgres.sql(&format!("SELECT id FROM lines WHERE room = '{room}' ORDER BY number")).unwrap();
-        let stored: Vec<_> = stored.lines().collect();
-        assert_eq!(wait_for(client, |seen| seen.lines.len() >= stored.len()).await.lines, stored);
+        let history = &histories[name % rooms];
+        assert_eq!(&wait_for(client, |seen| seen.lines.len() >= history.len()).await.lines, history);
 
-        let own = stored.iter().filter(|id| id.starts_with(&format!("{name}-"))).map(ToString::to_string);
+        let own = history.iter().filter(|id| id.starts_with(&format!("{name}-"))).map(ToString::to_string);
         assert_eq!(
             own.collect::<Vec<_>>(),
             (0..acknowledged[name]).map(|number| format!("{name}-{number}")).collect::<Vec<_>>()
@@ -175,5 +193,15 @@ async fn every_client_ends_with_every_acknowledged_line_once_and_in_order() {
     for survivor in (restarts..copies.len()).filter(|at| Some(*at) != victim) {
         let log = copies[survivor].log.borrow();
         assert!(!log.contains("the call did not run"), "a call that was never sent has failed:\n{}", *log);
+    }
+
+    // After all copies have crashed, a new one has only the stored state.
+    for survivor in (restarts..copies.len()).filter(|at| Some(*at) != victim) {
+        copies[survivor].stop(Signal::KILL).await;
+    }
+    let new_copy = Copy::start(&url).await;
+    for (room, history) in histories.iter().enumerate() {
+        let kept = &history[history.len().saturating_sub(LINES_KEPT)..];
+        assert_eq!(timeout(PATIENCE, first_lines(&new_copy, room, kept.len())).await.unwrap(), kept);
     }
 }

@@ -90,7 +90,10 @@ async fn what_cannot_become_a_flow_is_refused_and_leaves_nothing() {
     let nowhere = ExecutionId::from_parts(1, Uuid::from_u128(1));
     for (flow, expected) in [
         (flow().after(["a"]).node("a", node("a")), "after: add a node to the flow before"),
-        (flow().any_of(OnSatisfied::LetRun).node("a", node("a")), "policy: add a node to the flow before"),
+        (
+            flow().any_of(OnSatisfied::LetRun).node("a", node("a")),
+            "any_of, quorum or always: add a node to the flow before",
+        ),
         (flow().node("a", node("a")).after(["b"]), "edges[0]: there is no node b"),
         (flow().node("a", node("a")).after(["a"]), "self_referencing_edge"),
         (flow().node("a", node("a")).after(["b"]).node("b", node("b")).after(["a"]), "cycle_detected"),

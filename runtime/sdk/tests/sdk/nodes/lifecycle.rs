@@ -1,9 +1,10 @@
 //! The hooks of live actors, their handover, and the graceful shutdown of a node.
 
 use crate::engine::log::Log;
-use crate::nodes::rig::{Cause, Node, PATIENCE, Rig, partition_of, pass, until};
+use crate::nodes::rig::{Cause, Node, PATIENCE, Rig, pass, until};
 use futures::future::join_all;
 use leasehold_actors::ShutdownReport;
+use leasehold_actors::apps::live::partition_of;
 use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_sdk::live::{Live, LiveActor, LiveActorBuilder, LiveContext, LiveHandle};
 use leasehold_sdk::{ActorOptions, HookError, Method, WorkerBuilder};
@@ -159,7 +160,13 @@ async fn a_message_during_an_idle_stop_waits_for_the_stop_hook_and_a_reload_runs
 
     push(node, "a", 1..6).await;
     pass(SECOND / 2).await;
-    node.engine.router().routes().get(partition_of("a")).unwrap().send(PartitionMsg::Reload).unwrap();
+    node.engine
+        .router()
+        .routes()
+        .get(partition_of(&node.engine, "list", "a"))
+        .unwrap()
+        .send(PartitionMsg::Reload)
+        .unwrap();
     pass(SECOND).await;
     assert_eq!(read(node, "a").await, up_to(6));
     assert_eq!(database.row("a"), [0]);
@@ -185,7 +192,7 @@ async fn a_rolling_restart_keeps_every_message_and_its_order() {
         rig.add_node(true).await;
         let new = rig.nodes.last().unwrap();
         database.register(new);
-        until("the new node has keys", || keys().iter().any(|key| new.owns(key))).await;
+        until("the new node has keys", || keys().iter().any(|key| new.runs("list", key))).await;
         shut_down(&rig.nodes[old]).await;
     }
     for sender in senders {
@@ -197,7 +204,7 @@ async fn a_rolling_restart_keeps_every_message_and_its_order() {
 async fn new_messages_stay_behind_forwarded_ones_through_two_moves_in_a_row() {
     let rig = Rig::start(3).await;
     Database::serve(&rig.nodes);
-    let key = rig.nodes[0].key();
+    let key = rig.nodes[0].live_key("list", "key");
     push(&rig.nodes[0], &key, 0..30).await;
     pass(SECOND / 2).await;
     // Forwarding takes six seconds, so the key moves again in the middle of it.
@@ -210,7 +217,7 @@ async fn new_messages_stay_behind_forwarded_ones_through_two_moves_in_a_row() {
     rig.leave(0).await;
     pass(SECOND).await;
     // With a grace period, the second move would wait for the forwarding.
-    rig.nodes[rig.owner(&key)].engine.leave_cluster(Duration::ZERO).await.unwrap_err();
+    rig.nodes[rig.runner("list", &key)].engine.leave_cluster(Duration::ZERO).await.unwrap_err();
     push(&rig.nodes[0], &key, 30..33).await;
     assert_eq!(read(&rig.nodes[0], &key).await, up_to(33));
 }
@@ -238,7 +245,7 @@ async fn a_whole_cluster_stops_without_losing_a_message() {
 async fn a_long_message_gets_the_whole_grace_period_and_can_tell_its_own_key() {
     let rig = Rig::start(2).await;
     Database::serve(&rig.nodes);
-    let key = rig.nodes[1].key();
+    let key = rig.nodes[1].live_key("list", "key");
     push(&rig.nodes[0], &key, 0..1).await;
     let address = list(&rig.nodes[0], &key);
     let (reply, ()) =
@@ -308,7 +315,7 @@ async fn a_failed_start_fails_an_ask_and_is_retried_for_a_tell() {
     let log = Log::start();
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes);
-    let key = rig.nodes[1].key();
+    let key = rig.nodes[1].live_key("list", "key");
     database.is_down.store(true, Ordering::SeqCst);
     let error = list(&rig.nodes[0], &key).ask(HANDLE, Push(9)).timeout(PATIENCE).await.unwrap_err();
     assert!(error.cause().code() == "transport" && error.to_string().contains("the database is down"), "{error}");
@@ -329,7 +336,7 @@ async fn tells_outlast_a_long_outage_of_the_start_hook_and_a_move_during_it() {
         options.mailbox = 2;
         options.idle = 5 * SECOND;
         rig.nodes.iter().for_each(|node| database.register_with(node, options));
-        let key = rig.nodes[1].key();
+        let key = rig.nodes[1].live_key("list", "key");
         let fault = if panics { &database.panics } else { &database.is_down };
 
         fault.store(true, Ordering::SeqCst);
@@ -352,7 +359,7 @@ async fn a_stop_hook_that_fails_or_hangs_is_reported_and_blocks_nothing() {
     let log = Log::start();
     let rig = Rig::start(3).await;
     let database = Database::serve(&rig.nodes);
-    let key = rig.nodes[0].key();
+    let key = rig.nodes[0].live_key("list", "key");
     read(&rig.nodes[0], &key).await;
     database.hangs.store(true, Ordering::SeqCst);
     rig.leave(0).await;
@@ -364,7 +371,7 @@ async fn a_stop_hook_that_fails_or_hangs_is_reported_and_blocks_nothing() {
     for fault in [&database.is_down, &database.hangs] {
         read(&rig.nodes[0], &key).await;
         fault.store(true, Ordering::SeqCst);
-        assert_eq!(rig.nodes[rig.owner(&key)].engine.shutdown_gracefully(GRACE).await.failed_stop_hooks, 1);
+        assert_eq!(rig.nodes[rig.runner("list", &key)].engine.shutdown_gracefully(GRACE).await.failed_stop_hooks, 1);
         fault.store(false, Ordering::SeqCst);
     }
 }
@@ -374,7 +381,7 @@ async fn a_kind_that_only_the_owner_lacks_is_retried_until_the_deadline() {
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes[..1]);
     assert_eq!(rig.nodes[0].engine.cluster_report().unwrap().actor_kinds, ["list"]);
-    let address = list(&rig.nodes[0], &rig.nodes[1].key());
+    let address = list(&rig.nodes[0], &rig.nodes[1].live_key("list", "key"));
     let error = address.ask(HANDLE, Push(9)).timeout(SECOND).await.unwrap_err();
     assert!(error.cause().code() == "invalid_input" && error.to_string().contains("weight = 0"), "{error}");
 
@@ -406,7 +413,7 @@ async fn the_next_owner_waits_for_a_long_message_and_then_a_long_stop_hook() {
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes);
     database.saves_slowly.store(true, Ordering::SeqCst);
-    let key = rig.nodes[1].key();
+    let key = rig.nodes[1].live_key("list", "key");
     push(&rig.nodes[0], &key, 0..1).await;
     list(&rig.nodes[0], &key).tell(HANDLE, Relay(28, key.clone())).await.unwrap();
     pass(2 * SECOND).await;
@@ -420,7 +427,7 @@ async fn the_next_owner_waits_for_a_long_message_and_then_a_long_stop_hook() {
 async fn an_owner_that_registers_a_kind_late_waits_for_the_messages_that_stayed_behind() {
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes[..1]);
-    let key = rig.nodes[0].key();
+    let key = rig.nodes[0].live_key("list", "key");
     push(&rig.nodes[0], &key, 0..10).await;
     rig.leave(0).await;
     pass(5 * SECOND).await;
@@ -440,7 +447,13 @@ async fn a_reload_at_the_limit_of_actors_loses_no_message() {
     Arc::<Database>::default().register_with(node, options);
     push(node, "a", 0..5).await;
 
-    node.engine.router().routes().get(partition_of("a")).unwrap().send(PartitionMsg::Reload).unwrap();
+    node.engine
+        .router()
+        .routes()
+        .get(partition_of(&node.engine, "list", "a"))
+        .unwrap()
+        .send(PartitionMsg::Reload)
+        .unwrap();
     pass(PATIENCE).await;
     assert_eq!(read(node, "a").await, up_to(5));
 }

@@ -2,6 +2,7 @@
 
 mod actor_handler;
 mod cart;
+mod cluster;
 mod events;
 mod fleets;
 mod lifecycle;

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 #[tokio::test(start_paused = true)]
 async fn all_nodes_reach_the_one_actor_at_the_owner() {
     let rig = Rig::start(3).await;
-    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].key());
+    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].live_key("cart", "key"));
     for (item, node) in (0..).zip(&rig.nodes) {
         ask(node, &key, Add(item)).seen().await;
     }
@@ -23,7 +23,7 @@ async fn all_nodes_reach_the_one_actor_at_the_owner() {
 #[tokio::test(start_paused = true)]
 async fn waiting_messages_follow_a_move_once_and_the_running_one_ends_under_its_old_fence() {
     let rig = Rig::start(3).await;
-    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].key());
+    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].live_key("cart", "key"));
     let running = shop.hold(&rig.nodes[0], &key).await;
     for item in 1..=3 {
         cart(&rig.nodes[0], &key).tell(HANDLE, Add(item)).await.unwrap();
@@ -37,7 +37,7 @@ async fn waiting_messages_follow_a_move_once_and_the_running_one_ends_under_its_
     let mut fence = 0;
     for asked in asks {
         let seen = asked.seen().await;
-        assert_eq!(seen.node, rig.owner(&key));
+        assert_eq!(seen.node, rig.runner("cart", &key));
         fence = seen.fence;
     }
     until("all have arrived", || shop.added().len() >= 5).await;
@@ -52,10 +52,10 @@ async fn waiting_messages_follow_a_move_once_and_the_running_one_ends_under_its_
 async fn a_running_message_is_cancelled_five_seconds_after_its_node_has_lost_the_lease() {
     let rig = Rig::start(2).await;
     let shop = Shop::open(&rig, ActorOptions::default());
-    let key = rig.nodes[1].key();
+    let key = rig.nodes[1].live_key("cart", "key");
     let running = shop.hold(&rig.nodes[1], &key).await;
     rig.freeze(1);
-    until("it is taken over", || rig.nodes[0].owns(&key)).await;
+    until("it is taken over", || rig.nodes[0].runs("cart", &key)).await;
     rig.thaw(1);
 
     let thawed = Instant::now();
@@ -67,7 +67,7 @@ async fn a_running_message_is_cancelled_five_seconds_after_its_node_has_lost_the
 async fn a_graceful_move_never_cancels_a_running_message_and_the_next_actor_waits_for_it() {
     let rig = Rig::start(2).await;
     let shop = Shop::open(&rig, ActorOptions::default());
-    let cart = cart(&rig.nodes[1], &rig.nodes[1].key());
+    let cart = cart(&rig.nodes[1], &rig.nodes[1].live_key("cart", "key"));
     let moving = async {
         until("it runs", || shop.holds() == 1).await;
         rig.leave(1).await;
@@ -85,7 +85,7 @@ async fn a_graceful_move_never_cancels_a_running_message_and_the_next_actor_wait
 #[tokio::test(start_paused = true)]
 async fn a_message_is_not_repeated_after_a_crash_or_a_broken_connection() {
     let rig = Rig::start(3).await;
-    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].key());
+    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].live_key("cart", "key"));
     let running = shop.hold(&rig.nodes[0], &key).await;
     rig.pipes.sever(&rig.nodes[0].address, &rig.nodes[1].address);
     assert!(running.failed().await.starts_with("outcome_unknown"));
@@ -106,11 +106,11 @@ async fn a_message_is_not_repeated_after_a_crash_or_a_broken_connection() {
 #[tokio::test(start_paused = true)]
 async fn a_frozen_node_starts_no_message_and_its_fence_is_lower() {
     let rig = Rig::start(2).await;
-    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].key());
+    let (shop, key) = (Shop::open(&rig, ActorOptions::default()), rig.nodes[1].live_key("cart", "key"));
     let running = shop.hold(&rig.nodes[1], &key).await;
     let waiting = ask(&rig.nodes[1], &key, Add(1));
     rig.freeze(1);
-    until("it is taken over", || rig.nodes[0].owns(&key)).await;
+    until("it is taken over", || rig.nodes[0].runs("cart", &key)).await;
     let new = ask(&rig.nodes[0], &key, Add(2)).seen().await;
     shop.gate.cancel();
     let old = running.seen().await;

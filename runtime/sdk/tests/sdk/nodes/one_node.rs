@@ -2,7 +2,8 @@
 
 use crate::nodes::cart::CartMsg::{Add, Local, Panic};
 use crate::nodes::cart::{Cart, HANDLE, Shop, ask, cart};
-use crate::nodes::rig::{Cause, Rig, partition_of, pass, until};
+use crate::nodes::rig::{Cause, Rig, pass, until};
+use leasehold_actors::apps::live::partition_of;
 use leasehold_actors::write::partition::PartitionMsg;
 use leasehold_contract::{DescribeSupervision, Stats};
 use leasehold_sdk::live::LiveActorBuilder;
@@ -36,7 +37,7 @@ async fn a_panic_fails_its_message_and_those_behind_it_get_a_new_actor() {
     let tree = node.engine.describe_supervision(DescribeSupervision::default()).await.unwrap();
     let row = tree.items.into_iter().find(|row| row.kind == "partition/worker/live_actor").unwrap();
     assert_eq!((row.running, row.restarts), (1, 1));
-    assert!(row.last_failure.unwrap().contains(&partition_of("a").to_string()));
+    assert!(row.last_failure.unwrap().contains(&partition_of(&node.engine, "cart", "a").to_string()));
     assert!(ask(node, "bad", Add(3)).failed().await.contains("it panicked"));
 }
 
@@ -76,7 +77,7 @@ async fn a_new_epoch_on_the_same_node_keeps_the_actor_and_its_fence() {
     let (shop, node) = (Shop::open(&rig, ActorOptions::default()), &rig.nodes[0]);
     let before = ask(node, "a", Add(0)).seen().await;
     for (item, message) in [(1, PartitionMsg::Panic), (2, PartitionMsg::Reload)] {
-        node.engine.router().routes().get(partition_of("a")).unwrap().send(message).unwrap();
+        node.engine.router().routes().get(partition_of(&node.engine, "cart", "a")).unwrap().send(message).unwrap();
         pass(Duration::from_millis(1)).await;
         let after = ask(node, "a", Add(item)).seen().await;
         assert_eq!((after.items, after.fence, shop.living()), ((0..=item).collect(), before.fence, 1));

@@ -1,5 +1,6 @@
 //! Nodes in tokio's paused time, which advances whenever all tasks wait.
 
+use leasehold_actors::apps::live;
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::prelude::*;
@@ -48,6 +49,16 @@ pub struct Node {
 impl Node {
     pub fn owns(&self, name: &str) -> bool {
         self.engine.router().routes().get(partition_of(name)).is_some()
+    }
+
+    /// Returns true if this node owns the key of a live actor.
+    pub fn runs(&self, kind: &str, key: &str) -> bool {
+        self.engine.router().routes().get(live::partition_of(&self.engine, kind, key)).is_some()
+    }
+
+    /// Returns a key with this prefix whose live actor runs on this node.
+    pub fn live_key(&self, kind: &str, prefix: &str) -> String {
+        (0..1000).map(|number| format!("{prefix}-{number}")).find(|key| self.runs(kind, key)).unwrap()
     }
 
     /// Returns a key whose partition is on this node.
@@ -108,6 +119,11 @@ impl Rig {
 
     pub fn owner(&self, name: &str) -> usize {
         self.nodes.iter().position(|node| node.owns(name)).expect("the partition is served")
+    }
+
+    /// Returns the node that owns the key of a live actor.
+    pub fn runner(&self, kind: &str, key: &str) -> usize {
+        self.nodes.iter().position(|node| node.runs(kind, key)).expect("the partition is served")
     }
 
     pub async fn leave(&self, node: usize) {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 async fn accepted_tells_run_on_the_stopping_node_if_the_next_owner_lacks_their_kind() {
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes[1..]);
-    let key = rig.nodes[1].key();
+    let key = rig.nodes[1].live_key("list", "key");
     push(&rig.nodes[1], &key, 0..22).await;
     shut_down(&rig.nodes[1]).await;
     assert_eq!(database.row(&key), up_to(22));
@@ -45,7 +45,7 @@ async fn a_tell_that_the_next_owner_cannot_decode_runs_in_its_order_before_the_n
     let database = Database::serve(&rig.nodes[1..]);
     let older = LiveActorBuilder::new(rig.nodes[0].engine.clone()).data(database);
     older.method(Method::<_, _, Vec<u32>>::new("handle"), older_push).start().unwrap();
-    let key = rig.nodes[1].key();
+    let key = rig.nodes[1].live_key("list", "key");
     let address = list(&rig.nodes[1], &key);
     push(&rig.nodes[1], &key, 0..3).await;
     address.tell(HANDLE, Relay(6, key.clone())).await.unwrap();
@@ -60,7 +60,7 @@ async fn a_tell_that_the_next_owner_cannot_decode_runs_in_its_order_before_the_n
 async fn a_key_does_not_move_on_to_a_node_without_its_kind_while_its_tells_are_being_forwarded() {
     let mut rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes);
-    let key = rig.nodes[0].key();
+    let key = rig.nodes[0].live_key("list", "key");
     push(&rig.nodes[0], &key, 0..30).await;
     rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 200);
     rig.leave(0).await;
@@ -68,6 +68,6 @@ async fn a_key_does_not_move_on_to_a_node_without_its_kind_while_its_tells_are_b
     rig.add_node(true).await;
     pass(SECOND).await;
     rig.leave(1).await;
-    assert_eq!(rig.owner(&key), 2);
+    assert_eq!(rig.runner("list", &key), 2);
     until("all have run", || database.row(&key) == up_to(30)).await;
 }

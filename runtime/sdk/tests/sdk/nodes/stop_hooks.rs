@@ -56,7 +56,7 @@ impl LiveActor for Buffer {
 async fn fill_buffer(node: &Node, list: LiveHandle<List>, call: Call) {
     list.ask(HANDLE, Push(0)).timeout(PATIENCE).await.unwrap();
     LiveActorBuilder::new(node.engine.clone()).data((list, call)).method(KEEP, keep).start().unwrap();
-    node.client.live(Buffer::at(node.key())).ask(KEEP, Push(1)).await.unwrap();
+    node.client.live(Buffer::at(node.live_key("buffer", "key"))).ask(KEEP, Push(1)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -64,7 +64,7 @@ async fn a_stop_hook_reaches_an_actor_of_its_partition_after_a_move() {
     for (call, through) in [(Call::Tell, 1), (Call::Ask, 1), (Call::SpawnedAsk, 1), (Call::Ask, 0), (Call::Tell, 0)] {
         let rig = Rig::start(2).await;
         Database::serve(&rig.nodes);
-        let key = rig.nodes[1].key();
+        let key = rig.nodes[1].live_key("buffer", "key");
         fill_buffer(&rig.nodes[1], list(&rig.nodes[through], &key), call).await;
 
         rig.leave(1).await;
@@ -88,7 +88,7 @@ async fn a_stop_hook_on_the_last_node_can_ask_from_a_spawned_task() {
 async fn the_last_node_serves_the_stop_hooks_of_a_node_that_has_just_left() {
     let rig = Rig::start(2).await;
     let database = Database::serve(&rig.nodes);
-    let key = rig.nodes[0].key();
+    let key = rig.nodes[0].live_key("buffer", "key");
     fill_buffer(&rig.nodes[1], list(&rig.nodes[1], &key), Call::Tell).await;
 
     rig.leave(1).await;

@@ -2,7 +2,7 @@
 
 use super::{PATIENCE, Rig};
 use leasehold_sdk::live::{LiveActor, LiveContext, LiveError};
-use leasehold_sdk::{Client, HookError, Method, RemoteError, TaskDef, WorkerBuilder};
+use leasehold_sdk::{Client, HookError, RemoteError, TaskDef, WorkerBuilder};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -66,7 +66,10 @@ async fn what_needs_a_node_fails_with_a_server() {
     let [_, (client, worker)] = pairs(&rig);
     let room = client.live(Room::at("lobby"));
     assert_eq!(room.address().key(), "lobby");
-    let Err(LiveError::NotRun(refusal)) = room.tell(Method::<Room, (), ()>::new("join"), ()).await else { panic!() };
+    let Err(LiveError::NotRun(refusal)) = room.subscribe(leasehold_sdk::live::Topic::<Room, u32>::new("lines")).await
+    else {
+        panic!()
+    };
 
     for error in [refusal, client.fleets().list().await.unwrap_err(), worker.single().start().await.unwrap_err()] {
         assert!(error.to_string().contains("embedded node"), "{error}");

@@ -1,41 +1,40 @@
-//! Starts an [`Instance`](crate::apps::live::Instance) for the first message of a mailbox, stops it, and replaces it
-//! after a panic.
+//! Starts an [`Instance`](crate::apps::live::Instance) for a message or a subscriber, stops it, and replaces it after a
+//! panic.
 //!
 //! A mailbox outlives its instances, so a panic loses only the message that caused it. Instances run only during the
-//! mailbox's [ownership term](crate::apps::ownership_term).
+//! mailbox's [ownership term](crate::apps::ownership_term). The next one starts only when the last one's writes are
+//! settled, so it loads all of them.
 
 use super::{Supervisor, when};
-use crate::apps::live::ActorContext;
-use crate::apps::live::delivery::successor::{is_alone, overlapped};
+use crate::apps::live::StopReason;
+use crate::apps::live::delivery::successor::overlapped;
 use crate::apps::live::envelope::Receipt;
-use crate::apps::live::handover::{self, STOP_HOOK_MAX, Until};
-use crate::apps::live::inputs::Inputs;
-use crate::apps::live::instance::describe;
-use crate::apps::live::mailbox::{FirstMessage, Mailbox, Status};
-use crate::apps::live::running::{Running, Served, guarded, report_panic};
+use crate::apps::live::handover::STOP_HOOK_MAX;
+use crate::apps::live::mailbox::{Mailbox, Status, StopTurn};
+use crate::apps::live::outbox::Outbox;
+use crate::apps::live::reply::describe;
+use crate::apps::live::response::{guarded, report_panic};
+use crate::apps::live::restart_pause::Restarts;
+use crate::apps::live::running::{Running, Served};
 use crate::apps::live::target::Target;
-use crate::apps::ownership_term::LOOK_EVERY;
-use crate::supervision::Role;
-use leasehold_contract::EngineError;
-use leasehold_core::error::BackendErrorKind;
+use crate::shared::meters::table::Metric;
 use leasehold_fleet::panic_message;
-use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
-use std::task::Poll;
 use std::time::Duration;
 
 /// The time that a running message or start hook gets after the grace period of a shutdown.
 const AFTER_GRACE: Duration = Duration::from_secs(2);
-/// The longest pause before a failed start hook is retried.
-const START_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The time that it gets after an operator has asked to stop the actor.
+const AFTER_HOLD: Duration = Duration::from_secs(5);
 
 /// Counts an instance as started until it is dropped.
 struct Started<'a>(&'a Mailbox);
 
 impl<'a> Started<'a> {
-    fn new(mailbox: &'a Mailbox) -> Self {
+    fn new(mailbox: &'a Mailbox, now: Duration) -> Self {
         mailbox.kind.counters.started.fetch_add(1, Ordering::Relaxed);
+        mailbox.set_started_at(Some(now));
         Self(mailbox)
     }
 }
@@ -43,190 +42,168 @@ impl<'a> Started<'a> {
 impl Drop for Started<'_> {
     fn drop(&mut self) {
         self.0.kind.counters.started.fetch_sub(1, Ordering::Relaxed);
+        self.0.set_started_at(None);
     }
 }
 
 impl Supervisor {
-    /// Runs instances until the mailbox has stayed empty, or the ownership term ends.
+    /// Runs instances until nobody wants the actor, or the ownership term ends.
     ///
     /// Everything but the wait for the next call is boxed, which keeps an idle actor small.
     pub(super) async fn serve(&self) {
-        let mut failing_since = None;
-        while let Some(mut running) = Box::pin(self.next_instance(&mut failing_since)).await {
-            let started = Started::new(&self.mailbox);
+        let mut restarts = Restarts::new();
+        while let Some(mut running) = Box::pin(self.next_instance(&mut restarts)).await {
+            let started_at = self.clock().monotonic();
+            let started = Started::new(&self.mailbox, started_at);
             // A shutdown keeps accepting asks only for the stop hooks of instances that started before its `stopping`
             // phase.
             let is_awaited = !self.phases().stopping.is_set();
             let served = tokio::select! {
                 biased;
                 served = running.serve(&self.engine, &self.mailbox) => served,
-                () = self.out_of_time() => Served::Stop,
+                reason = self.out_of_time() => Served::Stop(reason),
             };
+            running.end_batch(&self.engine, &self.mailbox);
 
-            // The mailbox stays open during the stop hook, so a new message waits for it.
+            let has_worked = running.has_worked && !matches!(served, Served::Stop(StopReason::WriteRefused));
+            let has_crashed = matches!(served, Served::Panicked(..) | Served::Stop(StopReason::WriteRefused));
+            // The mailbox stays open meanwhile, so a new message waits for the next instance.
             match served {
-                Served::Stop => Box::pin(self.stop(running, started, is_awaited)).await,
-                Served::Panicked(panic, receipt) => {
-                    self.discard(running);
-                    drop(started);
-                    report_panic(&self.engine, &self.mailbox, &panic, receipt);
-                }
+                Served::Stop(reason) => Box::pin(self.stop(running, reason, started, is_awaited)).await,
+                Served::Panicked(panic, receipt) => Box::pin(self.crash(running, started, &panic, receipt)).await,
             }
+            self.mailbox.topics.note_end();
+            restarts.note_end(started_at, self.clock().monotonic(), has_crashed, has_worked);
         }
+
+        self.mailbox.topics.close();
+        self.mailbox.set_status(Status::Paused);
+        Box::pin(self.mailbox.outbox.until(Outbox::is_empty)).await;
     }
 
-    /// Waits until the running message or start hook must be cancelled: shortly after the grace period of a shutdown,
-    /// or once the key has moved and its next actor may have been running for a while.
-    async fn out_of_time(&self) {
-        when(|| self.is_over()).await;
+    /// Waits until the running message or start hook must be cancelled. That happens in three cases:
+    ///
+    /// * The grace period of a shutdown ended [`AFTER_GRACE`] ago.
+    /// * An operator asked to stop the actor [`AFTER_HOLD`] ago, and still holds it.
+    /// * The key has moved, and its next actor may have been running for a while.
+    pub(super) async fn out_of_time(&self) -> StopReason {
+        when(|| self.is_over() || self.mailbox.is_held()).await;
         Box::pin(async {
-            if self.phases().expired.unless(overlapped(&self.engine, &self.mailbox.term)).await.is_none() {
-                self.clock().sleep(AFTER_GRACE).await;
-            }
-            let Target { kind, key } = &self.mailbox.target;
-            tracing::warn!(%kind, %key, "a live actor had to stop, so its running call was cancelled");
-        })
-        .await;
-    }
-
-    /// Starts an instance for the first message. Returns `None` if there will be no such message in this mailbox.
-    async fn next_instance(&self, failing_since: &mut Option<Duration>) -> Option<Running> {
-        let Mailbox { target, term, .. } = &*self.mailbox;
-        // Wait until the key's earlier actors have run their stop hooks.
-        self.while_open(handover::wait(&self.engine, term, Some((&target.kind, &target.key)), Until::Stopped)).await?;
-
-        loop {
-            // After a failed start, the mailbox waits for more messages, so that they do not each log the failure.
-            let Some(first_message) = self.while_open(self.first_message(failing_since.is_some())).await? else {
-                if self.mailbox.retire() {
-                    return None;
+            let over = async {
+                when(|| self.is_over()).await;
+                if self.phases().expired.unless(overlapped(&self.engine, &self.mailbox.term)).await.is_none() {
+                    self.clock().sleep(AFTER_GRACE).await;
                 }
-                continue;
             };
-
-            // Do not start while this node's ownership is in doubt. Wait instead of giving up, because a late heartbeat
-            // may still extend the node's lease. After a move, also wait while the next owner may be running an
-            // instance.
-            if !term.holds() || self.is_extended && !is_alone(&self.engine, term) {
-                self.while_open(self.clock().sleep(LOOK_EVERY)).await?;
-                continue;
-            }
-
+            let held = async {
+                loop {
+                    when(|| self.mailbox.is_held()).await;
+                    self.clock().sleep(AFTER_HOLD).await;
+                    if self.mailbox.is_held() {
+                        return;
+                    }
+                }
+            };
             tokio::select! {
                 biased;
-                started = self.start(first_message, failing_since) => if started.is_some() {
-                    return started;
-                },
-                () = self.out_of_time() => return None,
+                () = over => {}
+                () = held => {}
             }
-        }
-    }
 
-    /// Returns whether the first message is an ask or a tell, or `None` if the mailbox is empty. If `waits`, an empty
-    /// mailbox is given its idle time to get a message.
-    async fn first_message(&self, waits: bool) -> Option<FirstMessage> {
-        let mut idle = waits.then(|| self.clock().sleep(self.mailbox.kind.options.idle));
-        poll_fn(|context| {
-            if let Poll::Ready(first_message) = self.mailbox.poll_first(context) {
-                return Poll::Ready(Some(first_message));
-            }
-            let idle = idle.as_mut().filter(|_| !self.phases().stopping.is_set() && !self.is_extended);
-            idle.map_or(Poll::Ready(()), |idle| idle.as_mut().poll(context)).map(|()| None)
+            let Target { kind, key } = &self.mailbox.target;
+            tracing::warn!(%kind, %key, "a live actor had to stop, so its running call was cancelled");
+            self.mailbox.interruption().unwrap_or(StopReason::Operator)
         })
         .await
     }
 
-    /// Runs the start hook. `failing_since` is the time of the first failure in a row, and sets the backoff.
-    ///
-    /// A failed start hook fails an ask. A tell has no caller who could retry it, so it waits for another start.
-    async fn start(&self, first_message: FirstMessage, failing_since: &mut Option<Duration>) -> Option<Running> {
-        let mailbox @ Mailbox { target, term, kind, .. } = &*self.mailbox;
-        let context = ActorContext { key: target.key.clone(), fence: term.epoch };
-        let inputs = Inputs::new(self.engine.clone(), context);
-        mailbox.set_status(Status::running("start".into()));
-        let started = guarded(target.span(None), async { kind.definition.start(inputs).await }).await;
-
-        let error = match started {
-            Ok(Ok(instance)) => {
-                *failing_since = None;
-                return Some(Running::new(instance, self.clock().monotonic()));
-            }
-            Ok(Err(error)) => describe(&error),
-            Err(panic) => {
-                kind.counters.panics.fetch_add(1, Ordering::Relaxed);
-                format!("it panicked: {panic}")
-            }
-        };
-
-        mailbox.set_status(Status::Retrying);
-        let ask = if first_message == FirstMessage::Ask { mailbox.take_first() } else { None };
-        self.report_failed_start(&error, failing_since.is_none(), ask.map(|envelope| envelope.receipt));
-
-        let now = self.clock().monotonic();
-        let pause = now.saturating_sub(*failing_since.get_or_insert(now)).clamp(LOOK_EVERY, START_PAUSE_MAX);
-        if first_message == FirstMessage::Tell {
-            self.while_open(self.clock().sleep(pause)).await;
-        }
-        None
+    /// Drops the changes of a call that has not returned, and waits for the writes of all others. Returns false if one
+    /// was refused.
+    pub(super) async fn settle_writes(&self) -> bool {
+        let Some(commits) = self.mailbox.commits() else { return true };
+        commits.abandon_method();
+        let is_stored = commits.settle().await;
+        *self.mailbox.commits.lock() = None;
+        is_stored
     }
 
-    /// Logs a failed start if it is the first in a row, and fails the ask that waits for it, if any.
-    fn report_failed_start(&self, error: &str, is_first: bool, receipt: Option<Receipt>) {
-        let Target { kind, key } = &self.mailbox.target;
-        let message = format!("the start hook of the actor {kind:?} with the key {key:?} failed: {error}");
-        if is_first {
-            tracing::error!(
-                %kind,
-                %key,
-                error,
-                "the start hook of a live actor failed; the actor handles no messages until a later start succeeds"
-            );
-            self.engine.env.tree.fail(Role::LiveActor, Some(self.mailbox.term.partition), &message);
-        }
-        if let Some(receipt) = receipt {
-            receipt.respond(Err(EngineError::Transport { backend: "actor", kind: BackendErrorKind::Other, message }));
+    /// Drops an instance that has panicked, and fails the call in which it did.
+    async fn crash(&self, running: Running, started: Started<'_>, panic: &str, receipt: Option<Receipt>) {
+        self.discard(running);
+        drop(started);
+        let error = report_panic(&self.engine, &self.mailbox, panic);
+
+        // Wait for the earlier calls' writes, so that this error does not overtake their replies. If a write was
+        // refused, do not send the panic's text, which could reveal state that was never stored.
+        if self.settle_writes().await
+            && let Some(receipt) = receipt
+        {
+            receipt.respond(Err(error));
         }
     }
 
-    /// Drops the timers and streams, runs the stop hook, and drops the instance.
+    /// Drops the timers and streams, runs the stop hook, drops the instance, and waits for its writes.
     ///
     /// If `is_awaited`, a node that is shutting down keeps accepting asks until the hook has ended.
-    async fn stop(&self, mut running: Running, started: Started<'_>, is_awaited: bool) {
-        let activity = &self.mailbox.kind.activity;
-        let target @ Target { kind, key } = &self.mailbox.target;
-        activity.lock().awaited_stop_hooks += u64::from(is_awaited);
-        self.mailbox.set_status(Status::running("on_stop".into()));
+    async fn stop(&self, mut running: Running, reason: StopReason, started: Started<'_>, is_awaited: bool) {
+        let kind = &self.mailbox.kind;
+        kind.activity.lock().awaited_stop_hooks += u64::from(is_awaited);
+        // A cancelled method may have made only half of its changes.
+        self.mailbox.commits().inspect(|commits| commits.abandon_method());
 
-        let hook = async {
-            running.instance.inputs().clear();
-            running.instance.stop().await.map_err(|error| describe(&error))
-        };
-        let result = tokio::select! {
-            biased;
-            ended = guarded(target.span(None), hook) => ended.unwrap_or_else(|panic| Err(format!("it panicked: {panic}"))),
-            () = self.phases().time_limit(self.clock(), STOP_HOOK_MAX) => Err("it timed out".to_owned()),
-        };
+        let mut result = self.run_stop_hook(&mut running, reason).await;
         self.discard(running);
+        if !self.settle_writes().await {
+            result = result.and(Err("its last changes were not stored".to_owned()));
+        }
 
         if let Err(error) = &result {
+            kind.count(Metric::LiveFailedStops, "");
             tracing::error!(
-                %kind,
-                %key,
+                kind = %kind.name,
+                key = %self.mailbox.target.key,
                 error,
                 "the stop hook of a live actor failed; the actor has stopped, and the hook is not retried"
             );
         }
-        let mut state = activity.lock();
+        let mut state = kind.activity.lock();
         drop(started);
         state.awaited_stop_hooks -= u64::from(is_awaited);
         state.failed_stop_hooks += u64::from(result.is_err());
+    }
+
+    /// Runs the stop hook within its time limit. It first waits for a [`StopTurn`], which bounds the concurrent hooks.
+    async fn run_stop_hook(&self, running: &mut Running, reason: StopReason) -> Result<(), String> {
+        let mailbox @ Mailbox { target, kind, stop_turn, .. } = &*self.mailbox;
+        let panicked = |panic| format!("it panicked: {panic}");
+        let timed_out = || "it timed out".to_owned();
+        mailbox.set_status(Status::Between);
+        guarded(target.span(None), async { running.instance.inputs().end(reason) }).await.map_err(panicked)?;
+        self.phases().aborted.unless(StopTurn::take(mailbox)).await.ok_or_else(timed_out)?;
+
+        mailbox.begin_call("on_stop".into());
+        let began = self.clock().monotonic();
+        let concurrent = kind.options.stop_hooks - kind.stop_turns.available_permits();
+        let hook = async { running.instance.stop().await.map_err(|error| describe(&error)) };
+        let ended = tokio::select! {
+            biased;
+            ended = guarded(target.span(None), hook) => ended.map_err(panicked),
+            () = self.phases().time_limit(self.clock(), stop_turn.used_up(self.clock(), STOP_HOOK_MAX)) => Err(timed_out()),
+        };
+
+        let now = self.clock().monotonic();
+        kind.activity.lock().stop_time.observe(now.saturating_sub(began + stop_turn.waited(now)), concurrent);
+        stop_turn.end();
+        // Like a method, a hook that returns an error keeps its changes.
+        let returned = ended?;
+        returned.and(mailbox.commits().map_or(Ok(()), |commits| commits.end_method()))
     }
 
     /// Drops the application's value, whose `Drop` may panic too.
     fn discard(&self, running: Running) {
         self.mailbox.set_status(Status::Between);
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| drop(running))) {
-            report_panic(&self.engine, &self.mailbox, &panic_message(&*panic), None);
+            drop(report_panic(&self.engine, &self.mailbox, &panic_message(&*panic)));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Several processes as one cluster on one store.
 
 mod commands;
+mod gateway;
 mod manifests;
 mod mistakes;
 mod serving;

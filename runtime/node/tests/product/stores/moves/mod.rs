@@ -1,6 +1,7 @@
 //! `leasehold migrate --to`. Most cases run only at full size, with `cargo xtask nightly migrate`.
 
 mod interruptions;
+mod live_state;
 mod rejections;
 mod replicas;
 mod tags;

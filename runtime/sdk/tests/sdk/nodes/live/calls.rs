@@ -1,13 +1,15 @@
 //! Typed calls, their errors, late replies, deploys, and what an operator sees of them.
 
 use super::{
-    ACT, Done, FAIL, LATE, NOTE, PANIC, PUSH, Probe, SECOND, STOP, WORK, builder, done, probe, serve, serve_with,
+    ACT, Done, FAIL, LATE, NOTE, PANIC, PUSH, Probe, SECOND, STOP, WORK, builder, done, key_on, probe, serve,
+    serve_with,
 };
 use crate::engine::log::Log;
 use crate::nodes::lifecycle::shut_down;
 use crate::nodes::rig::{LEASE, Rig, pass};
+use futures::StreamExt;
 use leasehold_contract::{ListFindings, Stats};
-use leasehold_sdk::live::{Live, LiveError};
+use leasehold_sdk::live::{Later, Live, LiveError};
 use leasehold_sdk::{ActorOptions, Address, HookError, Method};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -24,7 +26,7 @@ fn assert_not_run<T: std::fmt::Debug>(result: Result<T, LiveError>, code: &str, 
 #[tokio::test(start_paused = true)]
 async fn results_errors_and_panics_are_the_same_from_every_node() {
     let (rig, log) = (Rig::start(2).await, Log::start());
-    let (world, key) = (serve(&rig), rig.nodes[1].key());
+    let (world, key) = (serve(&rig), key_on(&rig.nodes[1], "key"));
     for node in &rig.nodes {
         let probe = probe(node, &key);
         probe.tell(PUSH, 1).await.unwrap();
@@ -57,7 +59,7 @@ async fn an_ask_waits_thirty_seconds_unless_it_has_its_own_timeout() {
 #[tokio::test(start_paused = true)]
 async fn a_call_waits_for_the_next_owner_after_a_crash() {
     let rig = Rig::start(3).await;
-    let (_world, key) = (serve(&rig), rig.nodes[1].key());
+    let (_world, key) = (serve(&rig), key_on(&rig.nodes[1], "key"));
     let probe = probe(&rig.nodes[0], &key);
     probe.ask(PUSH, 1).await.unwrap();
     rig.crash(1).await;
@@ -109,13 +111,13 @@ async fn an_address_travels_in_a_message() {
     }
     let rig = Rig::start(2).await;
     let _world = serve_with(&rig, |builder| builder.method(REPORT_TO, report_to));
-    let [near, far] = [0, 1].map(|owner| probe(&rig.nodes[0], &rig.nodes[owner].key()));
+    let [near, far] = [0, 1].map(|owner| probe(&rig.nodes[0], &key_on(&rig.nodes[owner], "key")));
     far.ask(REPORT_TO, near.address()).await.unwrap();
     assert_eq!(near.ask(PUSH, 8).await.unwrap(), [7, 8]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_old_owner_accepts_an_unused_optional_field_and_a_new_method_waits_for_the_deploy() {
+async fn an_old_owner_accepts_an_unused_optional_field_and_a_new_method_or_field_waits_for_the_deploy() {
     #[derive(Serialize, Deserialize)]
     struct Old {
         item: u32,
@@ -131,47 +133,69 @@ async fn an_old_owner_accepts_an_unused_optional_field_and_a_new_method_waits_fo
     new.method(ACT, |_: &mut Live<Probe>, _: u32| done(())).start().unwrap();
     let old_buy = |_: &mut Live<Probe>, old: Old| -> Done<u32> { done(old.item) };
     builder(&rig.nodes[1], &world).method(Method::<_, _, u32>::new("buy"), old_buy).start().unwrap();
-    let probe = probe(&rig.nodes[0], &rig.nodes[1].key());
+    let probe = probe(&rig.nodes[0], &key_on(&rig.nodes[1], "key"));
 
     assert_eq!(probe.ask(BUY, New { item: 7, coupon: None }).await, Ok(7));
-    assert_not_run(probe.ask(BUY, New { item: 7, coupon: Some("half".into()) }).await, "invalid_input", "coupon");
+    let with_coupon = || probe.ask(BUY, New { item: 7, coupon: Some("half".into()) });
+    assert_not_run(with_coupon().await, "invalid_input", "coupon");
 
     let deploy = async {
         pass(10 * SECOND).await;
         shut_down(&rig.nodes[1]).await;
     };
-    assert_eq!(tokio::join!(probe.ask(ACT, 0), deploy).0, Ok(()));
+    assert_eq!(tokio::join!(probe.ask(ACT, 0), with_coupon(), deploy), (Ok(()), Ok(0), ()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_reply_blocks_nothing_holds_a_place_and_ends_with_its_asker() {
+async fn a_late_reply_blocks_nothing_has_its_own_bound_and_outlives_its_asker() {
     let (rig, mut options) = (Rig::start(2).await, ActorOptions::default());
-    options.messages_max = 2;
+    (options.laters, options.messages_max) = (2, 2);
     let world = serve_with(&rig, |builder| builder.options(options));
-    let probe = probe(&rig.nodes[0], &rig.nodes[1].key());
+    let [probe, other] = ["a", "b"].map(|prefix| probe(&rig.nodes[0], &key_on(&rig.nodes[1], prefix)));
 
     let first = tokio::spawn(probe.ask(LATE, 200).timeout(300 * SECOND));
-    pass(SECOND).await;
-    assert_eq!(probe.ask(PUSH, 1).await.unwrap(), [1]);
     let impatient = tokio::spawn(probe.ask(LATE, 10).timeout(5 * SECOND));
     pass(SECOND).await;
-    assert_not_run(probe.ask(PUSH, 2).await, "resource_exhausted", "actor_messages");
+    assert_not_run(probe.ask(LATE, 1).await, "resource_exhausted", "actor_laters");
+    assert_eq!(probe.ask(PUSH, 1).await.unwrap(), [1]);
+    assert_eq!(other.ask(LATE, 1).await, Ok(1));
+    other.ask(STOP, ()).await.unwrap();
     assert!(impatient.await.unwrap().is_err());
-    pass(SECOND).await;
+    pass(6 * SECOND).await;
+    assert_eq!(world.take(), ["start", "start", "replied", "stop", "replied"]);
     assert!(matches!(probe.ask(LATE, 13).await, Err(LiveError::Panicked(text)) if text.contains("unlucky")));
 
     assert_eq!(first.await.unwrap(), Ok(200));
     pass(119 * SECOND).await;
-    assert_eq!(world.take(), ["start", "replied"], "the idle time begins after the reply");
+    assert_eq!(world.take(), ["replied"], "the idle time begins after the reply");
     pass(4 * SECOND).await;
     assert_eq!(world.take(), ["stop"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancellable_late_reply_ends_with_its_asker() {
+    fn poll(me: &mut Live<Probe>, _: u32) -> Done<Later<()>> {
+        let (feed, mut items) = futures::channel::mpsc::unbounded();
+        me.world.feeds.lock().unwrap().push(feed);
+        done(Later::cancellable(async move { items.next().await.map(drop).ok_or_else(|| "closed".into()) }))
+    }
+    let rig = Rig::start(2).await;
+    let world = serve_with(&rig, |builder| builder.method(ACT, poll));
+    for owner in &rig.nodes {
+        let asker = tokio::spawn(probe(&rig.nodes[0], &key_on(owner, "key")).ask(ACT, 0));
+        pass(SECOND).await;
+        assert_eq!(world.open_feeds(), 1);
+        asker.abort();
+        pass(SECOND).await;
+        assert_eq!(world.open_feeds(), 0);
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_late_reply_delays_neither_the_stop_hook_nor_the_next_owner_but_the_shutdown() {
     for nodes in [1, 2] {
         let rig = Rig::start(nodes).await;
-        let (world, key) = (serve(&rig), rig.nodes[0].key());
+        let (world, key) = (serve(&rig), key_on(&rig.nodes[0], "key"));
         let probe = probe(rig.nodes.last().unwrap(), &key);
         let asked = tokio::spawn(probe.ask(LATE, 20));
         pass(SECOND).await;
@@ -223,7 +247,7 @@ async fn an_actor_that_keeps_telling_itself_does_not_hold_up_a_shutdown() {
 #[tokio::test(start_paused = true)]
 async fn an_operator_sees_a_hung_call_from_any_node() {
     let (rig, log) = (Rig::start(2).await, Log::start());
-    let (_world, key) = (serve(&rig), rig.nodes[1].key());
+    let (_world, key) = (serve(&rig), key_on(&rig.nodes[1], "key"));
     let probe = probe(&rig.nodes[0], &key);
     assert!(probe.ask(PANIC, ()).await.is_err());
     probe.tell(WORK, 100).await.unwrap();

@@ -1,7 +1,7 @@
 //! Timers, streams and singletons.
 
 use super::{
-    ACT, Done, IDLE, ITEM, NOTE, PANIC, PUSH, Probe, SECOND, STOP, WORK, done, key_on, probe, serve, serve_with,
+    ACT, Done, IDLE, ITEM, LATE, NOTE, PANIC, PUSH, Probe, SECOND, STOP, WORK, done, key_on, probe, serve, serve_with,
 };
 use crate::engine::log::Log;
 use crate::nodes::lifecycle::shut_down;
@@ -113,7 +113,7 @@ async fn a_stream_delivers_its_items_and_its_end_and_prevents_the_idle_stop_unti
 #[tokio::test(start_paused = true)]
 async fn an_endless_stream_takes_turns_with_messages_and_does_not_delay_a_shutdown() {
     fn flood(me: &mut Live<Probe>, _: u32) -> Done {
-        me.attach(stream::repeat(0), ITEM);
+        me.follow("feed", stream::repeat(0), ITEM);
         done(())
     }
     let rig = Rig::start(1).await;
@@ -131,12 +131,12 @@ async fn an_endless_stream_takes_turns_with_messages_and_does_not_delay_a_shutdo
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_in_a_stream_drops_the_instance() {
-    fn attach_broken(me: &mut Live<Probe>, _: u32) -> Done {
-        me.attach(stream::repeat_with(|| -> u32 { panic!("a broken parser") }), ITEM);
+    fn follow_broken(me: &mut Live<Probe>, _: u32) -> Done {
+        me.follow("feed", stream::repeat_with(|| -> u32 { panic!("a broken parser") }), ITEM);
         done(())
     }
     let (rig, log) = (Rig::start(1).await, Log::start());
-    let _world = serve_with(&rig, |builder| builder.method(ACT, attach_broken));
+    let _world = serve_with(&rig, |builder| builder.method(ACT, follow_broken));
     let probe = probe(&rig.nodes[0], "a");
     probe.tell(PUSH, 1).await.unwrap();
     probe.tell(ACT, 0).await.unwrap();
@@ -161,7 +161,7 @@ async fn a_singleton_connects_again_after_every_event_and_never_twice_at_once() 
     connected(3).await;
     shut_down(&rig.nodes[0]).await;
     connected(4).await;
-    rig.crash(rig.owner(&key)).await;
+    rig.crash(rig.runner("probe", &key)).await;
     connected(5).await;
 
     assert_eq!(world.take(), ["start", "start", "stop", "start", "stop", "start", "start"]);
@@ -178,4 +178,39 @@ async fn a_singleton_retries_a_failed_start() {
     world.fails_to_start.store(false, Ordering::SeqCst);
     pass(10 * SECOND).await;
     assert_eq!(world.take(), ["start"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_replaces_or_cancels_a_stream() {
+    fn connect(me: &mut Live<Probe>, is_on: u32) -> Done {
+        if is_on == 0 {
+            assert!(me.cancel("feed"));
+            return done(());
+        }
+        let (feed, items) = futures::channel::mpsc::unbounded();
+        me.world.feeds.lock().unwrap().push(feed);
+        me.follow("feed", items, ITEM);
+        done(())
+    }
+    let rig = Rig::start(1).await;
+    let world = serve_with(&rig, |builder| builder.method(ACT, connect));
+    for is_on in [1, 1, 1, 0] {
+        probe(&rig.nodes[0], "a").ask(ACT, is_on).await.unwrap();
+        assert_eq!(world.open_feeds(), is_on as usize);
+    }
+    pass(IDLE + 3 * SECOND).await;
+    assert_eq!(world.take(), ["start", "stop"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tick_is_skipped_while_its_last_late_reply_runs_and_does_not_prevent_the_idle_stop() {
+    fn tick_slowly(me: &mut Live<Probe>, seconds: u32) -> Done {
+        me.every("tick", SECOND, LATE, seconds);
+        done(())
+    }
+    let rig = Rig::start(1).await;
+    let world = serve_with(&rig, |builder| builder.method(ACT, tick_slowly));
+    probe(&rig.nodes[0], "a").ask(ACT, 50).await.unwrap();
+    pass(IDLE + 3 * SECOND).await;
+    assert_eq!(world.take(), ["start", "replied", "replied", "stop"]);
 }

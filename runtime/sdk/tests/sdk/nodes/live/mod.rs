@@ -1,9 +1,13 @@
 //! Live actors, with one whose methods a test can observe and disturb.
 
+mod between_actors;
 mod calls;
+mod commits;
 mod floods;
 mod inputs;
 mod outages;
+mod stops;
+mod stored;
 mod subscriptions;
 
 use crate::nodes::rig::{Node, Rig, pass};
@@ -22,7 +26,7 @@ const IDLE: Duration = Duration::from_mins(2);
 struct World {
     events: Mutex<Vec<String>>,
     fails_to_start: AtomicBool,
-    /// The sending ends of the streams that instances have attached.
+    /// The sending ends of the streams that instances follow.
     feeds: Mutex<Vec<mpsc::UnboundedSender<u32>>>,
 }
 
@@ -82,7 +86,7 @@ impl LiveActor for Probe {
             assert_eq!(world.open_feeds(), 0, "two connections at once");
             let (feed, items) = mpsc::unbounded();
             world.feeds.lock().unwrap().push(feed);
-            context.attach(items, ITEM);
+            context.follow("feed", items, ITEM);
         }
         world.note("start");
         Ok(Self { world, items: Vec::new() })
@@ -165,5 +169,5 @@ fn probe(node: &Node, key: &str) -> LiveHandle<Probe> {
 
 /// Returns a key with this prefix whose partition is on this node.
 fn key_on(node: &Node, prefix: &str) -> String {
-    (0..1000).map(|number| format!("{prefix}-{number}")).find(|key| node.owns(key)).unwrap()
+    node.live_key(Probe::NAME, prefix)
 }

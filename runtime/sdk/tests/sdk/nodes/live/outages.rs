@@ -1,6 +1,6 @@
 //! Store outages, which erase an actor's memory only if another node has owned its key meanwhile.
 
-use super::{FENCE, IDLE, PUSH, PUSHED, SECOND, key_on, probe, serve};
+use super::{FENCE, IDLE, LATE, PUSH, PUSHED, SECOND, WORK, key_on, probe, serve};
 use crate::nodes::rig::{LEASE, Rig, pass, soon, until};
 
 #[tokio::test(start_paused = true)]
@@ -70,7 +70,7 @@ async fn an_instance_ends_if_another_node_has_owned_its_key_even_if_the_key_come
         probe(&rig.nodes[0], &key).ask(PUSH, 1).await.unwrap();
 
         rig.freeze(0);
-        until("it is taken over", || rig.nodes[1].owns(&key)).await;
+        until("it is taken over", || rig.nodes[1].runs("probe", &key)).await;
         assert_eq!(probe(&rig.nodes[1], &key).ask(PUSH, 2).await.unwrap(), [2]);
         rig.crash(1).await;
         pass(2 * LEASE).await;
@@ -89,8 +89,39 @@ async fn a_node_that_has_become_the_standby_stops_its_actors() {
     let world = serve(&rig);
     probe(&rig.nodes[0], "a").ask(PUSH, 1).await.unwrap();
     rig.freeze(0);
-    until("it is taken over", || rig.nodes[1].owns("a")).await;
+    until("it is taken over", || rig.nodes[1].runs("probe", "a")).await;
     rig.thaw(0);
     pass(LEASE).await;
     assert_eq!(world.take(), ["start", "stop"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_of_the_store_breaks_no_call_between_nodes() {
+    let rig = Rig::start(3).await;
+    let _world = serve(&rig);
+    let [busy, steady] = ["busy", "steady"].map(|prefix| probe(&rig.nodes[0], &key_on(&rig.nodes[1], prefix)));
+    let late = tokio::spawn(steady.ask(LATE, 20));
+    let running = tokio::spawn(busy.ask(WORK, 10));
+    pass(SECOND).await;
+    let queued = tokio::spawn(busy.ask(PUSH, 7));
+    pass(SECOND).await;
+
+    rig.restart_store().await;
+    for item in 0..1000 {
+        steady.tell(PUSH, item).await.unwrap();
+        pass(SECOND / 100).await;
+    }
+    assert_eq!(steady.ask(PUSH, 1000).await.unwrap(), (0..=1000).collect::<Vec<_>>());
+    assert_eq!((late.await.unwrap(), running.await.unwrap(), queued.await.unwrap()), (Ok(20), Ok(()), Ok(vec![7])));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_to_a_node_that_freezes_fails_long_before_its_timeout() {
+    let rig = Rig::start(2).await;
+    let _world = serve(&rig);
+    let running = tokio::spawn(probe(&rig.nodes[0], &key_on(&rig.nodes[1], "key")).ask(WORK, 10));
+    pass(SECOND).await;
+    rig.freeze(1);
+    pass(3 * SECOND).await;
+    assert!(running.is_finished() && running.await.unwrap().unwrap_err().may_have_run());
 }

@@ -1,9 +1,9 @@
 //! Topics and their subscribers.
 
-use super::{ACT, Done, IDLE, PANIC, PUSH, PUSHED, Probe, SECOND, done, probe, serve, serve_with};
+use super::{ACT, Done, IDLE, PANIC, PUSH, PUSHED, Probe, SECOND, WORK, done, key_on, probe, serve, serve_with};
 use crate::nodes::lifecycle::shut_down;
 use crate::nodes::rig::{Rig, pass, soon};
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt};
 use leasehold_sdk::live::{Live, Subscriber, Topic};
 use std::sync::atomic::Ordering;
 
@@ -16,7 +16,7 @@ async fn arrived(subscriber: &mut Subscriber<u32>) -> Vec<Option<u32>> {
 #[tokio::test(start_paused = true)]
 async fn subscribers_on_all_nodes_get_the_items_of_their_key_and_topic_and_keep_the_actor_running() {
     let rig = Rig::start(2).await;
-    let (world, key) = (serve(&rig), rig.nodes[1].key());
+    let (world, key) = (serve(&rig), key_on(&rig.nodes[1], "key"));
     let mut subscribers = Vec::new();
     for node in [0, 0, 1] {
         subscribers.push(probe(&rig.nodes[node], &key).subscribe(PUSHED).await.unwrap());
@@ -46,7 +46,7 @@ async fn subscribers_on_all_nodes_get_the_items_of_their_key_and_topic_and_keep_
 #[tokio::test(start_paused = true)]
 async fn a_gap_follows_each_restart_and_nothing_after_it_is_missed() {
     let rig = Rig::start(4).await;
-    let (_world, key) = (serve(&rig), rig.nodes[0].key());
+    let (_world, key) = (serve(&rig), key_on(&rig.nodes[0], "key"));
     // A node that has left the cluster owns nothing, but still forwards.
     rig.leave(3).await;
     let probe = probe(&rig.nodes[3], &key);
@@ -63,7 +63,7 @@ async fn a_gap_follows_each_restart_and_nothing_after_it_is_missed() {
     expect_gap_then(2).await;
     shut_down(&rig.nodes[0]).await;
     expect_gap_then(3).await;
-    rig.crash(rig.owner(&key)).await;
+    rig.crash(rig.runner("probe", &key)).await;
     expect_gap_then(4).await;
 
     shut_down(&rig.nodes[3]).await;
@@ -72,48 +72,69 @@ async fn a_gap_follows_each_restart_and_nothing_after_it_is_missed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_subscriber_that_never_reads_delays_nobody_and_keeps_few_items() {
-    const BURST: u32 = 500;
+async fn a_subscriber_that_never_reads_delays_nobody_and_gets_a_gap_only_beyond_16_mib() {
+    const PAGES: Topic<Probe, (u32, String)> = Topic::new("pages");
     fn burst(me: &mut Live<Probe>, round: u32) -> Done {
-        (round * BURST..(round + 1) * BURST).for_each(|item| me.publish(PUSHED, item));
+        (round * 500..(round + 1) * 500).for_each(|number| me.publish(PAGES, (number, "x".repeat(2000))));
         done(())
     }
     for subscribers_node in [0, 1] {
         let rig = Rig::start(2).await;
         let _world = serve_with(&rig, |builder| builder.method(ACT, burst));
-        let probe = probe(&rig.nodes[subscribers_node], &rig.nodes[1].key());
-        let (mut sleeper, mut reader) =
-            (probe.subscribe(PUSHED).await.unwrap(), probe.subscribe(PUSHED).await.unwrap());
+        let probe = probe(&rig.nodes[subscribers_node], &key_on(&rig.nodes[1], "key"));
+        let subscribe = async || probe.subscribe(PAGES).await.unwrap().map(|item| item.ok().map(|page| page.0));
+        let (mut sleeper, mut slow, mut reader) = (subscribe().await, subscribe().await, subscribe().await);
 
+        // Each round has 1 MB.
         let began = tokio::time::Instant::now();
         for round in 0..20 {
             probe.ask(ACT, round).await.unwrap();
-            for item in round * BURST..(round + 1) * BURST {
-                assert_eq!(reader.next().await, Some(Ok(item)));
+            for number in round * 500..(round + 1) * 500 {
+                assert_eq!(reader.next().await, Some(Some(number)));
+            }
+            if round == 14 {
+                assert!(slow.by_ref().take(7500).collect::<Vec<_>>().await.into_iter().eq((0..7500).map(Some)));
             }
         }
         assert_eq!(began.elapsed().as_millis(), 0);
 
-        let kept = arrived(&mut sleeper).await;
-        assert!(kept.len() <= 1024 && kept[0].is_none());
-        assert_eq!(kept[1..], (20 * BURST + 1 - kept.len() as u32..20 * BURST).map(Some).collect::<Vec<_>>());
+        let kept: Vec<_> = std::iter::from_fn(|| sleeper.next().now_or_never().flatten()).collect();
+        assert!(kept.len() < 8400 && kept[0].is_none());
+        assert_eq!(kept[1..], (10_001 - kept.len() as u32..10_000).map(Some).collect::<Vec<_>>());
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_start_fails_a_new_subscriber_and_an_existing_one_outlasts_it() {
+async fn subscribing_waits_for_no_method() {
     let rig = Rig::start(2).await;
-    let (world, key) = (serve(&rig), rig.nodes[1].key());
+    let _world = serve(&rig);
+    for owner in &rig.nodes {
+        let probe = probe(&rig.nodes[0], &key_on(owner, "key"));
+        probe.tell(WORK, 100).await.unwrap();
+        let began = tokio::time::Instant::now();
+        probe.subscribe(PUSHED).await.unwrap();
+        assert_eq!(began.elapsed().as_secs(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscribers_outlast_failed_starts() {
+    let rig = Rig::start(2).await;
+    let (world, key) = (serve(&rig), key_on(&rig.nodes[1], "key"));
     let probe = probe(&rig.nodes[0], &key);
     let mut subscriber = probe.subscribe(PUSHED).await.unwrap();
+    probe.ask(PUSH, 1).await.unwrap();
 
     world.fails_to_start.store(true, Ordering::SeqCst);
     assert!(probe.ask(PANIC, ()).await.is_err());
     pass(SECOND).await;
-    assert!(probe.subscribe(PUSHED).await.unwrap_err().to_string().contains("the database is down"));
+    let mut newcomer = probe.subscribe(PUSHED).await.unwrap();
     pass(IDLE).await;
-    assert_eq!(arrived(&mut subscriber).await, [], "a gap is reported only once the subscription works again");
 
     world.fails_to_start.store(false, Ordering::SeqCst);
-    assert!(soon(subscriber.next()).await.unwrap().is_err());
+    pass(11 * SECOND).await;
+    assert_eq!(world.count("start"), 2);
+    probe.ask(PUSH, 2).await.unwrap();
+    assert_eq!(arrived(&mut subscriber).await, [Some(1), None, Some(2)]);
+    assert_eq!(arrived(&mut newcomer).await, [Some(2)]);
 }

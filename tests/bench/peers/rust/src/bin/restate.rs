@@ -12,6 +12,7 @@ use measure::{Args, CALLERS, CALLS_FOR, Figure, Outcome, Payload, WARM_CALLS_FOR
 use restate_sdk::prelude::*;
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::net::TcpSocket;
@@ -32,6 +33,9 @@ static GATE: RwLock<()> = RwLock::const_new(());
 
 /// The number of jobs that have started, and the time of the last start.
 static ENTERED: Mutex<(usize, Option<Instant>)> = Mutex::const_new((0, None));
+
+/// The text of a new state. A handler that runs again must store the same.
+static FIRST_TEXT: LazyLock<Payload> = LazyLock::new(Payload::random);
 
 struct Bench;
 
@@ -66,6 +70,15 @@ impl Counter {
         let next = context.get::<u64>("count").await?.unwrap_or(0) + 1;
         context.set("count", next);
         Ok(next)
+    }
+
+    /// Counts a call in a state of 1 KiB.
+    #[handler]
+    async fn update(&self, context: ObjectContext<'_>) -> Result<u64, HandlerError> {
+        let stored = context.get::<Json<(u64, Payload)>>("profile").await?;
+        let (count, payload) = stored.map_or_else(|| (0, FIRST_TEXT.clone()), |stored| stored.0);
+        context.set("profile", Json((count + 1, payload)));
+        Ok(count + 1)
     }
 
     #[handler]
@@ -213,6 +226,17 @@ async fn counters(restate: &Restate, args: &Args) -> Outcome<()> {
     Ok(())
 }
 
+/// Measures updates of one key from several callers, and checks its count.
+async fn updates(restate: &Restate, args: &Args, name: &str, callers: usize) -> Outcome<()> {
+    let update = async |_: &Payload| restate.counter(name, "update").await.map(drop);
+    let warm = calls(args.warm_up(), WARM_CALLS_FOR, callers, update).await?;
+    let figure = calls(args.count, CALLS_FOR, callers, update).await?;
+    let count = serde_json::from_slice(&restate.counter(name, "update").await?)?;
+    expect(name, count, warm.finished + figure.finished + 1)?;
+    figure.print(name);
+    Ok(())
+}
+
 #[tokio::main]
 async fn main() -> Outcome<()> {
     let args = Args::read()?;
@@ -226,6 +250,11 @@ async fn main() -> Outcome<()> {
     }
     if ["ask", "hot", "keys"].into_iter().any(|figure| args.wants(figure)) {
         counters(&restate, &args).await?;
+    }
+    for (name, callers) in [("update", 1), ("updates", 64)] {
+        if args.wants(name) {
+            updates(&restate, &args, name, callers).await?;
+        }
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! The test kit: a node whose clock skips time.
 
+mod cluster;
+
 use futures::FutureExt;
 use leasehold::client::state::PublicState;
 use leasehold::codec::{BoxError, Codec, Layer, Members};

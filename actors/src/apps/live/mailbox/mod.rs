@@ -1,4 +1,4 @@
-//! The queue of one key, which its senders share with its task.
+//! The message queue of one live actor, shared between its senders and the task that runs it.
 //!
 //! A sender takes a permit from `room`, and pushes an envelope. The key's task pops it, and returns the permit. A
 //! closed mailbox accepts nothing, so its senders look for the key's owner again. Unlike the mailbox of a durable
@@ -8,22 +8,33 @@
 //! idle for a while, unless a [`Keeper`] prevents that. When the partition moves, the queued messages are forwarded to
 //! the key's next owner.
 
+mod guards;
+mod stop_turn;
+
+pub(super) use guards::{Holder, Keeper};
+pub(super) use stop_turn::{Away, StopTurn};
+
+use super::StopReason;
+use super::chain::{Chain, Waits};
+use super::commits::Commits;
 use super::envelope::Envelope;
 use super::kind::Kind;
+use super::outbox::Outbox;
 use super::payload::Message;
 use super::target::Target;
+use super::topics::Topics;
 use crate::apps::flag::Flag;
 use crate::apps::ownership_term::OwnershipTerm;
 use parking_lot::{Mutex, MutexGuard};
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
-/// The room for envelopes that an empty mailbox keeps after a burst.
+/// An empty queue shrinks to this capacity, to free the memory of a backlog.
 const KEPT_CAPACITY: usize = 64;
 
 pub(super) struct Mailbox {
@@ -37,6 +48,22 @@ pub(super) struct Mailbox {
     pub is_direct: AtomicBool,
     /// One permit for each message that still fits into the queue. Senders wait for permits in order.
     pub room: Semaphore,
+    /// One permit for each further call that may reply late, that is, after its method has returned.
+    pub later_room: Semaphore,
+    pub topics: Topics,
+    pub outbox: Outbox,
+    /// The commits of the current instance, until its writes are settled.
+    pub commits: Mutex<Option<Arc<Commits>>>,
+    /// The error of the last start hook, until a later one succeeds.
+    pub start_error: Mutex<Option<Box<str>>>,
+    /// The stop hook's permit to run, which bounds the hooks that run at once.
+    pub stop_turn: StopTurn,
+    /// Wakes the key's task, whatever it is waiting for.
+    pub task: OnceLock<Waker>,
+    /// The number of [`Holder`]s. It changes only under the lock of the queue.
+    holders: AtomicU32,
+    /// Is notified when the actor has stopped for its holders, and when the mailbox closes.
+    stopped: Notify,
     queue: Mutex<Queue>,
 }
 
@@ -59,9 +86,15 @@ struct Queue {
     waker: Option<Waker>,
     /// The number of [`Keeper`]s: subscriptions and late replies, which prevent an idle stop.
     keepers: u32,
+    /// The keepers that are subscriptions, which also start the actor.
+    subscribers: u32,
     /// True if a keeper has been dropped since `pop` last found the queue empty.
     was_released: bool,
     status: Status,
+    /// The asks that the running call waits for, and those that wait for it. They reveal a deadlock.
+    waits: Waits,
+    /// The time at which the current instance started.
+    started_at: Option<Duration>,
 }
 
 /// The current activity of the actor.
@@ -80,8 +113,10 @@ pub(super) enum Status {
     },
     /// It has nothing to do before this time. Only a test node records this.
     Waiting(Option<Duration>),
-    /// Its start hook has failed, and will run again.
-    Retrying,
+    /// It has no instance, and starts none for now, even for a message.
+    Paused,
+    /// It has stopped for a [`Holder`].
+    Held,
 }
 
 impl Status {
@@ -104,11 +139,12 @@ pub(super) enum Popped {
     },
 }
 
-/// The sort of the first message in a mailbox that has no instance yet.
+/// The reason to start an instance.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FirstMessage {
+pub(super) enum Demand {
     Ask,
     Tell,
+    Subscriber,
 }
 
 impl Mailbox {
@@ -119,6 +155,15 @@ impl Mailbox {
             progress: Progress::default(),
             is_direct: AtomicBool::new(false),
             room: Semaphore::new(kind.options.mailbox),
+            later_room: Semaphore::new(kind.options.laters),
+            topics: Topics::default(),
+            outbox: Outbox::default(),
+            commits: Mutex::default(),
+            start_error: Mutex::default(),
+            stop_turn: StopTurn::default(),
+            task: OnceLock::new(),
+            holders: AtomicU32::new(0),
+            stopped: Notify::new(),
             queue: Mutex::new(Queue { envelopes: VecDeque::with_capacity(1), ..Queue::default() }),
             kind,
         })
@@ -127,6 +172,7 @@ impl Mailbox {
     /// Returns a closed mailbox with these tells, so that this node can run them after the key has moved.
     pub fn extended(&self, tells: Vec<Envelope>) -> Arc<Self> {
         let mailbox = Self::new(self.kind.clone(), self.target.key.clone(), self.term.extended());
+        drop(self.task.get().map(|task| mailbox.task.set(task.clone())));
         *mailbox.queue() = Queue { envelopes: tells.into(), is_closed: true, ..Queue::default() };
         mailbox
     }
@@ -139,29 +185,31 @@ impl Mailbox {
         self.queue().is_closed
     }
 
-    /// Queues an envelope in the room of a permit. Returns its message if the mailbox is closed.
+    /// Queues an envelope, and uses up its `room` permit.
+    ///
+    /// Returns the message instead if the mailbox is closed, or if it is an ask that would deadlock (`chain.rs`).
     #[inline]
     pub fn push(&self, room: SemaphorePermit<'_>, mut envelope: Envelope) -> Result<(), Message> {
         let mut queue = self.queue();
-        if queue.is_closed {
+        if queue.is_closed || queue.waits.cycle(&self.target, self.term.epoch, &envelope.message.chain).is_some() {
             return Err(envelope.message);
         }
         room.forget();
-        // A subscription is repeated until it succeeds, so it cannot be lost.
-        if !matches!(envelope.message, Message::Subscribe(_)) {
-            envelope.receipt.permit.accept();
-        }
+        envelope.receipt.permit.accept();
         queue.envelopes.push_back(envelope);
         wake(queue);
         Ok(())
     }
 
-    /// Takes the first envelope if it may start or nobody waits for it. Otherwise the next push wakes the task.
+    /// Takes the first envelope if `may_start` is true, or if it is an ask whose caller has given up.
+    ///
+    /// If the queue is empty, the next push wakes the task.
     #[inline]
     pub fn pop(&self, context: &Context<'_>, may_start: bool) -> Popped {
         let mut queue = self.queue();
-        if let Some(envelope) = self.pop_if(&mut queue, |first| may_start || first.receipt.is_abandoned()) {
-            queue.status = Status::running(envelope.message.method());
+        if let Some(mut envelope) = self.pop_if(&mut queue, |first| may_start || first.receipt.is_abandoned()) {
+            queue.status = Status::running(envelope.message.method.clone());
+            queue.waits.chain = std::mem::take(&mut envelope.message.chain);
             return Popped::Envelope(envelope);
         }
 
@@ -190,9 +238,11 @@ impl Mailbox {
         self.pop_if(&mut self.queue(), |_| true)
     }
 
-    /// Returns the sort of the first message that somebody still wants. It stays queued, so that a handover can still
-    /// forward it first, but it takes no room.
-    pub fn poll_first(&self, context: &Context<'_>) -> Poll<FirstMessage> {
+    /// Waits for a message, and returns whether it is an ask or a tell. Drops the asks whose callers have given up.
+    ///
+    /// The message stays queued while the actor starts, so that a handover can still forward it first. But it returns
+    /// its permit to `room` now, so it no longer counts toward the mailbox's capacity.
+    pub fn poll_first(&self, context: &Context<'_>) -> Poll<Demand> {
         loop {
             let mut queue = self.queue();
             if let Some(abandoned) = self.pop_if(&mut queue, |first| first.receipt.is_abandoned()) {
@@ -205,19 +255,23 @@ impl Mailbox {
                 queue.waker.get_or_insert_with(|| context.waker().clone());
                 return Poll::Pending;
             };
-            let first_message = if first.receipt.reply_to.is_some() { FirstMessage::Ask } else { FirstMessage::Tell };
+            let demand = if first.receipt.reply_to.is_some() { Demand::Ask } else { Demand::Tell };
+            // Whoever waits for this message also waits for the start hook.
+            queue.waits.chain = first.message.chain.clone();
             if !std::mem::replace(&mut queue.has_first_returned_room, true) {
                 self.room.add_permits(1);
             }
-            return Poll::Ready(first_message);
+            return Poll::Ready(demand);
         }
     }
 
-    /// Closes the mailbox if it is empty, and returns true in that case.
-    pub fn retire(&self) -> bool {
+    /// Closes the mailbox if nobody wants its actor, and returns true in that case.
+    pub fn retire(&self, ignores_subscribers: bool) -> bool {
         let mut queue = self.queue();
-        queue.is_closed |= queue.envelopes.is_empty();
-        queue.envelopes.is_empty()
+        let is_unwanted =
+            queue.envelopes.is_empty() && !self.is_held() && (ignores_subscribers || queue.subscribers == 0);
+        queue.is_closed |= is_unwanted;
+        is_unwanted
     }
 
     /// Closes the mailbox. Returns asks to their callers, and collects the tells in their order.
@@ -228,6 +282,8 @@ impl Mailbox {
             std::mem::take(&mut queue.envelopes)
         };
         self.room.close();
+        self.later_room.close();
+        self.stopped.notify_waiters();
         self.kind.forget(self);
         envelopes.into_iter().filter_map(Envelope::return_ask).collect()
     }
@@ -236,17 +292,55 @@ impl Mailbox {
         self.queue().status = status;
     }
 
-    /// Reads or changes the status. The second argument is true if a message is queued.
-    pub fn inspect<T>(&self, read: impl FnOnce(&mut Status, bool) -> T) -> T {
+    /// Records the start of a hook, or of a call from a timer or a stream. No ask waits for those.
+    pub fn begin_call(&self, method: Cow<'static, str>) {
         let mut queue = self.queue();
-        let has_messages = !queue.envelopes.is_empty();
-        read(&mut queue.status, has_messages)
+        queue.status = Status::running(method);
+        queue.waits.chain = Chain::default();
     }
 
-    /// Prevents an idle stop until the result is dropped.
-    pub fn keep(self: &Arc<Self>) -> Keeper {
-        self.queue().keepers += 1;
-        Keeper(self.clone())
+    /// Reads or changes the status. The second argument is the number of queued messages.
+    pub fn inspect<T>(&self, read: impl FnOnce(&mut Status, usize) -> T) -> T {
+        let mut queue = self.queue();
+        let queued = queue.envelopes.len();
+        read(&mut queue.status, queued)
+    }
+
+    pub fn started_at(&self) -> Option<Duration> {
+        self.queue().started_at
+    }
+
+    pub fn set_started_at(&self, time: Option<Duration>) {
+        self.queue().started_at = time;
+    }
+
+    pub fn waits<T>(&self, change: impl FnOnce(&mut Waits) -> T) -> T {
+        change(&mut self.queue().waits)
+    }
+
+    /// Names the cycle of asks that this message would close, if any.
+    pub fn cycle(&self, message: &Message) -> Option<String> {
+        self.queue().waits.cycle(&self.target, self.term.epoch, &message.chain)
+    }
+
+    pub fn commits(&self) -> Option<Arc<Commits>> {
+        self.commits.lock().clone()
+    }
+
+    pub fn wake(&self) {
+        self.task.get().inspect(|task| task.wake_by_ref());
+    }
+
+    /// Returns the reason why the instance must stop although it may have messages, if there is one.
+    #[inline]
+    pub fn interruption(&self) -> Option<StopReason> {
+        if self.term.ended.is_set() {
+            Some(StopReason::Moved)
+        } else if self.kind.activity.phases.expired.is_set() {
+            Some(StopReason::Shutdown)
+        } else {
+            self.is_held().then_some(StopReason::Operator)
+        }
     }
 }
 
@@ -256,17 +350,5 @@ fn wake(mut queue: MutexGuard<'_, Queue>) {
     drop(queue);
     if let Some(waker) = waker {
         waker.wake();
-    }
-}
-
-/// Prevents an idle stop. The idle time starts again when it is dropped.
-pub(super) struct Keeper(Arc<Mailbox>);
-
-impl Drop for Keeper {
-    fn drop(&mut self) {
-        let mut queue = self.0.queue();
-        queue.keepers -= 1;
-        queue.was_released = true;
-        wake(queue);
     }
 }
