@@ -21,10 +21,9 @@
 //! EngineHandle → Router → PartitionActor → Slot → committer → Backend
 //! ```
 //!
-//! A new incarnation means that the node registers again, under a new node id and with a new lease. The *census* counts
-//! the stored executions for the statistics. A worker's *credits* are the number of tasks that it has asked for. The
-//! *ownership term* is the period in which a node is certain to be a partition's only owner. A `Slot` buffers a
-//! partition's staged changes until a committer takes them.
+//! A new incarnation means that the node registers again, under a new node id and with a new lease. A worker's
+//! *credits* are the number of tasks that it has asked for. The *ownership term* is the period in which a node is
+//! certain to be a partition's only owner. A `Slot` buffers a partition's staged changes until a committer takes them.
 //!
 //! # Authority
 //!

@@ -1,7 +1,7 @@
 //! Answers the requests of other nodes: checks the caller, and passes each request to its handler.
 //!
-//! `protocol.rs` defines the requests. Only nodes in the *roster*, the list of registered nodes in this node's own
-//! store, are served. That keeps out a node that runs on a copy of the store.
+//! `protocol.rs` defines the requests. Only nodes in the [roster](crate::cluster) of this node's own store are served.
+//! That keeps out a node that runs on a copy of the store.
 
 use super::callers::NOT_A_MEMBER;
 use super::caused::{self, CAUSED_ROUTE};

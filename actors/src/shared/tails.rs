@@ -1,7 +1,6 @@
 //! Pushes committed frames to the tails on this node, and limits the readers of streams.
 //!
-//! A *frame* is one piece of the output that a handler streams while it runs. A *tail* is a reader that waits for the
-//! next frames of an attempt.
+//! A *tail* is a reader that waits for the next [frames](crate::services::streams) of an attempt.
 //!
 //! All tails of an execution share one small buffer. A partition never waits for a tail: a tail that falls behind the
 //! buffer catches up by reading the store. The buffer's `version` grows with each change that frames do not show, such

@@ -1,6 +1,6 @@
 //! Delivers claimed tasks from a partition to the worker that asked for them.
 //!
-//! A poll offers the [dispatcher](super::dispatcher) one *credit* for each task that it can accept.
+//! A poll asks for tasks by offering credits to the [dispatcher](super::dispatcher).
 //!
 //! The caller may disconnect after the partition has sent a task, which would leave that task leased to nobody. So each
 //! poll or claim receives its tasks through a [`PollInbox`] or a [`ClaimInbox`]. Dropping one returns its tasks to the

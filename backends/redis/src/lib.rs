@@ -4,10 +4,10 @@
 //!
 //! # Model
 //!
-//! A partition is a fixed set of keys with one hash tag. One call of a Lua function checks the partition's *head* (its
-//! epoch, its owner's random number and its commit count) and applies its changes. The calls for one primary share a
-//! pipeline. The server knows no rules of the engine: this crate derives all writes, including index entries, and the
-//! function only checks and applies them.
+//! A partition is a fixed set of keys with one hash tag. One call of a Lua function checks the partition's
+//! [epoch, nonce and commit count](leasehold_backend::Expected) and applies its changes. The calls for one primary
+//! share a pipeline. The server knows no rules of the engine: this crate derives all writes, including index entries,
+//! and the function only checks and applies them.
 //!
 //! `docs/internals/stores/redis.md` lists the keys.
 //!

@@ -1,11 +1,9 @@
 //! Describes the sender of a request, and answers what it may do without reading the store.
 //!
-//! `caller/checks.rs` checks a [`Caller`] against an operation's *row*, its entry in the table of operations. The
-//! checks that depend on the arguments are in [`crate::guarded`].
+//! `caller/checks.rs` checks a [`Caller`] against an operation's [row](crate#terms). The checks that depend on the
+//! arguments are in [`crate::guarded`].
 //!
-//! A *confined* caller is restricted to one namespace. It may use its *private* lanes, whose names begin with that
-//! namespace and a colon, and those other, *shared* lanes that it was given. The [crate's documentation](crate#terms)
-//! has the remaining terms.
+//! A [confined caller](crate#terms) may use its private lanes, and those shared lanes that it was given.
 
 mod checks;
 

@@ -1,7 +1,7 @@
 //! Signs and checks login cookies and read tokens. Neither is stored.
 //!
-//! A cookie (`lhc_`) keeps a user logged in to the dashboard. A *read token* (`lhr_`) lets a browser read one execution
-//! or one actor. These are their formats:
+//! A cookie (`lhc_`) keeps a user logged in to the dashboard. A [read token](crate#terms) begins with `lhr_`. These are
+//! their formats:
 //!
 //! ```text
 //! lhc_ISSUER.GENERATION.EXPIRY.SIGNATURE

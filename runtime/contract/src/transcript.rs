@@ -1,7 +1,6 @@
 //! Assembles the output of a followed execution into its text, leaving out what a retry has replaced.
 //!
-//! A handler streams its output in pieces, called *frames*. Each frame has one of three modes: it is stored durably, is
-//! kept only briefly (best effort), or is a patch to the attempt's JSON summary.
+//! The output arrives as [frames](crate::streams), which are durable, best effort, or patches to the attempt's summary.
 //!
 //! A frame's `correlation_id` names the step that wrote it. Output is *withdrawn*, which removes it from the text, when
 //! the code that wrote it runs again:

@@ -1,8 +1,7 @@
 //! Adaptive prefetch: sizes the prefetch from recently finished tasks, if the user has not configured one.
 //!
-//! The *prefetch* is a queue of claimed tasks that wait for a slot. Without it, the slots of short handlers would be
-//! idle during each claim. The engine prefetches only tasks that are allowed to wait, and the fleet requeues them as
-//! soon as its handlers turn out to be slow.
+//! Without a [prefetch](crate), the slots of short handlers would be idle during each claim. The engine prefetches only
+//! tasks that are allowed to wait, and the fleet requeues them as soon as its handlers turn out to be slow.
 
 use std::time::Duration;
 

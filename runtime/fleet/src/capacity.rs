@@ -1,8 +1,7 @@
 //! Tracks a fleet's capacity, so that it claims only as many tasks as it can run or queue.
 //!
-//! The *intake* is the fleet's source of claimed tasks, and a *credit* asks it for one task. The *prefetch* is a queue
-//! of claimed tasks that wait for a slot. Each slot and each position in the prefetch is a *place*, and the fleet
-//! grants a credit for each free place.
+//! The *intake* is the fleet's source of claimed tasks. Each slot and each position in the [prefetch](crate) is a
+//! *place*, and the fleet grants the intake a [credit](crate) for each free place.
 //!
 //! The basic rule is `new credits = slots + prefetch - occupied places - credits already offered`. With 4 slots, a
 //! prefetch of 2, 3 running handlers and 1 unused credit, the fleet grants 2 more. Three things change that number:

@@ -1,8 +1,8 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 //!
-//! The *intake* is the fleet's source of claimed tasks, and a *credit* asks it for one task. The pool grants a credit
-//! for each task that it has room for, unless something halts its claims, such as a pause. [`crate::capacity`] counts
-//! that room, and [`crate::suspects`] handles the *suspects*, tasks that may be crashing their workers.
+//! The pool grants the [intake](crate::capacity) a [credit](crate) for each task that it has room for, unless something
+//! halts its claims, such as a pause. [`crate::capacity`] counts that room, and [`crate::suspects`] handles the
+//! *suspects*, tasks that may be crashing their workers.
 //!
 //! A task passes through `admit` when it arrives, `turns` when it gets a slot, `ended` when its handler returns,
 //! and `release` when its outcome has been reported.

@@ -1,7 +1,7 @@
 //! Collects the routes, together with their descriptions for the OpenAPI document.
 //!
-//! Every route needs a *row*, an [`Operation`] that gives its method, its path and the scope that its caller must have.
-//! So no route can be added without an access check.
+//! Every route needs a [row](crate), whose [`Operation`] gives its method, its path and the scope that its caller must
+//! have. So no route can be added without an access check.
 
 use crate::api::{Api, Server};
 use crate::gate;

@@ -1,7 +1,7 @@
 //! Finds an ask that would wait for ever, because its target is itself waiting for that ask to end.
 //!
-//! An *ask* is a call to a live actor whose sender waits for the reply. An actor runs one call at a time. So if A asks
-//! B, and B asks A while handling that call, neither can continue.
+//! An actor runs one call at a time. So if A [asks](crate::apps::live) B, and B asks A while handling that call,
+//! neither can continue.
 //!
 //! To detect this, an ask from a method or hook carries a *chain*: the asks that are waiting for it, the nearest first.
 //! The ask is refused if the target's running call has made one of them, and still waits for the reply. In the example,

@@ -1,7 +1,7 @@
 //! Distinguishes live actors from durable actors, and lets an operator edit or delete the stored state of a live actor.
 //!
-//! A running live actor, an *instance*, keeps its state in memory. So an operator's change first calls `hold`, which
-//! stops the instance, waits for its writes, and lets no other start until the change is stored.
+//! A live actor's [instance](crate::apps::live) keeps its state in memory. So an operator's change first calls `hold`,
+//! which stops the instance, waits for its writes, and lets no other start until the change is stored.
 
 use super::declared::declared_schema;
 use super::records::state_of;

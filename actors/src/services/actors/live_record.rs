@@ -1,9 +1,9 @@
 //! Loads and writes the stored state of one instance of a live actor, from any node.
 //!
-//! An *instance* is one run of a live actor, from its start to its stop. Only the latest instance of a key may write.
-//! So a load stores a *claim* in the record, with the instance's epoch and a random token, which fences out all earlier
-//! instances. Each write names the current token, and replaces it with a new one. A claim without a state expires after
-//! `EMPTY_CLAIM_MS`, so that a key which stores nothing leaves no record.
+//! Only the latest [instance](crate::apps::live) of a key may write. So a load stores a *claim* in the record, with the
+//! instance's epoch and a random token, which fences out all earlier instances. Each write names the current token, and
+//! replaces it with a new one. A claim without a state expires after `EMPTY_CLAIM_MS`, so that a key which stores
+//! nothing leaves no record.
 //!
 //! The rules that do this are `LoadLiveState` and `WriteLiveState`. This module repeats them until it knows their
 //! outcome. Both go through the partition's actor, so an instance whose key has moved writes through the new owner.

@@ -1,6 +1,6 @@
 //! Finds the targets of a bulk job's next turn, and the order in which to change them.
 //!
-//! A job works in *turns*, each of which changes one batch of executions, its *targets*.
+//! Each [turn](super) changes one batch of executions, its *targets*.
 //!
 //! Targets are changed in numbered *waves*, and each wave finishes before the next starts. When the search meets a
 //! member of a flow, the job takes all matches in that flow, and the flow's dependencies give the waves:

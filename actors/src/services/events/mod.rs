@@ -2,8 +2,8 @@
 //!
 //! Each partition has its own log, which it writes in the commits that cause the events. An *entry* of a log contains
 //! one or more events, which the code calls *notices*. Its id is the partition's epoch and a number that counts from 1
-//! within that epoch. A log's *head* is its last durable entry, or number 0 if the current epoch has none yet. A
-//! subscriber's cursor has one position for each log.
+//! within that epoch. [`crate::shared::logs`] tracks the head of each log. A subscriber's cursor has one position for
+//! each log.
 //!
 //! To keep the logs small, creating an execution without tags logs nothing, and a lease renewal is logged only when it
 //! is stored. Entries carry their execution's tags, for filtering. Tags beyond 1,024 bytes are logged as 64-bit

@@ -1,7 +1,7 @@
 //! Checks a subscriber's cursor against the stored logs, to detect that the store was restored from a backup.
 //!
-//! Each partition has a log, whose entries are identified by the owner's epoch and a number. The log's *head* is its
-//! latest position, and a cursor holds one *place* for each log.
+//! Each partition has a log, whose entries are identified by the owner's epoch and a number. A cursor holds one *place*
+//! for each log, which is compared with that log's [head](crate::shared::logs).
 //!
 //! A restored store continues in a higher epoch, so comparing a place with the head cannot show that entries were lost.
 //! For example, a cursor is at entry 90 of epoch 5, the backup ends at entry 70, and the new head is in epoch 6. A

@@ -1,6 +1,6 @@
 //! Holds what one trim of the event logs remembers for the next, so that it need not read the store again.
 //!
-//! Retention trims the logs periodically in *turns*, each of which deletes their oldest entries (`trim.rs`).
+//! Retention trims the logs periodically in [turns](super::trim).
 
 use leasehold_contract::EngineResult;
 use leasehold_core::event::EventId;

@@ -1,7 +1,6 @@
 //! Asks an execution's budgets and quota whether it may start, for the grants and claims that name one execution.
 //!
-//! A *grant* reserves an execution for one worker. The permission of its limits is its
-//! [admission](crate::write::limits).
+//! The permission of an execution's limits is its [admission](crate::write::limits).
 //!
 //! The command is first sent without admission, which is enough for an execution without limits. Otherwise the
 //! partition responds with `NEEDS_ADMISSION`. This module then asks the limits, and sends the command again with the

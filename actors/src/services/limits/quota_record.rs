@@ -1,7 +1,7 @@
 //! Locates and reads the record of a quota policy or of one of its keys.
 //!
 //! A policy can apply separately to each quota key, such as a customer. A key below its limit needs no record of its
-//! own. The concurrency slots that such keys use are *pooled*: they are stored together in `PooledSlots` records.
+//! own. The concurrency slots that such keys use are [pooled](leasehold_core::record::limits) in `PooledSlots` records.
 
 use crate::engine::EngineHandle;
 use leasehold_contract::EngineResult;

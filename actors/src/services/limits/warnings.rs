@@ -3,7 +3,7 @@
 //! * A quota limit of 0 means no limit, although it looks as if it allowed nothing.
 //! * Creating a limit that already exists keeps the stored settings, and ignores the given ones.
 //!
-//! A policy's *total* is its optional limit across all its quota keys.
+//! Some warnings concern a policy's [total](leasehold_core::record::limits).
 
 use leasehold_core::record::limits::{BudgetTerms, OwnTerms, QuotaTerms, ResetCalendar};
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
-//! The retention duty, which decides when to delete finished work (the *sweep*) and when to trim the event logs.
+//! The retention duty, which decides when to run the [sweep](super) and when to trim the event logs.
 //!
-//! Each *round* runs what is due: one bounded *turn* of the sweep (`sweep.rs`), and a trim. In between, the duty sleeps
-//! until more is due, or until a *report* says that work has finished or a rule has changed. Nothing reaches the store
-//! while nothing is due.
+//! Each *round* runs what is due: one [turn](super::sweep) of the sweep, and a trim. In between, the duty sleeps until
+//! more is due, or until a *report* says that work has finished or a rule has changed. Nothing reaches the store while
+//! nothing is due.
 //!
 //! Deletion slows down or stops in these cases:
 //!

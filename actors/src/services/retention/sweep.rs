@@ -1,7 +1,7 @@
 //! Runs one *turn* of the retention sweep: a bounded piece of its work, such as one page.
 //!
-//! The sweep walks the index of finished executions, whose entries are called *ends*. A *class* is the executions under
-//! one retention rule. [`Plan`] holds the sweep's state between turns.
+//! The sweep walks the index of finished executions, whose entries are called *ends*. [`Plan`] holds the state of each
+//! [class](crate::services::retention) between turns.
 //!
 //! The sweep works in *passes*, and each turn does the first of these that applies:
 //!

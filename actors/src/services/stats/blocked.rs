@@ -2,7 +2,7 @@
 //!
 //! `read_lane_demand` subtracts this count, so that an autoscaler starts no workers for work that cannot run. A limit's
 //! *room* is the number of executions that it would still admit. A quota policy can give each key, such as a customer,
-//! its own quota, and can also have a *total*, which is one limit across all keys.
+//! its own quota, and can also have a [total](leasehold_core::record::limits).
 //!
 //! Executions in the state `rate_limited` are not included in any field of `LaneDemand`. If several lanes share a
 //! quota, each lane assumes that it can use all of the quota's free capacity, so their combined demand can be too high.

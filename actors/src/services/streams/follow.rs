@@ -1,7 +1,7 @@
 //! Implements `follow_execution` on the partition's owner.
 //!
-//! A handler can write output while it runs. Each piece is a *frame*, and each attempt has its own stream of frames. A
-//! follower reads these streams one after another, and waits for new frames with a [`Tail`]. It yields:
+//! A follower reads the streams of an execution's attempts one after another, and waits for new [frames](super) with a
+//! [`Tail`]. It yields:
 //!
 //! * each frame,
 //! * a `Skipped` item in place of frames that were trimmed before it could read them,

@@ -1,4 +1,4 @@
-//! Reads a page of *frames*, the pieces of an attempt's output stream, from the store.
+//! Reads a page of an attempt's [frames](super) from the store.
 //!
 //! Each mode of a stream, such as durable or best-effort, stores its frames under its own consecutive numbers, called
 //! places. Frame ids are ordered across all modes, so a page merges the modes by id.

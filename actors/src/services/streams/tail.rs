@@ -1,9 +1,8 @@
 //! Tails a stream: reads the store until it has caught up, and then receives new frames from the owner's buffer.
 //!
-//! A *frame* is one piece of an attempt's output. The node that owns the partition copies each committed frame to an
-//! in-memory buffer (`shared/tails.rs`), so a reader that keeps up needs no reads of the store. The buffer's *version*
-//! changes after anything that its frames do not show, such as the end of the attempt. The tail then reads the store
-//! again.
+//! The node that owns the partition copies each committed [frame](super) to an in-memory buffer (`shared/tails.rs`), so
+//! a reader that keeps up needs no reads of the store. The buffer's *version* changes after anything that its frames do
+//! not show, such as the end of the attempt. The tail then reads the store again.
 
 use super::page::{self, Page, Query};
 use crate::engine::EngineHandle;

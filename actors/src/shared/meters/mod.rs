@@ -14,8 +14,8 @@
 //! # Failures
 //!
 //! A failed commit was never counted, so it needs no repair. A new actor starts with an unknown inventory. Once a
-//! reader wants the counts, the *census*, a duty that scans the partition's executions, rebuilds it. Only the counts of
-//! executions that finished some time ago are stored, so that the census can skip those.
+//! reader wants the counts, the [census](crate::services::stats::census) rebuilds it. Only the counts of executions
+//! that finished some time ago are stored, so that the census can skip those.
 
 pub(crate) mod failures;
 mod histogram;

@@ -2,8 +2,8 @@
 //!
 //! The sweep itself is in `services/retention`. This file tracks how far it has come, and when it must run next.
 //!
-//! A *class* is the executions that one retention rule covers. Each class has a *cut*, the position in the index up to
-//! which its executions may be deleted, and a cursor (`progress.judged`), up to which they have been examined.
+//! Each [class](crate::services::retention) has a *cut*, the position in the index up to which its executions may be
+//! deleted, and a cursor (`progress.judged`), up to which they have been examined.
 //!
 //! A *pass* fixes the cuts, and moves each cursor up to its cut. Each turn of the sweep does a bounded part of that,
 //! such as one page. A page starts at the lowest cursor, and serves all classes that it reaches.

@@ -3,8 +3,8 @@
 //! The board only plans claims; the partitions decide them. It exists because a lane's executions are spread over all
 //! partitions, so only a view of all of them shows which should run next. The [dispatcher](super) describes the model.
 //!
-//! A *summary* describes one ready queue of one partition, and a *credit* is a worker's request for one task. An
-//! execution's [rank](leasehold_core::record::Execution::rank) is its position by priority and age, and its
+//! A *summary* describes one ready queue of one partition, and is matched with [credits](super). An execution's
+//! [rank](leasehold_core::record::Execution::rank) is its position by priority and age, and its
 //! [band](leasehold_core::record::band) is the priority alone. For both, lower is more urgent.
 //!
 //! For each claim, the board chooses a worker, the lane whose turn it is, and the partition with the lowest rank in

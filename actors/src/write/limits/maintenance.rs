@@ -9,7 +9,7 @@
 //! one for each partition of executions.
 //!
 //! A policy can have a quota for each key, such as a customer. The slots of keys below their limit are then *pooled* in
-//! the policy's pages, which saves writes. It can also have a *total*, one limit across all keys (`total.rs`).
+//! the policy's pages, which saves writes. It can also have a [total](super::total).
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;

@@ -3,8 +3,8 @@
 //! # Model
 //!
 //! A batch is one statement, with one [part](leasehold_backend::Part) for each partition that it changes. On a direct
-//! connection it is its own transaction and takes one round trip. Each committer has a *head*, a row that counts its
-//! commits. Refused parts are left out, and the head records which ones. Up to four batches run side by side.
+//! connection it is its own transaction and takes one round trip. Refused parts are left out, and the committer's
+//! [head](self::head) records which ones. Up to four batches run side by side.
 //!
 //! # Authority
 //!

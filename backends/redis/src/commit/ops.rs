@@ -5,7 +5,7 @@
 //!
 //! Redis knows no rules and cannot roll back, so this module derives every write in advance, including those to the
 //! indexes. Each write names one of the partition's keys by its [`Kind`]. The function writes only if the partition's
-//! *head*, a hash with its epoch and commit count, is as the [`Part`] [expects](Expected).
+//! [head](super) is as the [`Part`] [expects](Expected).
 
 use super::groups::{Groups, Verb};
 use crate::keys::{self, Keys, Kind};

@@ -3,7 +3,7 @@
 //! # Model
 //!
 //! A batch has one [part](leasehold_backend::Part) for each partition that it changes. It is one transaction, sent in a
-//! few round trips to the writer's thread. The node's *head* is its row in `nodes`, which counts its commits.
+//! few round trips to the writer's thread.
 //!
 //! ```text
 //!  trip 1   BEGIN IMMEDIATE; advance the node's head; find the parts to refuse
@@ -16,9 +16,9 @@
 //!
 //! # Authority
 //!
-//! All parts are refused if the node is dead or unknown, or its head does not have the batch's number. A part is
-//! refused alone if its partition has been taken since, and so has another epoch or *nonce* (the owner's random
-//! number). The others then commit.
+//! All parts are refused if the node is dead or unknown, or its [head](self::head) in `nodes` does not have the batch's
+//! number. A part is refused alone if its partition has been taken since, and so has another epoch or
+//! [nonce](leasehold_backend::Expected). The others then commit.
 //!
 //! # Failures
 //!

@@ -1,8 +1,7 @@
 //! Checks whether a caller may call an operation at all, without reading the store.
 //!
-//! Each operation has a *row* in the table of operations. It names the scopes that a caller needs, and the [`Subject`],
-//! which is the kind of thing that the call is about. A *confined* caller is restricted to one namespace, and a *read
-//! token* to reading one execution or actor.
+//! An operation's [row](crate#terms) names the scopes that a caller needs, and the [`Subject`], which is the kind of
+//! thing that the call is about. [Confined callers and read tokens](crate#terms) are restricted further.
 
 use super::{Caller, CallerKind, TokenTarget};
 use crate::denial::Denial;

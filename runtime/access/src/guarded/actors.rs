@@ -1,8 +1,8 @@
-//! Checks the calls to durable actors of a *confined* caller, or *tenant*, which is restricted to one namespace.
+//! Checks the calls to durable actors of a [tenant](crate#terms).
 //!
 //! A message is checked like any other [new work](super::work). A tenant may message and read every actor in its
-//! namespace, but may change the state only of its own actors, whose names begin with `NAMESPACE:`. Its *private* lanes
-//! are named in the same way. A [read token](crate#terms) shows only the listed fields of one actor's state.
+//! namespace, but may change the state only of its own actors, whose names begin with `NAMESPACE:`. A
+//! [read token](crate#terms) shows only the listed fields of one actor's state.
 
 use super::Checked;
 use super::work::NewWork;

@@ -1,7 +1,7 @@
-//! Restricts a [confined caller](crate#terms), which may use only one namespace, to its own bulk jobs.
+//! Restricts a [confined caller](crate#terms) to its own bulk jobs.
 //!
 //! A bulk job applies one action to all executions that match a filter, and belongs to the namespace in that filter. A
-//! *foreign* job, one of another namespace, must look like one that does not exist.
+//! [foreign](crate#terms) job must look like one that does not exist.
 
 use super::Checked;
 use super::creates::taken;

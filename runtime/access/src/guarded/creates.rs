@@ -1,9 +1,8 @@
-//! Checks the calls that create executions, flows, children and undos, for a caller that is *confined* to one
-//! namespace.
+//! Checks the calls that create executions, flows, children and undos, for a [confined caller](crate#terms).
 //!
 //! That caller's new work is [checked and gets the caller's limits](super::work). A caller can also choose ids. If the
-//! chosen id is *foreign*, which means that an execution or flow in another namespace has it, the call fails with
-//! `id_taken` instead of reporting a duplicate.
+//! chosen id belongs to a [foreign](crate#terms) execution or flow, the call fails with `id_taken` instead of reporting
+//! a duplicate.
 
 use super::Checked;
 use super::work::{NewWork, actor_of};

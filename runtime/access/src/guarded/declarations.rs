@@ -1,4 +1,4 @@
-//! Checks the task declarations of a *confined* worker, one whose API key is restricted to a namespace.
+//! Checks the task declarations of a [confined](crate#terms) worker.
 //!
 //! Operators submit tasks with their declared priority and policy. So a declaration may contain only what the worker's
 //! own API key could submit.

@@ -1,4 +1,4 @@
-//! Keeps a *confined* caller, one that is restricted to a namespace, from erasing work in a lane that it may not use.
+//! Keeps a [confined caller](crate#terms) from erasing work in a lane that it may not use.
 //!
 //! The engine already limits the call to the caller's namespace, but an operator may have put work there in lanes that
 //! the caller was not granted.

@@ -1,4 +1,4 @@
-//! Checks the calls on budgets and quotas for a *confined* caller, or tenant, which may use only one namespace.
+//! Checks the calls on budgets and quotas for a [confined caller](crate#terms).
 //!
 //! Several tenants may share a budget, so the keys of their usage reports and reservations are kept apart. No tenant
 //! may learn of the budgets and quotas that are not assigned to it, so its lists show only its own.

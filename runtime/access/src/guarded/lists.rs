@@ -1,8 +1,7 @@
 //! Removes other namespaces' data from lists, statistics and explanations.
 //!
 //! The arguments of these operations cannot restrict the whole response to one namespace. So the response is filtered
-//! afterwards for a *confined* caller, which may use only one namespace. A lane is *private* to that caller if its name
-//! begins with `NAMESPACE:`.
+//! afterwards for a [confined caller](crate#terms).
 
 use super::Checked;
 use leasehold_contract::{

@@ -1,4 +1,4 @@
-//! Checks calls to live actors, and hides their stored states from callers that are *confined* to one namespace.
+//! Checks calls to live actors, and hides their stored states from [confined callers](crate#terms).
 //!
 //! Live actors belong to no namespace, so the table of operations denies all their operations to a confined caller. But
 //! their states are stored beside those of durable actors in the namespace `default`, to which a caller may be

@@ -1,10 +1,7 @@
 //! Wraps an engine so that each call is checked for one caller.
 //!
-//! Each operation has a *row* in the table of operations, which names the scopes that it needs. Two kinds of callers
-//! are *restricted*, which means that some executions are hidden from them:
-//!
-//! * A *confined* caller, also called a *tenant*, is limited to one namespace.
-//! * A caller with a *read token* may read only one execution or actor.
+//! An operation's [row](crate#terms) names the scopes that it needs. [Confined callers](crate#terms), or tenants, and
+//! callers with a read token are *restricted*, which means that some executions are hidden from them.
 //!
 //! Every method takes the same path:
 //!

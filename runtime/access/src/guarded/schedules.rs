@@ -3,7 +3,7 @@
 //! A schedule's target is the execution or flow that it submits. Defining a schedule checks the target as [new
 //! work](super::work). Triggering, backfilling or resuming it checks the stored target.
 //!
-//! A caller that is *confined* to one namespace must not use a schedule to run work that it could not submit directly.
+//! A [confined caller](crate#terms) must not use a schedule to run work that it could not submit directly.
 
 use super::Checked;
 use super::subject::Name::{Change, Label, Namespace};

@@ -1,7 +1,7 @@
 //! Checks the ids, lanes and limits in the arguments of a confined caller, or of the holder of a read token.
 //!
-//! A *confined* caller may use only one namespace, and anything in another namespace is *foreign* to it. The [crate's
-//! documentation](crate#terms) also defines private lanes, ceilings and read tokens.
+//! The [crate's documentation](crate#terms) defines confined callers, foreign ids, private lanes, ceilings and read
+//! tokens.
 //!
 //! Each operation lists the relevant parts of its arguments as [`Name`]s. [`Checked::confine`] accepts, rejects or
 //! rewrites each of them before the engine sees the call.

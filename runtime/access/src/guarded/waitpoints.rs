@@ -1,7 +1,7 @@
 //! Protects the ids of waitpoints. Callers choose them, and all namespaces in a partition share one space of ids.
 //!
-//! A caller that is confined to one namespace must not read the token of a *foreign* waitpoint, one in another
-//! namespace, because the token lets its holder send signals there.
+//! A [confined caller](crate#terms) must not read the token of a foreign waitpoint, because the token lets its holder
+//! send signals into that waitpoint's namespace.
 
 use super::Checked;
 use super::creates::taken;

@@ -1,4 +1,4 @@
-//! Checks the work that a caller submits if that caller is *confined* to one namespace.
+//! Checks the work that a [confined caller](crate#terms) submits.
 //!
 //! The work must be in a lane that the caller may use, and have the caller's budgets and quota, its *limits*. It must
 //! also stay within the caller's *ceilings*, the highest priority and the longest retention that it may set.

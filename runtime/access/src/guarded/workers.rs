@@ -1,5 +1,4 @@
-//! Checks polls and the registration of workers, for a caller that is *confined* to one namespace. Anything in another
-//! namespace is *foreign* to it.
+//! Checks polls and the registration of workers, for a [confined caller](crate#terms).
 //!
 //! Callers choose the ids of their polls and worker instances, and the engine compares those ids across namespaces. So
 //! a poll's id is combined with the namespace, and an instance id that another namespace uses is rejected.

@@ -1,7 +1,7 @@
 //! The arguments and outcomes of `delete_actors` and `forget_reminder`, which change many durable actors at once.
 //!
 //! An actor is addressed by a *name*, such as `cart`, and a *key*, such as a customer's id. Both operations select keys
-//! of one name. A *reminder* is a message that an actor has scheduled for itself.
+//! of one name. [`super::views`] describes reminders.
 
 use leasehold_core::ids::Namespace;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The arguments of `submit_flow`: the declaration of a whole flow, before it is stored.
 //!
-//! In this file a *node* is a member of the flow, and an *edge* is a dependency, which makes a *downstream* member wait
-//! for an *upstream* one. A member's *join* says how many of its upstreams must succeed.
+//! In this file a *node* is a member of the flow, and an *edge* is a dependency between two [members](crate::flows). A
+//! member's *join* says how many of its upstreams must succeed.
 //!
 //! The caller names each member, so that it can declare dependencies before the executions have ids.
 //! [`FlowSpec::check`] validates all that needs no store: sizes, names, both ends of each dependency, cycles and joins.

@@ -1,6 +1,6 @@
 //! The responses of the operations that describe and list flows, their members and their dependencies.
 //!
-//! A dependency, or *edge*, makes a *downstream* member wait for an *upstream* one. A member's *join*, or *edge group*,
+//! Each dependency between [members](crate::flows) is an [edge](super::spec). A member's *join*, or *edge group*,
 //! tracks all its dependencies and says how many must succeed. A member is *wanted* unless it was needed only for
 //! quorums that were reached without it.
 

@@ -7,9 +7,9 @@
 //! A message is *brief* if it calls an actor and has no journal. Such messages can be very numerous, so they log fewer
 //! events and are deleted sooner.
 //!
-//! An *ask* is a message whose sender waits for the result. It is *patient* if it has the long retry policy
-//! `patient_retries`. It then gets a few retries as the first message of the mailbox, and afterwards leaves the mailbox
-//! between retries, so that it does not block the actor.
+//! An [ask](crate::mailbox) is *patient* if it has the long retry policy `patient_retries`. It then gets a few retries
+//! as the first message of the mailbox, and afterwards leaves the mailbox between retries, so that it does not block
+//! the actor.
 
 use super::{DEADLOCK, FRONT_RETRIES, MailboxAddress, OnFailure, REJECTED, STATE_CHANGED};
 use crate::error::EngineError;

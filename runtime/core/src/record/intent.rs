@@ -3,8 +3,8 @@
 //! An intent is committed together with its cause, and delivered at least once, so each `Effect` must be safe to
 //! repeat. Most effects concern budgets and quotas, which are in other partitions than their executions.
 //!
-//! A *waiter* is an execution that is queued for a limit, and a *ledger* records what one execution has spent of a
-//! budget. [`crate::record::limits`] explains these, and a quota's slots, tickets and audits.
+//! A *ledger* records what one execution has spent of a budget. [`crate::record::limits`] explains ledgers, waiters,
+//! and a quota's slots, tickets and audits.
 
 use super::limits::{LimitId, Slot, Stop, Waiter};
 use super::{Named, Post, RecordKey, RecordKind, StoredCommand};

@@ -1,8 +1,8 @@
 //! Defines the records of schedules, and of the sets of schedules that one owner declares in code.
 //!
-//! A [schedule](crate::schedule) creates one *run*, an execution or a flow, at each scheduled time. Its *target* is the
-//! template of those runs. In this file, "a time" is one of these scheduled times, such as Monday at 09:00. It is
-//! *nominal*: it excludes jitter. A schedule still *owes* runs for the times between its `cursor` and now.
+//! A [schedule](crate::schedule) creates one run from its target at each scheduled time. In this file, "a time" is one
+//! of these scheduled times, such as Monday at 09:00. It is *nominal*: it excludes jitter. A schedule still *owes* runs
+//! for the times between its `cursor` and now.
 //!
 //! An *owner* here is the name under which an application declares a set of schedules, and not the owner of a
 //! partition.

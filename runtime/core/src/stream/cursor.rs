@@ -1,5 +1,5 @@
-//! Identifies the *frames*, the pieces of an attempt's [output stream](crate::stream), and the positions from which a
-//! reader continues.
+//! Identifies the frames of an attempt's [output stream](crate::stream), and the positions from which a reader
+//! continues.
 //!
 //! A position is `start`, `end`, `<ms>` or `<ms>-<seq>`, and ranges include both ends. To page through a stream, add 1
 //! to the last frame's `seq` and continue from there while `has_more` is true.

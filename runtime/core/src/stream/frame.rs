@@ -1,5 +1,5 @@
-//! Defines a *frame*, one piece of an attempt's [output stream](crate::stream): as a worker sends it, as a store keeps
-//! it and as a reader sees it.
+//! Defines a frame of an attempt's [output stream](crate::stream): as a worker sends it, as a store keeps it and as a
+//! reader sees it.
 //!
 //! A frame's mode says how long it is kept, and each mode numbers its own frames. One mode makes the frame a patch of
 //! the attempt's summary, a JSON object that holds its accumulated output.

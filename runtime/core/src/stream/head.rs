@@ -1,9 +1,7 @@
 //! Counts the frames of an attempt's [output stream](crate::stream), and decides which are kept, so that a stream
 //! cannot grow without bound.
 //!
-//! A *frame* is one piece of a handler's output. Its *mode* says how long it is kept: it is durable, a patch of the
-//! attempt's summary, or best effort. Each mode has its own `Track`, which numbers its frames from 0. That number is a
-//! frame's *place*.
+//! Each [mode](crate::stream) has its own `Track`, which numbers its frames from 0. That number is a frame's *place*.
 //!
 //! `StreamHead` is the record with those counters, and lets an append proceed without reading any frame.
 

@@ -1,8 +1,8 @@
 //! `POST /v1/workers/{worker_id}/claim`: one route for two operations. The request's fields select between them.
 //!
 //! * With `credits`, the number of tasks that the worker can take, it claims up to that many ([`poll_tasks`]).
-//! * With `grant_ttl_ms`, the worker gets a *grant*, which reserves one execution for it ([`claim_for_worker`]). The
-//!   worker then claims that execution in a second request.
+//! * With `grant_ttl_ms`, the worker gets a grant for one execution ([`claim_for_worker`]). The worker then claims that
+//!   execution in a second request.
 
 use super::poll_tasks;
 use crate::answer::Maybe;

@@ -1,7 +1,7 @@
 //! Encodes the payloads of submissions, and gives the client its methods for key rotation and object cleanup.
 //!
-//! An *object* is a large value that the [codec](crate::codec) keeps in object storage, such as S3. Several engines can
-//! share that storage, so each object records which engines own it.
+//! Several engines can share the [codec](crate::codec)'s object storage, such as S3, so each object records which
+//! engines own it.
 
 use super::Client;
 use super::draft::{Draft, FlowDraft};

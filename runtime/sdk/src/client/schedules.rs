@@ -1,6 +1,6 @@
 //! Gives the client its methods to store, list and control schedules. `schedule.rs` builds their definitions.
 //!
-//! In this file, a *run* is the execution or flow that a schedule submits for one due time.
+//! Some of the methods act on a schedule's [runs](super::schedule).
 
 use super::Client;
 use super::schedule::Schedule;

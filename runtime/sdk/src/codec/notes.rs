@@ -1,5 +1,5 @@
-//! Records which engines own an *object*, a large value in the codec's object storage, so that several engines can
-//! share that storage.
+//! Records which engines own an [object](super::envelope), so that several engines can share the codec's object
+//! storage.
 //!
 //! A *note* is the small object `NAME.STORE_ID` next to the object `NAME`. It contains `used`, or `unused` once a
 //! [sweep](super::unused) has marked the object. The note's modification time is then the time of the mark.

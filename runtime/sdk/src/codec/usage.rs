@@ -1,7 +1,7 @@
 //! Counts how many stored values each encryption key protects, so that an operator knows when a key can be retired.
 //!
-//! A *place* is a text that says where a value is stored, such as `state default/cart/ann`. An *object* is a large
-//! value in the codec's object storage.
+//! A *place* is a text that says where a value is stored, such as `state default/cart/ann`. Large values are stored as
+//! [objects](super::envelope).
 
 use super::decoder::{mentions_envelope, unindented};
 use super::encoder::Object;

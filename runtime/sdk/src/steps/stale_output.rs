@@ -1,8 +1,8 @@
 //! Tracks the steps whose streamed output is outdated, so that a later attempt can [withdraw](super::retry_mark) it.
 //!
-//! An execution's output stream consists of *frames*, each labelled with the step that wrote it. A retry or a replay
-//! may *forget* a step's outcome, so that the step runs again. A marker frame then tells readers to discard the frames
-//! that the step wrote before.
+//! Each [frame](super::retry_mark) is labelled with the step that wrote it. A retry or a replay may *forget* a step's
+//! outcome, so that the step runs again. A marker frame then tells readers to discard the frames that the step wrote
+//! before.
 //!
 //! The other SDKs keep this in the worker's frame writer.
 

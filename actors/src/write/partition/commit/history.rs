@@ -1,6 +1,6 @@
 //! Maintains a record with the counts of a partition's ended executions. See `docs/design/observability.md#counts`.
 //!
-//! After a restart, a scan (the *census*) counts the stored executions for the metrics. This record lets it skip those
+//! After a restart, the [census](crate::services::stats::census) runs again. This record lets it skip the executions
 //! that ended up to a cutoff time. The record changes in two ways:
 //!
 //! * `follow` keeps it exact when an execution that it covers is changed or deleted.

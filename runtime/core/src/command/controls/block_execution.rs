@@ -4,7 +4,7 @@
 //! *Admission* is the check whether an execution may start. `block_route` is the same operation with the reason
 //! [`AdmissionBlock::WaitingForCapableWorker`].
 //!
-//! An execution cannot be blocked while a *grant* reserves it for a worker.
+//! An execution cannot be blocked while it has a [grant](crate::record::Grant).
 
 use crate::command::leases::fencing;
 use crate::command::{ExecutionRule, text};

@@ -1,6 +1,7 @@
 //! `reschedule_execution`: changes the time at which a waiting, delayed or rate-limited execution may start.
 //!
-//! That time cannot change while a *grant* has reserved the execution for a worker that is about to claim it.
+//! That time cannot change while the execution has a [grant](crate::record::Grant), because a worker is about to claim
+//! it.
 
 use crate::command::ExecutionRule;
 use crate::decision::{Context, Rejection};

@@ -1,7 +1,7 @@
 //! `claim_execution`: use a grant and start a new attempt.
 //!
-//! A *grant* reserves an execution for one worker, which has obtained it with `issue_claim_grant`. Fleets use `claim`
-//! instead, which needs no grant.
+//! The worker has obtained the [grant](crate::record::Grant) with `issue_claim_grant`. Fleets use `claim` instead,
+//! which needs no grant.
 
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::command::registry::lanes;

@@ -1,8 +1,7 @@
 //! `issue_grant_and_claim`: an operator takes one execution, whatever capabilities it requires of a worker.
 //!
-//! A worker can first reserve an execution with a *grant*, and claim it in a second call. Despite its name, this
-//! command stores no grant: the operator gets the lease at once. If an attempt has released its lease without ending,
-//! that attempt continues instead of a new one.
+//! Despite its name, this command stores no [grant](crate::record::Grant): the operator gets the lease at once. If an
+//! attempt has released its lease without ending, that attempt continues instead of a new one.
 
 use crate::command::ExecutionRule;
 use crate::command::leases::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};

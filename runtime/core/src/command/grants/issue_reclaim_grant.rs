@@ -1,5 +1,4 @@
-//! `issue_reclaim_grant`: reserves an execution whose lease was lost for one worker, for a short time. That reservation
-//! is called a *grant*.
+//! `issue_reclaim_grant`: gives one worker a [grant](crate::record::Grant) for an execution whose lease was lost.
 //!
 //! The worker then calls `reclaim_execution` to start a new attempt. An execution that has reached its maximum number
 //! of reclaims fails here instead.

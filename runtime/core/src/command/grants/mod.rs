@@ -1,7 +1,7 @@
 //! Issues and consumes grants, and records capability mismatches.
 //!
-//! A *grant* reserves an execution for one worker, which then claims it in a second call. Fleets use `claim` instead,
-//! which needs only one call.
+//! Claiming with a [grant](crate::record::Grant) takes two calls. Fleets use `claim` instead, which needs only one
+//! call.
 //!
 //! A mismatch is recorded when a worker lacks a [capability](crate::capability) that the execution requires.
 

@@ -1,8 +1,7 @@
 //! `append_frame`: a worker adds frames to the stream of its attempt.
 //!
-//! The [stream](crate::stream) carries live output, such as a model's tokens, in pieces called *frames*. A frame's
-//! *mode* says whether it is stored durably, is kept only briefly (best effort), or patches a JSON summary of the
-//! stream. The stream's counters are in its head record.
+//! The [frames](crate::stream) carry live output, such as a model's tokens. The stream's counters are in its head
+//! record.
 
 use super::fencing::{self, OnExpiry, Source};
 use crate::command::{ExecutionRule, text};

@@ -1,8 +1,8 @@
 //! Maintains [budgets and quotas](crate::record::limits): applies the intents that executions send them, does the work
 //! that has become due, and repairs their counters.
 //!
-//! An `Effect` is the content of such an intent, and an *alarm* is the timer of a limit or of one of its records. A
-//! limit's `head` has the counters that budgets and quotas share.
+//! An `Effect` is the content of such an intent. Both a limit and its records can have an
+//! [alarm](crate::record::limits). A limit's `head` has the counters that budgets and quotas share.
 //!
 //! An audit checks that an execution still uses its quota slot. The slot's ticket is valid while it is above the
 //! execution's `turn`, which grows with each admission (see `admission.rs`).

@@ -1,8 +1,7 @@
 //! Holds the rules of budgets and quota policies.
 //!
-//! A limit and its executions are in different partitions, so they exchange commands. A quota admits a claim by storing
-//! a *slot* with a numbered *ticket*. A refused execution becomes a *waiter*, which the limit's timer, its *alarm*,
-//! wakes later.
+//! A limit and its executions are in different partitions, so they exchange commands. [`crate::record::limits`]
+//! explains their slots, tickets, waiters and alarms.
 //!
 //! ```text
 //! partition of the execution                      partition of the limit
@@ -13,8 +12,8 @@
 //!   AuditSlots          ◀────────────────────────────  old slots; then TendLimit
 //! ```
 //!
-//! A slot is stored before its lease is issued, and freed after that lease ends. An *audit* finds the slots whose claim
-//! never came. It invalidates their tickets before it frees them, so that a late claim cannot use one.
+//! A slot is stored before its lease is issued, and freed after that lease ends. If the claim never comes, an audit
+//! invalidates the slot's ticket before it frees the slot, so that a late claim cannot use it.
 //!
 //! [`crate::record::limits`] defines the terms.
 

@@ -1,8 +1,8 @@
 //! Lets the keys of a quota policy share the records in which their slots are stored.
 //!
 //! A [quota policy](crate::record::limits) can have many keys, such as one per customer, and writing a record for each
-//! would be expensive. So a key below its limit has no record. Its slots are *pooled* with those of the policy's other
-//! keys, in one record, a *page*, for each partition of the executions.
+//! would be expensive. So a key below its limit has no record. Its slots are [pooled](crate::record::limits) in one
+//! record, a *page*, for each partition of the executions.
 //!
 //! `Pool` holds working copies of the pages that one command edits. A `KeyRange` is the id prefix that all keys of a
 //! policy share.

@@ -1,7 +1,7 @@
 //! Completes a [yield](super::yields): moves the asks that a deadlocked message blocked ahead of it, and replays it.
 //!
-//! An *ask* is a message whose sender waits for the result, so asks can form a cycle. The mailbox's first message, its
-//! *front*, breaks that cycle: it undoes its steps, lets the blocked asks run, and then runs again.
+//! [Asks](crate::mailbox) can form a cycle. The mailbox's [front](crate::mailbox) breaks that cycle: it undoes its
+//! steps, lets the blocked asks run, and then runs again.
 
 use super::open;
 use super::step_results::keeps_result;

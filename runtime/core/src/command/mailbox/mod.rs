@@ -5,9 +5,8 @@
 //!                                                                 └── failed permanently ──▶ the mailbox pauses
 //! ```
 //!
-//! The *front* is the first message in the queue, and the only one that can be claimed. A front whose failure pauses
-//! the mailbox is its *poison* message. To edit a mailbox, a rule gets a copy from `open`, changes it, and stages it
-//! with `Mailbox::close`.
+//! [`crate::mailbox`] explains the front and poison messages. To edit a mailbox, a rule gets a copy from `open`,
+//! changes it, and stages it with `Mailbox::close`.
 //!
 //! [`follow`] inspects the changes of every command, so the next message starts however the previous one finished.
 //!

@@ -1,8 +1,8 @@
-//! Pauses and resumes a mailbox for an operator, and marks a mailbox as stuck if its first message makes no progress.
+//! Pauses and resumes a mailbox for an operator, and marks a mailbox as stuck if its front makes no progress.
 //!
-//! That first message is the *front*. If a failed message (the *poison*) has paused the mailbox, the operator must
-//! retry or skip it. A pause `is_ordered` if an operator requested it. Being stuck only tells operators to look at the
-//! mailbox, and does not stop it.
+//! If a [poison message](crate::mailbox) has paused the mailbox, the operator must retry or skip it. A pause
+//! `is_ordered` if an operator requested it. Being stuck only tells operators to look at the mailbox, and does not stop
+//! it.
 
 use super::{LookAtMailbox, follow, open};
 use crate::command::flow::{FlowView, Halt, On};

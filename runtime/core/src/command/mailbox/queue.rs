@@ -6,7 +6,7 @@
 //! Paging keeps the mailbox's record small, however long the queue is. `Mailbox::first` has the ids in the record.
 //! Pages are numbered from 1, and `Mailbox::pages` holds the first and the last number.
 //!
-//! The last two functions order replayed messages relative to the *poison*, the failed message that paused the mailbox.
+//! The last two functions order replayed messages relative to the [poison message](crate::mailbox).
 
 use crate::error::EngineError;
 use crate::ids::ExecutionId;

@@ -1,8 +1,8 @@
-//! Keeps the order of a bulk replay in a mailbox that a failed message has paused.
+//! Keeps the order of a bulk replay in a mailbox that a [poison message](crate::mailbox) has paused.
 //!
-//! That failed message is called the *poison*. A replayed poison returns to the front of the queue, while any other
-//! replayed message joins the end. If a bulk job replays the poison and an older message, the older one would thus run
-//! last. So it is moved to the front, and the poison later returns directly behind it.
+//! A replayed poison returns to the front of the queue, while any other replayed message joins the end. If a bulk job
+//! replays the poison and an older message, the older one would thus run last. So it is moved to the front, and the
+//! poison later returns directly behind it.
 
 use super::finish::move_up;
 use super::open;

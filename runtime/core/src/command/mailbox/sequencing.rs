@@ -3,8 +3,8 @@
 //! `join` queues a message as blocked, and `follow` removes it once it has settled. Both end in `Mailbox::close`, which
 //! unblocks the first message, the front, and sets the timer that detects a stuck mailbox.
 //!
-//! A front that fails permanently can pause the mailbox, and is then recorded as its *poison*. An *ask* is a message
-//! whose sender waits for the result. [`Mailbox`] and [`Message`] document the fields that this file updates.
+//! This file also pauses the mailbox for a [poison message](crate::mailbox). [`Mailbox`] and [`Message`] document the
+//! fields that this file updates.
 
 use super::queue::replayed_ahead;
 use super::step_results::keeps_result;

@@ -1,10 +1,10 @@
-//! Finishes the first message of a mailbox without running it: either it duplicates an earlier message, or its finished
-//! steps were computed from an older state of the actor.
+//! Finishes the [front](crate::mailbox) of a mailbox without running it: either it duplicates an earlier message, or
+//! its finished steps were computed from an older state of the actor.
 //!
 //! A timer does this, so that a long series of such messages is spread over many decisions.
 //!
-//! That first message is the *front*. A duplicate repeats an earlier message's idempotency key, and is marked with
-//! `RepeatOf`. Steps can be outdated if the message has let others run first to break a deadlock (see `yields.rs`).
+//! A duplicate repeats an earlier message's idempotency key, and is marked with `RepeatOf`. Steps can be outdated if
+//! the message has let others run first to break a deadlock (see `yields.rs`).
 
 use super::ending::{begin, end};
 use super::{fail_unrun, open};

@@ -1,8 +1,8 @@
 //! Lets a message that nobody waits for give way in a deadlock, instead of failing permanently. See
 //! `docs/design/actors.md#deadlocks`.
 //!
-//! An *ask* is a message whose sender waits for the result. In a deadlock, the running message of a mailbox waits for
-//! an ask that it sent, while another ask in the cycle is queued behind it. The running message can then *yield*:
+//! In a deadlock, the running message of a mailbox waits for an [ask](crate::mailbox) that it sent, while another ask
+//! in the cycle is queued behind it. The running message can then *yield*:
 //!
 //! 1. The probe that searches for the cycle (`steps/probe.rs`) notes the queued ask on the message, with `note_ask`.
 //! 2. The ask that the message sent fails as `deadlock`, which `note_deadlock` records.

@@ -12,8 +12,8 @@
 //! - The child has stored no step, and an option that cannot be updated has changed (see `full_policy/adopt.rs`). A
 //!   child with stored steps keeps the old values of such options.
 //!
-//! A *posted* child may be in another partition, so the parent cannot read it. The parent knows it only by the
-//! `PostedSpawn` that is stored with the entry (see `posted.rs`). `Remains` says what is left of an earlier child.
+//! A parent cannot read a [posted](super::posted) child. The parent knows it only by the `PostedSpawn` that is stored
+//! with the entry (see `posted.rs`). `Remains` says what is left of an earlier child.
 
 use super::follow;
 use super::writer::JournalWriter;

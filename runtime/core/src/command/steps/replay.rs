@@ -1,7 +1,7 @@
 //! Prepares the replay of an execution that has a parent, a handler that may still be running (see `linger.rs`), or
 //! other executions that wait for it to settle (see `succession.rs`).
 //!
-//! A *posted* child may be in another partition than its parent (see `posted.rs`).
+//! The execution may be a [posted](super::posted) child.
 //!
 //! If an undo has failed, the effect of its step remains. The parent then *keeps* that step: a replay of the parent
 //! uses its stored result. So a replay of the undo has to tell the parent, and is refused if the parent has run again.

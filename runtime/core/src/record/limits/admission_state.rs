@@ -5,7 +5,7 @@
 //! quota is in another partition and commits separately, so the execution keeps its own record of which tickets are
 //! used up.
 //!
-//! A *grant* is a short reservation of an execution for one named worker, which then takes the lease.
+//! A [grant](crate::record::Grant) needs that permission too.
 
 use crate::ids::{BudgetId, LeaseEpoch, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig, PartitionFamily};

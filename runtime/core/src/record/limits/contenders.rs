@@ -3,8 +3,8 @@
 //! A *contender* is an execution that waits for the quota, or that was woken but has not asked for its concurrency slot
 //! yet.
 //!
-//! An execution's *rank* is its position in its lane, by priority and then by age. The ranks of one priority form a
-//! *band*, and a lower band is more urgent. There is one count for each band.
+//! Each priority has a [band](crate::record::band) of [ranks](crate::record::Execution::rank), and a lower band is more
+//! urgent. There is one count for each band.
 
 use super::quota::Quota;
 use crate::error::EngineError;

@@ -9,7 +9,7 @@
 //! the keys in the policy's partition. [Slots, waiters and alarms](crate::record::limits) know only this id, so they
 //! work as for any quota.
 //!
-//! A policy can also have a *total*, a limit across all its keys (`total.rs`).
+//! A policy can also have a [total](super::total).
 //!
 //! A key's record has a copy of the policy's limits, which `Quota::follow` refreshes on each change. The record is
 //! deleted when the key is idle.
