@@ -1,4 +1,5 @@
 import asyncio
+import gc
 import json
 import os
 import queue
@@ -76,6 +77,13 @@ def eventually(holds):
 
 def journal(run):
     return [f"{entry['kind']} {entry.get('name', '')}".strip() for entry in run.steps()]
+
+
+@pytest.fixture
+def caplog(caplog):
+    """Leaves out what asyncio logs about the tasks of earlier tests, whenever they happen to be collected."""
+    gc.collect()
+    return caplog
 
 
 @pytest.fixture
