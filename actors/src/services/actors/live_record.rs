@@ -12,6 +12,7 @@ use crate::apps::live::Inputs;
 use crate::apps::ownership_term::OwnershipTerm;
 use crate::engine::EngineHandle;
 use crate::write::router::unserved;
+use leasehold_backend::Backoff;
 use leasehold_contract::{ActorSnapshot, EngineError, EngineResult, JsonText, MailboxAddress};
 use leasehold_core::command::{LiveWrite, LoadLiveState, WriteLiveState};
 use leasehold_core::mailbox::EMPTY_CLAIM_MS;
@@ -21,9 +22,8 @@ use std::time::Duration;
 use uuid::Uuid;
 
 const OP: &str = "store_state";
-/// The first pause between two tries. It doubles up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The pauses between two tries.
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 /// For this long after a write began, a later instance's claim cannot have been both made and expired.
 const RECENT: Duration = Duration::from_millis(EMPTY_CLAIM_MS / 2);
 
@@ -137,7 +137,7 @@ impl LiveRecord {
     pub async fn keep_trying<T, F: Future<Output = EngineResult<T>>>(&self, call: impl Fn() -> F) -> EngineResult<T> {
         let env = &self.engine.env;
         let tries = async {
-            let mut pause = PAUSE_MIN;
+            let mut pauses = PAUSES;
             loop {
                 match call().await {
                     Err(error) if may_pass(&error) => {
@@ -145,8 +145,7 @@ impl LiveRecord {
                     }
                     outcome => return outcome,
                 }
-                env.clock.sleep(pause).await;
-                pause = PAUSE_MAX.min(pause * 2);
+                env.clock.sleep(pauses.next_pause()).await;
             }
         };
         env.terms.node_ended.unless(tries).await.unwrap_or(Err(EngineError::OutcomeUnknown { op: OP }))
