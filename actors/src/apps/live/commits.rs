@@ -10,7 +10,7 @@
 //! arrive during a write share the next one.
 //!
 //! An [`Effect`], such as a reply, is held until all changes that the actor made before it are durable. The actor
-//! itself goes on to its next message.
+//! itself continues with its next message.
 //!
 //! A *fault* is a failed write, or a method that changed the state and did not finish. The instance's memory then no
 //! longer matches the store, so its further effects are dropped, and it is stopped.
@@ -182,7 +182,7 @@ impl Commits {
 
     /// Gives the staged changes their number, and starts the writer's task unless it runs.
     fn seal(self: &Arc<Self>, state: &mut State) {
-        // A method that goes on after a rollback would otherwise store only the second half of its changes.
+        // A method that continues after a rollback would otherwise store only the second half of its changes.
         if state.rolled_back.is_some() || state.fault.is_some() {
             state.abandon_staged();
         }

@@ -1,7 +1,7 @@
 //! Passes the outcome of a live actor's method to its *asker*, the caller that waits for it.
 //!
 //! Most methods return their result, which is sent at once. A method may instead return a future, and so reply *late*.
-//! That future runs in a task of its own, while the actor goes on to its next message.
+//! That future runs in a task of its own, while the actor continues with its next message.
 
 use super::HookError;
 use super::envelope::{Delivery, Receipt};

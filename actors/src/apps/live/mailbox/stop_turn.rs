@@ -63,7 +63,7 @@ impl StopTurn {
     }
 }
 
-/// A stop hook's call to another actor. If it is dropped before [`Self::end`], the hook goes on without a turn.
+/// A stop hook's call to another actor. If it is dropped before [`Self::end`], the hook continues without a turn.
 pub(in crate::apps::live) struct Away<'a> {
     clock: &'a dyn Clock,
     mailbox: &'a Mailbox,
