@@ -43,7 +43,7 @@ const PRODUCT: Program = (
     "product",
     &[
         "stores::",
-        "live_actors_respond_while_a_backlog",
+        "blocking::live_actors_respond_",
         "each_alert_fires",
         "the_commands_of_the_page_on_access",
         "an_open_demo_serves_a_shop",

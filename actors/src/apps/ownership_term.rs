@@ -48,6 +48,8 @@ pub struct Term {
     pub(crate) lease: Arc<NodeLease>,
     pub(crate) departure: Departure,
     pub(crate) predecessors: Arc<Predecessors>,
+    /// True once a live actor has run in this term.
+    pub(crate) has_live_actors: AtomicBool,
     /// True while no partition actor on this node serves the partition.
     is_paused: AtomicBool,
     /// Is notified when the term is resumed.
@@ -82,6 +84,7 @@ impl OwnershipTerm {
             lease,
             departure: Departure::default(),
             predecessors,
+            has_live_actors: AtomicBool::new(false),
             is_paused: AtomicBool::new(false),
             resumed: Notify::new(),
         }))
@@ -112,6 +115,12 @@ impl OwnershipTerm {
         self.lease.holds() && self.seems_to_hold()
     }
 
+    /// A cheaper [`Self::holds`], for a caller that has just read the coarse clock.
+    #[inline]
+    pub(crate) fn holds_at(&self, coarse: Duration) -> bool {
+        self.lease.holds_at(coarse) && self.seems_to_hold()
+    }
+
     /// Waits until the term holds. Never returns once it has ended.
     pub(crate) async fn until_holds(&self) {
         loop {
@@ -125,7 +134,8 @@ impl OwnershipTerm {
     }
 
     /// Like [`Self::holds`], but reads no clock. So it misses an expired lease until the node has noticed that.
-    pub(crate) fn seems_to_hold(&self) -> bool {
+    #[inline]
+    fn seems_to_hold(&self) -> bool {
         !self.ended.is_set() && !self.is_paused.load(Ordering::Acquire) && !self.has_lost_a_lease()
     }
 }

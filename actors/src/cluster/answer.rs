@@ -120,6 +120,11 @@ fn text(error: EngineError) -> String {
 
 /// Decodes the request of a member, and starts its handler.
 fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> EngineResult<Answer> {
+    // The most frequent request comes first, and needs no router.
+    if route == ToActor::ROUTE {
+        return one(body, |request: ToActor| async move { live::answer(&member.engine, request).await });
+    }
+
     let engine = &member.engine;
     let router = member.engine.router.clone();
 
@@ -164,7 +169,6 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         FollowLog::ROUTE => many(body, |FollowLog {}| relay::stream_entries(member)),
         Call::ROUTE => one(body, |call: Call| remote_answers::answer(engine.clone(), call)),
         OpenFeed::ROUTE => many(body, |open: OpenFeed| remote_answers::feed(engine.clone(), open).try_flatten_stream()),
-        ToActor::ROUTE => one(body, |request: ToActor| live::answer(engine.clone(), request)),
         CheckMessage::ROUTE => one(body, |request: CheckMessage| live::check_message(engine.clone(), request)),
         AwaitActors::ROUTE => {
             one(body, |request: AwaitActors| async move { Ok(live::await_actors(&member.engine, &request).await) })

@@ -122,8 +122,9 @@ requests! {
         /// True if the argument and the reply are JSON, for a caller that is no node.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_json: bool,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        trace: Option<TraceContext>
+        /// Further tells. Once `call` is in the mailbox, the receiver adds as many as fit, and answers with their number.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        followers: Vec<MethodCall>
     } -> Option<Bytes>;
     /// Stops a live actor, and starts no instance while the request is open. The response is true if one was running.
     Data HoldActor("hold-actor") { kind: String, key: String } -> bool;
@@ -196,6 +197,8 @@ pub(crate) struct MethodCall {
     /// The asks that wait for this call, the nearest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub chain: Vec<WaitingAsk>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<TraceContext>,
 }
 
 /// An ask that a live actor's method or hook is waiting for.

@@ -22,6 +22,10 @@ const LEAP_MS: i64 = 1000;
 /// The least remaining time that an unrivalled lease reports.
 const UNRIVALLED_MS: u64 = 1000;
 
+/// A check of the lease stays true until the coarse clock's next step only if the lease has this much time left. A step
+/// is far shorter, even if the kernel is late with it.
+const STEP_MARGIN: Duration = Duration::from_millis(500);
+
 /// The time until which this node may respond without a commit.
 ///
 /// It counts from before the last successful heartbeat was sent, so it ends no later than the lease in the store.
@@ -36,6 +40,8 @@ pub struct NodeLease {
     trusted_lead_ms: Option<AtomicI64>,
     /// The lead of the wall clock over uptime when the latest heartbeat was sent.
     sent_lead_ms: AtomicI64,
+    /// The last [`Clock::coarse`] time, in nanoseconds, at which the lease was found to hold with a margin.
+    held_at_ns: AtomicU64,
     /// Notified to request an early heartbeat.
     pub(crate) doubted: Notify,
     /// Wakes the tasks that wait for the lease to hold.
@@ -56,6 +62,7 @@ impl NodeLease {
             losses: AtomicU64::new(0),
             trusted_lead_ms: None,
             sent_lead_ms: AtomicI64::new(0),
+            held_at_ns: AtomicU64::new(u64::MAX),
             doubted: Notify::new(),
             renewed: Notify::new(),
         }
@@ -108,6 +115,23 @@ impl NodeLease {
         self.losses.load(Ordering::Acquire)
     }
 
+    /// Like [`Self::holds`], for a caller that has just read [`Clock::coarse`].
+    ///
+    /// Every message to a live actor asks this, so a real clock is read again only after its coarse time has moved.
+    #[inline]
+    pub(crate) fn holds_at(&self, coarse: Duration) -> bool {
+        let now_ns = coarse.as_nanos() as u64;
+        if now_ns == self.held_at_ns.load(Ordering::Relaxed) {
+            return self.valid_until_ms.load(Ordering::Acquire) > 0;
+        }
+
+        let holds = self.holds();
+        if holds && self.clock.is_real() && self.left() > STEP_MARGIN {
+            self.held_at_ns.store(now_ns, Ordering::Relaxed);
+        }
+        holds
+    }
+
     /// Returns true if the lease is valid.
     pub fn holds(&self) -> bool {
         // The machine may have been paused since the last heartbeat, so request another one now.
@@ -148,6 +172,47 @@ mod tests {
     use futures::FutureExt;
     use leasehold_backend::ManualClock;
     use leasehold_core::time::TimestampMs;
+
+    /// A manual clock that poses as a real one, whose coarse time moves in steps of 400 ms.
+    struct Ticking(ManualClock);
+
+    impl Clock for Ticking {
+        fn now(&self) -> TimestampMs {
+            self.0.now()
+        }
+
+        fn monotonic(&self) -> Duration {
+            self.0.monotonic()
+        }
+
+        fn coarse(&self) -> Duration {
+            Duration::from_millis(ms(self.monotonic()) / 400 * 400)
+        }
+
+        fn is_real(&self) -> bool {
+            true
+        }
+
+        fn sleep_until(&self, until: Duration) -> leasehold_backend::Sleep {
+            self.0.sleep_until(until)
+        }
+    }
+
+    #[test]
+    fn a_remembered_check_outlasts_neither_the_lease_nor_its_loss() {
+        let clock = Arc::new(Ticking(ManualClock::new(TimestampMs(0))));
+        let lease = NodeLease::new(clock.clone());
+        lease.extend(lease.sending(), Duration::from_secs(1));
+        for elapsed_ms in (0..1300).step_by(10) {
+            assert_eq!(lease.holds_at(clock.coarse()), elapsed_ms < 1000, "{elapsed_ms}");
+            clock.0.advance(10);
+        }
+
+        lease.extend(lease.sending(), Duration::from_secs(6));
+        assert!(lease.holds_at(clock.coarse()));
+        lease.end();
+        assert!(!lease.holds_at(clock.coarse()));
+    }
 
     #[test]
     fn a_wait_for_the_lease_ends_only_with_a_renewal_that_is_still_valid() {

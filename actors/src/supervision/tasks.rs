@@ -93,7 +93,7 @@ impl Scope {
     /// Spawns a task on the application's runtime, and records a panic. The work must end by itself with the node.
     ///
     /// A node can have millions of these, so they share no cancellation token.
-    pub fn spawn_application(&self, work: BoxFuture<'static, ()>) {
+    pub fn spawn_application(&self, work: impl Future<Output = ()> + Send + 'static) {
         let _entered = self.0.background.application().map(Handle::enter);
         let scope = self.clone();
         tokio::spawn(AssertUnwindSafe(work).catch_unwind().map(move |ended| {

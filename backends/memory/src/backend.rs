@@ -22,6 +22,7 @@ use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{Execution, Record, RecordKey, RecordRange};
 use leasehold_core::time::TimestampMs;
 use leasehold_macros::async_impl;
+use parking_lot::Mutex;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -48,6 +49,7 @@ pub struct MemoryBackend {
     pub(crate) entries_read: AtomicU64,
     pub(crate) records_read: AtomicU64,
     pub(crate) executions_read: AtomicU64,
+    pub(crate) heartbeat_failed_at: Mutex<Option<Duration>>,
     exclusive: bool,
 }
 
@@ -55,6 +57,11 @@ impl MemoryBackend {
     /// Returns a connection without faults. Use [`Self::faults`] to add some.
     pub fn new(store: MemoryStore, clock: Arc<dyn Clock>) -> Self {
         Self::with_faults(store, clock, FaultPlan::new())
+    }
+
+    /// Returns the monotonic time of the last heartbeat into which a fault was injected.
+    pub fn heartbeat_failed_at(&self) -> Option<Duration> {
+        *self.heartbeat_failed_at.lock()
     }
 
     /// Returns a connection with a fault plan, which other connections may share.
@@ -72,6 +79,7 @@ impl MemoryBackend {
             entries_read: AtomicU64::new(0),
             records_read: AtomicU64::new(0),
             executions_read: AtomicU64::new(0),
+            heartbeat_failed_at: Mutex::default(),
             exclusive: false,
         }
     }

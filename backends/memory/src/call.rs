@@ -112,11 +112,14 @@ impl MemoryBackend {
         read: impl FnOnce(&Data, TimestampMs) -> T + Send,
     ) -> StoreResult<Option<T>> {
         self.unless_crashed().await;
-        match self.faults.on_heartbeat() {
+        let fault = self.faults.on_heartbeat();
+        if fault.is_some() {
+            *self.heartbeat_failed_at.lock() = Some(self.clock.monotonic());
+        }
+        match fault {
             Some(HeartbeatFault::Busy) => return Err(StoreError::busy("injected")),
             Some(HeartbeatFault::Delay(ms)) => self.wait(ms).await,
             Some(HeartbeatFault::Lost) => {
-                // Mark the node as dead, as another node would after its lease has expired.
                 let now = self.clock.now();
                 // Mark the node as dead, as another node would after its lease has expired. `true` skips the check of
                 // that expiry.

@@ -11,7 +11,7 @@ use crate::{assets, switch, usage};
 use axum::http::StatusCode;
 use axum::response::{Html, IntoResponse, Response};
 use leasehold_access::{CallerKind, Scope};
-use leasehold_contract::{ClusterDescription, EngineResult, ListErrors, NodeState};
+use leasehold_contract::{ClusterDescription, EngineResult, ListErrors, NodeDescription, NodeState};
 use maud::{DOCTYPE, Markup, Render, html};
 
 /// The parts of a request that are known before the caller is identified.
@@ -229,11 +229,22 @@ async fn side(cx: &Cx, current: Option<Section>) -> Markup {
     }
 }
 
+/// Counts the silent and the lost nodes. A lost one is not missing once it has been restarted at its address.
+fn count_missing(nodes: &[NodeDescription]) -> u64 {
+    let is_back =
+        |lost: &NodeDescription| nodes.iter().any(|node| node.state != NodeState::Lost && node.address == lost.address);
+    let is_missing = |node: &&NodeDescription| match node.state {
+        NodeState::Lost => !is_back(node),
+        state => state == NodeState::Silent,
+    };
+    nodes.iter().filter(is_missing).count() as u64
+}
+
 /// Renders the foot of the side bar: the number of serving or missing nodes, the store and the version.
 fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
-    let count = |states: &[NodeState]| cluster.items.iter().filter(|node| states.contains(&node.state)).count() as u64;
-    let serving = count(&[NodeState::Serving, NodeState::Forwarding]);
-    let missing = count(&[NodeState::Silent, NodeState::Lost]);
+    let is_serving = |node: &&NodeDescription| matches!(node.state, NodeState::Serving | NodeState::Forwarding);
+    let serving = cluster.items.iter().filter(is_serving).count() as u64;
+    let missing = count_missing(&cluster.items);
     let store = match cluster.store.as_str() {
         "sqlite" => "SQLite",
         "postgres" => "PostgreSQL",
@@ -328,5 +339,24 @@ fn keys() -> Markup {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_node_is_missing_until_it_is_back_at_its_address() {
+        let node = |state, address: &str| {
+            let mut node = NodeDescription::default();
+            node.state = state;
+            node.address = Some(address.to_owned());
+            node
+        };
+        let mut nodes = vec![node(NodeState::Serving, "a:1"), node(NodeState::Lost, "b:1")];
+        assert_eq!(count_missing(&nodes), 1);
+        nodes.push(node(NodeState::Serving, "b:1"));
+        assert_eq!(count_missing(&nodes), 0);
     }
 }

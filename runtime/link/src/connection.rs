@@ -1,4 +1,4 @@
-//! Opens the HTTP/2 connection of one of a [`Link`](crate::Link)'s channels, and replaces it when it ends.
+//! Opens the connection of one of a [`Link`](crate::Link)'s channels, and replaces it when it ends.
 //!
 //! Concurrent callers share one attempt to connect. A successful attempt stays in use until it is retired. A failed one
 //! gives its error to all callers for [`RETRY_PAUSE`], and is then replaced.
@@ -7,9 +7,9 @@ use crate::proof::{self, Refusal};
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
 use crate::{Duplex, Endpoint, Failure};
 use bytes::Bytes;
-use futures::FutureExt;
 use futures::channel::oneshot;
-use futures::future::Shared;
+use futures::future::{BoxFuture, Shared};
+use futures::{FutureExt, TryFutureExt};
 use h2::client::SendRequest;
 use leasehold_core::ids::NodeId;
 use leasehold_platform::background::Background;
@@ -32,22 +32,40 @@ pub(crate) struct Ends {
     pub background: Background,
 }
 
-/// The connection of a channel, from its first use until [`Connection::close`].
-#[derive(Default)]
-pub(crate) struct Connection(Mutex<State>);
+/// The handle through which calls use a connection: one for HTTP/2, and one for a [shared stream](crate::shared).
+pub(crate) trait Protocol: Clone + Send + Sync + 'static {
+    const IS_SHARED: bool;
 
-#[derive(Default)]
-struct State {
+    /// Starts the protocol on a proven connection.
+    fn start(stream: Box<dyn Duplex>) -> impl Future<Output = io::Result<(Self, Driver)>> + Send;
+}
+
+/// Reads and writes a connection until it ends.
+pub(crate) type Driver = BoxFuture<'static, io::Result<()>>;
+
+impl Protocol for SendRequest<Bytes> {
+    const IS_SHARED: bool = false;
+
+    async fn start(stream: Box<dyn Duplex>) -> io::Result<(Self, Driver)> {
+        let (sender, connection) = settings::client().handshake(stream).await.map_err(io::Error::other)?;
+        Ok((sender, connection.map_err(io::Error::other).boxed()))
+    }
+}
+
+/// The connection of a channel, from its first use until [`Connection::close`].
+pub(crate) struct Connection<P>(Mutex<State<P>>);
+
+struct State<P> {
     closed: bool,
     /// The number of the latest attempt.
     number: u64,
-    attempt: Option<Attempt>,
+    attempt: Option<Attempt<P>>,
     /// A task for each attempt, which then drives its connection. A retired connection finishes its streams.
     tasks: JoinSet<()>,
 }
 
 /// The outcome of an attempt to connect, which all its callers can await.
-type Attempt = Shared<oneshot::Receiver<Result<SendRequest<Bytes>, Failed>>>;
+type Attempt<P> = Shared<oneshot::Receiver<Result<P, Failed>>>;
 
 /// The error of an attempt, and the monotonic time from which the next attempt may start.
 #[derive(Clone)]
@@ -56,9 +74,13 @@ struct Failed {
     retry_at: Duration,
 }
 
-impl Connection {
+impl<P: Protocol> Connection<P> {
+    pub fn new() -> Self {
+        Self(Mutex::new(State { closed: false, number: 0, attempt: None, tasks: JoinSet::new() }))
+    }
+
     /// Returns the current connection with its number, and connects if there is none.
-    pub async fn sender(&self, ends: &Arc<Ends>) -> Result<(u64, SendRequest<Bytes>), Failure> {
+    pub async fn sender(&self, ends: &Arc<Ends>) -> Result<(u64, P), Failure> {
         let (number, attempt) = self.attempt(ends)?;
         match attempt.await {
             Ok(Ok(sender)) => Ok((number, sender)),
@@ -83,7 +105,7 @@ impl Connection {
     }
 
     /// Returns the current attempt with its number, and starts a new one if there is none to share.
-    fn attempt(&self, ends: &Arc<Ends>) -> Result<(u64, Attempt), Failure> {
+    fn attempt(&self, ends: &Arc<Ends>) -> Result<(u64, Attempt<P>), Failure> {
         let mut state = self.0.lock();
         if state.closed {
             return Err(Failure::reset());
@@ -108,7 +130,7 @@ impl Connection {
 }
 
 /// Returns whether an attempt has failed and its pause is over.
-fn is_spent(attempt: &Attempt, ends: &Ends) -> bool {
+fn is_spent<P: Protocol>(attempt: &Attempt<P>, ends: &Ends) -> bool {
     if attempt.peek().is_none() {
         // `peek` sees the outcome only after a poll, and all callers may have stopped polling.
         drop(attempt.clone().now_or_never());
@@ -121,7 +143,7 @@ fn is_spent(attempt: &Attempt, ends: &Ends) -> bool {
 }
 
 /// Connects, reports the outcome, and then drives the connection until it ends.
-async fn run(ends: Arc<Ends>, report: oneshot::Sender<Result<SendRequest<Bytes>, Failed>>) {
+async fn run<P: Protocol>(ends: Arc<Ends>, report: oneshot::Sender<Result<P, Failed>>) {
     let Ends { endpoint, peer, address, is_replaced, .. } = &*ends;
     match endpoint.within(CONNECT_LIMIT, connect(&ends)).await.unwrap_or(Err(Refusal::Silence)) {
         Ok((sender, connection)) => {
@@ -139,9 +161,9 @@ async fn run(ends: Arc<Ends>, report: oneshot::Sender<Result<SendRequest<Bytes>,
     }
 }
 
-/// Opens a socket, proves the cluster's secret to the peer and checks its proof, and starts HTTP/2.
-async fn connect(ends: &Ends) -> Result<(SendRequest<Bytes>, h2::client::Connection<Box<dyn Duplex>>), Refusal> {
+/// Opens a socket, proves the cluster's secret to the peer and checks its proof, and starts the protocol.
+async fn connect<P: Protocol>(ends: &Ends) -> Result<(P, Driver), Refusal> {
     let mut io = ends.endpoint.network.connect(&ends.address).await?;
-    proof::offer(&ends.endpoint, ends.peer, &mut *io).await?;
-    Ok(settings::client().handshake(io).await.map_err(io::Error::other)?)
+    proof::offer(&ends.endpoint, ends.peer, P::IS_SHARED, &mut *io).await?;
+    Ok(P::start(io).await?)
 }

@@ -7,10 +7,11 @@
 //!       ── data connection ─────▶
 //!       ── actors connection ───▶
 //!
-//!  a connection:  Network (TCP, TLS or pipes) → proof of the secret → HTTP/2
+//!  a connection:  Network (TLS over TCP, or pipes) → proof of the secret → HTTP/2 or a shared stream
 //! ```
 //!
-//! Messages are opaque bytes. A call is `POST /internal/v1/<route>` on a stream of its own.
+//! Messages are opaque bytes. A call is `POST /internal/v1/<route>` on an HTTP/2 stream of its own, except that the
+//! many small calls of live actors share one stream (`shared/`).
 //! A link never repeats a request that it has sent. [`Failure`] states whether the handler may have seen it.
 //!
 //! A call has one response. A *standing question* is a request that stays open, and may receive a stream of
@@ -34,6 +35,7 @@ mod proof;
 mod respond;
 mod serve;
 mod settings;
+mod shared;
 #[cfg(feature = "tcp")]
 mod tcp;
 

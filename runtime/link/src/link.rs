@@ -4,12 +4,12 @@
 //! long as the peer keeps the same node id.
 
 use crate::capacity::{Capacity, Permit};
-use crate::connection::{Connection, Ends};
-use crate::message::{self, ITEMS, Kind, LASTING, MSGPACK, PATH_PREFIX};
-use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX, Pool};
+use crate::connection::{Connection, Ends, Protocol};
+use crate::message::{self, ITEMS, Kind, MSGPACK, PATH_PREFIX};
+use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX, Pool, shared};
 use bytes::Bytes;
 use h2::RecvStream;
-use h2::client::ResponseFuture;
+use h2::client::{ResponseFuture, SendRequest};
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, Request, Response, StatusCode};
 use leasehold_core::ids::NodeId;
@@ -27,10 +27,14 @@ pub enum Channel {
     Control,
     /// Messages with payloads.
     Data,
-    /// The calls of live actors, which cannot be repeated. Those that are under way when a node gets a new id, as after
-    /// a restart of the store, still get their answers. See [`Link::renew`] and [`Connections`](crate::Connections).
+    /// The calls of live actors. They share one stream, which carries no standing questions.
+    ///
+    /// They cannot be repeated. So those that are under way when a node gets a new id, as after a
+    /// restart of the store, still get their answers. See [`Link::renew`] and [`Connections`](crate::Connections).
     Actors,
 }
+
+const CHANNELS: [Channel; 3] = [Channel::Control, Channel::Data, Channel::Actors];
 
 /// The connections to another node, for as long as it keeps its node id. Dropping the link closes them.
 ///
@@ -47,20 +51,26 @@ pub struct Link {
 /// The state of a channel between two resets.
 struct ChannelState {
     capacity: Capacity,
-    connection: Connection,
+    transport: Transport,
     /// The number of unanswered calls.
     waiting: AtomicUsize,
+}
+
+/// The connection of a channel, by its protocol.
+enum Transport {
+    Http(Connection<SendRequest<Bytes>>),
+    Shared(Connection<shared::Caller>),
 }
 
 impl Link {
     /// Creates a link without connecting. A call waits at most `wait` for room in its channel.
     pub fn new(endpoint: Endpoint, peer: NodeId, address: String, wait: Duration) -> Self {
-        let channels = std::array::from_fn(|_| Mutex::new(ChannelState::new()));
+        let channels = CHANNELS.map(|channel| Mutex::new(ChannelState::new(channel)));
         let ends = Ends { endpoint, peer, address, is_replaced: false.into(), background: Background::current() };
         Self { ends: Arc::new(ends), wait, channels }
     }
 
-    /// Sends a request and returns its one answer. Dropping the future resets the stream.
+    /// Sends a request and returns its one answer. Dropping the future cancels the call.
     ///
     /// [`CALLS_MAX`](crate::CALLS_MAX) and [`CALL_BYTES_MAX`](crate::CALL_BYTES_MAX) bound the unanswered calls.
     /// Once the connection stands, a call has no time limit.
@@ -69,8 +79,7 @@ impl Link {
         let state = self.state(channel);
         let _waiting = Waiting::count(&state.waiting);
         let permit = state.capacity.for_call(body.len(), &self.ends.endpoint, self.wait).await?;
-        let response = self.send(&state, channel, route, MSGPACK, body, &permit).await?;
-        read_outcome(response.await.map_err(Failure::unanswered)?).await
+        self.exchange(&state, route, body, &permit).await
     }
 
     /// Like [`Self::call`], for a handler that may take long. It counts as a standing question, and not as a call.
@@ -84,8 +93,7 @@ impl Link {
         check_size(&body)?;
         let state = self.state(channel);
         let permit = state.capacity.for_question(pool)?;
-        let response = self.send(&state, channel, route, MSGPACK, body, &permit).await?;
-        read_outcome(response.await.map_err(Failure::unanswered)?).await
+        self.exchange(&state, route, body, &permit).await
     }
 
     /// Sends a standing question, and returns when the handler has taken it.
@@ -101,8 +109,11 @@ impl Link {
     ) -> Result<Answers, Failure> {
         check_size(&body)?;
         let state = self.state(channel);
+        let Transport::Http(connection) = &state.transport else {
+            return Err(Failure::Unsent(format!("the channel {channel:?} carries no standing questions")));
+        };
         let permit = state.capacity.for_question(pool)?;
-        let response = self.send(&state, channel, route, ITEMS, body, &permit).await?;
+        let response = self.send(connection, route, ITEMS, body, &permit).await?;
         let response = response.await.map_err(Failure::unanswered)?;
         if response.status() == StatusCode::OK {
             return Ok(Answers::new(response.into_body(), permit));
@@ -115,10 +126,13 @@ impl Link {
     /// Sent requests end with [`Failure::Broken`]. Those that wait for room or a connection end with
     /// [`Failure::Unsent`].
     pub fn reset(&self) {
-        for channel in &self.channels {
-            let state = mem::replace(&mut *channel.lock(), ChannelState::new());
+        for channel in CHANNELS {
+            let state = mem::replace(&mut *self.channels[channel as usize].lock(), ChannelState::new(channel));
             state.capacity.close();
-            state.connection.close();
+            match &state.transport {
+                Transport::Http(connection) => connection.close(),
+                Transport::Shared(connection) => connection.close(),
+            }
         }
     }
 
@@ -127,7 +141,7 @@ impl Link {
     /// Nothing checks that connection any more. So use this only if the peer has not stopped responding.
     pub fn renew(&self) {
         // The pending calls hold the other references to the old state.
-        *self.channels[Channel::Actors as usize].lock() = ChannelState::new();
+        *self.channels[Channel::Actors as usize].lock() = ChannelState::new(Channel::Actors);
         self.reset();
     }
 
@@ -145,32 +159,62 @@ impl Link {
         self.channels[channel as usize].lock().clone()
     }
 
-    /// Sends a request, and returns the future of its response. `accept` tells the peer whether one answer or a stream
-    /// of them is expected.
-    async fn send(
+    /// Sends a call that has its room, and waits for the answer.
+    async fn exchange(
         &self,
         state: &ChannelState,
-        channel: Channel,
+        route: &'static str,
+        body: Bytes,
+        permit: &Permit,
+    ) -> Result<Bytes, Failure> {
+        match &state.transport {
+            Transport::Http(connection) => {
+                // The box keeps the future of a live actor's call small.
+                Box::pin(async {
+                    let response = self.send(connection, route, MSGPACK, body, permit).await?;
+                    read_outcome(response.await.map_err(Failure::unanswered)?).await
+                })
+                .await
+            }
+            Transport::Shared(connection) => {
+                self.submit(connection, |caller| caller.send(route, body.clone())).await?.answer().await
+            }
+        }
+    }
+
+    /// Sends an HTTP/2 request, and returns the future of its response. `accept` tells the peer whether one answer or a
+    /// stream of them is expected.
+    async fn send(
+        &self,
+        connection: &Connection<SendRequest<Bytes>>,
         route: &str,
         accept: &'static str,
         body: Bytes,
         permit: &Permit,
     ) -> Result<ResponseFuture, Failure> {
-        // Try twice. A connection that has ended, or has used up its stream ids, rejects the request before it is sent,
-        // and is then replaced.
+        let request = request(route, accept)?;
+        let (response, mut stream) =
+            self.submit(connection, |mut sender| sender.send_request(request.clone(), false).ok()).await?;
+        // An error here means that the stream has ended, and the response reports why.
+        drop(stream.send_data(permit.attach(body), true));
+        Ok(response)
+    }
+
+    /// Gives a request to the current connection, and connects if there is none.
+    ///
+    /// `try_send` returns `None` if the connection has ended or has used up its stream ids. The request is then still
+    /// unsent, and gets one more try on a new connection.
+    async fn submit<P: Protocol, T>(
+        &self,
+        connection: &Connection<P>,
+        try_send: impl Fn(P) -> Option<T>,
+    ) -> Result<T, Failure> {
         for _ in 0..2 {
-            let mut request = request(route, accept)?;
-            if channel == Channel::Actors {
-                request.headers_mut().insert(LASTING, HeaderValue::from_static("1"));
+            let (number, sender) = connection.sender(&self.ends).await?;
+            if let Some(sent) = try_send(sender) {
+                return Ok(sent);
             }
-            let (number, mut sender) = state.connection.sender(&self.ends).await?;
-            let Ok((response, mut stream)) = sender.send_request(request, false) else {
-                state.connection.retire(number);
-                continue;
-            };
-            // An error here means that the stream has ended, and the response reports why.
-            drop(stream.send_data(permit.attach(body), true));
-            return Ok(response);
+            connection.retire(number);
         }
         let Ends { peer, address, .. } = &*self.ends;
         Err(Failure::Unsent(format!("node {peer} at {address} closed a new connection; its log may name the cause")))
@@ -185,8 +229,12 @@ impl fmt::Debug for Link {
 }
 
 impl ChannelState {
-    fn new() -> Arc<Self> {
-        Arc::new(Self { capacity: Capacity::new(), connection: Connection::default(), waiting: AtomicUsize::new(0) })
+    fn new(channel: Channel) -> Arc<Self> {
+        let transport = match channel {
+            Channel::Control | Channel::Data => Transport::Http(Connection::new()),
+            Channel::Actors => Transport::Shared(Connection::new()),
+        };
+        Arc::new(Self { capacity: Capacity::new(), transport, waiting: AtomicUsize::new(0) })
     }
 }
 

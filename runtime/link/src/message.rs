@@ -17,8 +17,6 @@ use h2::RecvStream;
 use http::StatusCode;
 
 pub(crate) const PATH_PREFIX: &str = "/internal/v1/";
-/// The header that marks the connection of [`Channel::Actors`](crate::Channel::Actors).
-pub(crate) const LASTING: http::HeaderName = http::HeaderName::from_static("leasehold-lasting");
 /// The content type of a request, and of a single answer.
 pub(crate) const MSGPACK: &str = "application/msgpack";
 /// The content type of a stream of items.

@@ -9,9 +9,10 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A byte stream in both directions. Dropping it closes it.
-pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Duplex for T {}
+pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin + 'static {
+    /// Returns a value that only the two ends of this TLS session have. It is all zeros for a stream in memory.
+    fn session(&self) -> [u8; 32];
+}
 
 /// An accepted connection. Awaiting it finishes the TLS handshake, so that a slow handshake does not block the accept
 /// loop.

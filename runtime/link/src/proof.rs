@@ -2,18 +2,19 @@
 //!
 //! ```text
 //!  caller                                           server
-//!    ── MAGIC, store, caller, server, nonce ──────────▶
+//!    ── MAGIC, store, caller, server, nonce, shared ──▶
 //!    ◀───────────────── MAGIC, verdict, node, nonce ──
 //!    ── tag("caller") ────────────────────────────────▶
 //!    ◀─────────────────────── verdict, tag("server") ──
 //! ```
 //!
 //! A *nonce* is 16 random bytes, and a *verdict* is one byte that accepts the caller or says why not. A *tag* is the
-//! HMAC-SHA-256, with the secret as its key, of its label, the caller's first message and the server's nonce.
+//! HMAC-SHA-256, with the secret as its key, of its label, the caller's first message, the server's nonce and the TLS
+//! [session](Duplex::session). `shared` is one byte that chooses a [shared stream](crate::shared) in place of HTTP/2.
 //!
 //! The caller proves first, so a stranger who connects gets no tag to try secrets against.
-//! All messages have a fixed size. HTTP/2 starts after them, so a stranger never reaches its parser.
-//! The proof does not protect later bytes; TLS does.
+//! All messages have a fixed size. Calls start after them, so a stranger never reaches their parser.
+//! TLS protects the later bytes. A relay that ends TLS has a different session with each node, so it cannot pass a tag on.
 
 use crate::{Duplex, Endpoint};
 use hmac::{Hmac, KeyInit, Mac};
@@ -25,7 +26,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
 /// Opens the first message of each side. The digit is the version of the proof.
-const MAGIC: &[u8; 8] = b"LHLINK1\n";
+const MAGIC: &[u8; 8] = b"LHLINK2\n";
 const CALLER: &[u8] = b"caller";
 const SERVER: &[u8] = b"server";
 const TAG_BYTES: usize = 32;
@@ -43,7 +44,10 @@ const OTHER_SECRET: u8 = 4;
 /// The cause of a failed connection, with its remedy. "It" is the other end.
 #[derive(Debug, Error)]
 pub(crate) enum Refusal {
-    #[error("it has a different secret; give all nodes the same cluster.secret")]
+    #[error(
+        "it has a different secret, or a proxy decrypts the connection; give all nodes the same cluster.secret, and \
+         let them connect directly"
+    )]
     Secret,
     #[error("it belongs to another store; check the store and the cluster address of both nodes")]
     Store,
@@ -57,8 +61,6 @@ pub(crate) enum Refusal {
          node has its own address"
     )]
     Callee(NodeId),
-    #[error("it uses TLS and this node does not; set cluster.tls_* on all nodes or on none")]
-    Tls,
     #[error("it does not speak the cluster protocol; check that the address is that node's cluster.listen")]
     Protocol,
     #[error("the connection was not established within 2 s; check the network and the load of both nodes")]
@@ -87,38 +89,51 @@ fn describe(error: &io::Error) -> String {
     }
 }
 
+/// A caller that knows the secret.
+pub(crate) struct Proven {
+    pub caller: NodeId,
+    /// True if it has asked for a shared stream.
+    pub is_shared: bool,
+}
+
 /// Runs the caller's side of the proof: introduces this node, offers its tag, and checks the tag of `peer`.
-pub(crate) async fn offer(endpoint: &Endpoint, peer: NodeId, io: &mut dyn Duplex) -> Result<(), Refusal> {
+pub(crate) async fn offer(
+    endpoint: &Endpoint,
+    peer: NodeId,
+    is_shared: bool,
+    io: &mut dyn Duplex,
+) -> Result<(), Refusal> {
     let ids = [endpoint.store, endpoint.node.as_uuid(), peer.as_uuid()].map(Uuid::into_bytes);
-    let hello = [ids.as_flattened(), &endpoint.entropy.bytes()].concat();
+    let hello = [ids.as_flattened(), &endpoint.entropy.bytes(), &[is_shared.into()]].concat();
     write(io, &[MAGIC, &hello]).await?;
 
     read_magic(io).await?;
     let [verdict] = read(io).await?;
     let node = Uuid::from_bytes(read(io).await?);
-    let nonce = read(io).await?;
+    let nonce: [u8; 16] = read(io).await?;
     match verdict {
         ACCEPTED => {}
         OTHER_STORE => return Err(Refusal::Store),
         OTHER_NODE => return Err(Refusal::Node(node.into())),
         _ => return Err(Refusal::Protocol),
     }
-    write(io, &[&tag(endpoint, CALLER, &hello, &nonce).finalize().into_bytes()]).await?;
+    let covered = [&hello, &nonce[..], &io.session()].concat();
+    write(io, &[&tag(endpoint, CALLER, &covered).finalize().into_bytes()]).await?;
 
     if read(io).await? != [ACCEPTED] {
         return Err(Refusal::Secret);
     }
     let theirs: [u8; TAG_BYTES] = read(io).await?;
-    tag(endpoint, SERVER, &hello, &nonce).verify_slice(&theirs).map_err(|_| Refusal::Secret)
+    tag(endpoint, SERVER, &covered).verify_slice(&theirs).map_err(|_| Refusal::Secret)
 }
 
-/// Runs the server's side of the proof: demands the caller's tag, answers with its own, and returns the proven caller.
-pub(crate) async fn demand(endpoint: &Endpoint, io: &mut dyn Duplex) -> Result<NodeId, Refusal> {
+/// Runs the server's side of the proof: demands the caller's tag, and answers with its own.
+pub(crate) async fn demand(endpoint: &Endpoint, io: &mut dyn Duplex) -> Result<Proven, Refusal> {
     if let Err(refusal) = read_magic(io).await {
         return refuse(io, &[MAGIC, &[OTHER_PROTOCOL], &[0; 32]], refusal).await;
     }
     // The hello has the ids of the store, the caller and the server, and the caller's nonce, with 16 bytes each.
-    let hello: [u8; 64] = read(io).await?;
+    let hello: [u8; 65] = read(io).await?;
     let [store, caller, callee] = [0, 1, 2].map(|index| Uuid::from_bytes(hello.as_chunks().0[index]));
     let node = endpoint.node.as_uuid().into_bytes();
     if store != endpoint.store {
@@ -131,11 +146,12 @@ pub(crate) async fn demand(endpoint: &Endpoint, io: &mut dyn Duplex) -> Result<N
     write(io, &[MAGIC, &[ACCEPTED], &node, &nonce]).await?;
 
     let theirs: [u8; TAG_BYTES] = read(io).await?;
-    if tag(endpoint, CALLER, &hello, &nonce).verify_slice(&theirs).is_err() {
+    let covered = [&hello[..], &nonce, &io.session()].concat();
+    if tag(endpoint, CALLER, &covered).verify_slice(&theirs).is_err() {
         return refuse(io, &[&[OTHER_SECRET]], Refusal::Secret).await;
     }
-    write(io, &[&[ACCEPTED], &tag(endpoint, SERVER, &hello, &nonce).finalize().into_bytes()]).await?;
-    Ok(caller.into())
+    write(io, &[&[ACCEPTED], &tag(endpoint, SERVER, &covered).finalize().into_bytes()]).await?;
+    Ok(Proven { caller: caller.into(), is_shared: hello[64] != 0 })
 }
 
 /// Waits for a refused caller to close. Closing over unread bytes resets a socket, which can discard the verdict.
@@ -144,7 +160,7 @@ pub(crate) async fn drain(io: &mut dyn Duplex) {
 }
 
 /// Sends the verdict, and returns the refusal. Zeros pad a verdict to its fixed size.
-async fn refuse(io: &mut dyn Duplex, verdict: &[&[u8]], refusal: Refusal) -> Result<NodeId, Refusal> {
+async fn refuse(io: &mut dyn Duplex, verdict: &[&[u8]], refusal: Refusal) -> Result<Proven, Refusal> {
     // The refusal is the cause to report, whether or not the caller still reads.
     drop(write(io, verdict).await);
     Err(refusal)
@@ -152,19 +168,13 @@ async fn refuse(io: &mut dyn Duplex, verdict: &[&[u8]], refusal: Refusal) -> Res
 
 /// Returns an HMAC that has consumed all inputs of a tag. `finalize` yields the tag, and `verify_slice` compares it
 /// with a received one in constant time.
-fn tag(endpoint: &Endpoint, label: &[u8], hello: &[u8], nonce: &[u8; 16]) -> Hmac<Sha256> {
+fn tag(endpoint: &Endpoint, label: &[u8], covered: &[u8]) -> Hmac<Sha256> {
     let mac = <Hmac<Sha256> as KeyInit>::new_from_slice(&endpoint.secret).expect("HMAC takes a key of any length");
-    mac.chain_update(MAGIC).chain_update(label).chain_update(hello).chain_update(nonce)
+    mac.chain_update(MAGIC).chain_update(label).chain_update(covered)
 }
 
 async fn read_magic(io: &mut dyn Duplex) -> Result<(), Refusal> {
-    // A TLS alert has only seven bytes, so the first two decide.
-    let start: [u8; 2] = read(io).await?;
-    // These bytes begin a TLS alert or handshake.
-    if matches!(start, [0x15 | 0x16, 0x03]) {
-        return Err(Refusal::Tls);
-    }
-    if start == MAGIC[..2] && read::<6>(io).await? == MAGIC[2..] { Ok(()) } else { Err(Refusal::Protocol) }
+    if read(io).await? == *MAGIC { Ok(()) } else { Err(Refusal::Protocol) }
 }
 
 async fn read<const BYTES: usize>(io: &mut dyn Duplex) -> io::Result<[u8; BYTES]> {

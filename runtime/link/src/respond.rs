@@ -33,7 +33,7 @@ pub enum Answer {
 pub type Handler = Arc<dyn Fn(NodeId, &str, Bytes) -> Answer + Send + Sync>;
 
 /// The body of a response or of an item, with its meaning.
-type Content = (Kind, Bytes);
+pub(crate) type Content = (Kind, Bytes);
 
 /// Serves one stream. An error means that the caller is gone.
 pub(crate) async fn respond(
@@ -53,10 +53,7 @@ pub(crate) async fn respond(
     let standing = head.headers.get(ACCEPT).is_some_and(|accept| accept == ITEMS);
     let answer = handler(caller, route, body);
     if !standing && matches!(answer, Answer::Many(_)) {
-        return send_whole(
-            reply,
-            (Kind::Fault, format!("the route {route} streams its responses; use `open` instead of `call`").into()),
-        );
+        return send_whole(reply, not_single(route));
     }
 
     // The request's headers would keep the connection's read buffer alive for as long as the answer takes.
@@ -79,12 +76,17 @@ pub(crate) async fn respond(
 }
 
 /// Classifies a handler's outcome. One that is too large to send becomes a fault.
-fn content(outcome: Result<Bytes, String>) -> Content {
+pub(crate) fn content(outcome: Result<Bytes, String>) -> Content {
     let (kind, bytes) = match outcome {
         Ok(answer) => (Kind::Answer, answer),
         Err(text) => (Kind::Refusal, text.into()),
     };
     if bytes.len() > MESSAGE_BYTES_MAX { (Kind::Fault, message::too_large("answer").into()) } else { (kind, bytes) }
+}
+
+/// Returns the fault for a call of a route that has many answers.
+pub(crate) fn not_single(route: &str) -> Content {
+    (Kind::Fault, format!("the route {route} streams its responses; use `open` instead of `call`").into())
 }
 
 fn response(kind: Kind, content_type: &'static str) -> Response<()> {

@@ -4,16 +4,16 @@
 //! Anybody who can reach the port can connect. So the number and the duration of unproven connections are limited, and
 //! so is the logging of their refusals.
 
-use crate::message::LASTING;
-use crate::proof::{self, Refusal};
+use crate::proof::{self, Proven, Refusal};
 use crate::respond::respond;
 use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
-use crate::{Duplex, Endpoint, Handler, Incoming};
+use crate::{Duplex, Endpoint, Handler, Incoming, shared};
 use futures::channel::oneshot;
 use leasehold_core::ids::NodeId;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::io;
 use std::mem::{self, Discriminant};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -132,8 +132,14 @@ impl Server {
                 None
             }
         };
-        if let Some((caller, io)) = proven {
-            if let Err(error) = self.answer(caller, io, is_lasting).await {
+        if let Some((Proven { caller, is_shared }, io)) = proven {
+            is_lasting.store(is_shared, Ordering::Relaxed);
+            let ended = if is_shared {
+                shared::serve(io, caller, &self.handler).await.map(drop)
+            } else {
+                self.answer(caller, io).await.map_err(io::Error::other)
+            };
+            if let Err(error) = ended {
                 tracing::debug!(%caller, %error, "a connection from another node ended");
             }
         } else if let Some(unlogged) = self.may_log(Some(mem::discriminant(&refusal))) {
@@ -143,7 +149,7 @@ impl Server {
 
     /// Returns the authenticated caller. A refusal is written to `cause`, so that it survives if the time limit cancels
     /// this future during the drain.
-    async fn prove(&self, incoming: Incoming, cause: &mut Refusal) -> Option<(NodeId, Box<dyn Duplex>)> {
+    async fn prove(&self, incoming: Incoming, cause: &mut Refusal) -> Option<(Proven, Box<dyn Duplex>)> {
         let mut io = incoming.await.map_err(|error| *cause = error.into()).ok()?;
         match proof::demand(&self.endpoint, &mut *io).await {
             Ok(caller) => Some((caller, io)),
@@ -156,12 +162,11 @@ impl Server {
     }
 
     /// Starts HTTP/2 on a proven connection, and answers each request in a task of its own.
-    async fn answer(&self, caller: NodeId, io: Box<dyn Duplex>, is_lasting: &AtomicBool) -> Result<(), h2::Error> {
+    async fn answer(&self, caller: NodeId, io: Box<dyn Duplex>) -> Result<(), h2::Error> {
         let mut connection = settings::server().handshake(io).await?;
         let mut requests = JoinSet::new();
         while let Some((request, reply)) = connection.accept().await.transpose()? {
             while requests.try_join_next().is_some() {}
-            is_lasting.store(request.headers().contains_key(LASTING), Ordering::Relaxed);
             requests.spawn(respond(self.handler.clone(), caller, request, reply));
         }
         Ok(())

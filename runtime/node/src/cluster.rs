@@ -58,6 +58,8 @@ const HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// Listens for other nodes, and returns the settings for [`NodeBuilder::cluster`](crate::NodeBuilder::cluster).
 ///
+/// The traffic is always encrypted. With `tls`, each node must also show a certificate.
+///
 /// Port 0 takes a free port. A node that listens on all interfaces advertises the local address of its route to
 /// the store. Set [`ClusterOptions::address`] to advertise another one.
 ///

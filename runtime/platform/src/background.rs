@@ -6,13 +6,17 @@
 //! Handlers and live actors stay on the application's runtime, so a handler that blocks cannot cost a lease.
 
 use crate::{Clock, SystemClock};
+use parking_lot::Mutex;
 use std::cell::OnceCell;
+use std::future::poll_fn;
 use std::io;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tracing::dispatcher::{self, DefaultGuard};
 use tracing::subscriber::NoSubscriber;
@@ -23,6 +27,9 @@ const WIND_DOWN_SECONDS: u32 = 30;
 
 /// The time that a stopping runtime waits for blocking calls, such as DNS lookups.
 const BLOCKING_WAIT: Duration = Duration::from_secs(1);
+
+/// The time without a poll after which work on the application's runtime gets help.
+const HELP_AFTER: Duration = Duration::from_millis(100);
 
 thread_local! {
     /// Set on every thread of a background runtime.
@@ -75,6 +82,97 @@ impl Background {
             Ok(output) => Some(output),
             Err(error) => std::panic::resume_unwind(error.try_into_panic().ok()?),
         }
+    }
+
+    /// Runs work in a task on the application's runtime, because waking tasks on another runtime is slow.
+    ///
+    /// The caller helps out whenever that task has not run for [`HELP_AFTER`], until it runs again. So the work keeps
+    /// its speed while the application blocks its threads.
+    pub async fn run_near_application<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> T {
+        let Some(application) = self.application() else { return work.await };
+        let wakers = Arc::new(BothWakers { task: Mutex::new(Waker::noop().clone()), helper: Notify::new() });
+        let helped = Arc::new(Helped { work: Mutex::new(Some(Box::pin(work))), has_run: false.into(), wakers });
+        let _cancel = DropWork(&helped);
+        let of_task = helped.clone();
+        let mut task = JoinSet::new();
+        task.spawn_on(poll_fn(move |context| of_task.poll_from_task(context)), application);
+
+        let clock = SystemClock::default();
+        loop {
+            let mut pause = clock.sleep(HELP_AFTER);
+            let mut woken = pin!(helped.wakers.helper.notified());
+            let ended = poll_fn(|context| match task.poll_join_next(context) {
+                Poll::Ready(Some(ended)) => Poll::Ready(Some(ended)),
+                _ if woken.as_mut().poll(context).is_ready() => Poll::Ready(None),
+                _ => pause.as_mut().poll(context).map(|()| None),
+            });
+            match ended.await {
+                Some(Ok(output)) => return output,
+                Some(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                // The task is cancelled only if the application's runtime shuts down.
+                Some(Err(_)) | None => {}
+            }
+
+            if let Poll::Ready(output) = helped.help() {
+                return output;
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Work that one task polls whenever it is woken, and a helper while that task does not run.
+struct Helped<T> {
+    /// `None` once it has ended.
+    work: Mutex<Option<Pin<Box<dyn Future<Output = T> + Send>>>>,
+    /// True if the task has polled the work since the helper last looked.
+    has_run: AtomicBool,
+    wakers: Arc<BothWakers>,
+}
+
+/// The waker of the helper's polls. It wakes the task too, which takes the work back as soon as it runs.
+struct BothWakers {
+    task: Mutex<Waker>,
+    helper: Notify,
+}
+
+impl Wake for BothWakers {
+    fn wake(self: Arc<Self>) {
+        self.task.lock().wake_by_ref();
+        self.helper.notify_one();
+    }
+}
+
+/// Drops the work with its caller. The aborted task would keep it for as long as its runtime is blocked.
+struct DropWork<'a, T>(&'a Helped<T>);
+
+impl<T> Drop for DropWork<'_, T> {
+    fn drop(&mut self) {
+        let work = self.0.work.lock().take();
+        drop(work);
+    }
+}
+
+impl<T> Helped<T> {
+    fn poll_from_task(&self, context: &mut Context<'_>) -> Poll<T> {
+        self.wakers.task.lock().clone_from(context.waker());
+        self.has_run.store(true, Ordering::Relaxed);
+        Self::poll(&mut self.work.lock(), context)
+    }
+
+    /// Polls the work, unless the task has done that lately or is doing it now.
+    fn help(&self) -> Poll<T> {
+        if self.has_run.swap(false, Ordering::Relaxed) {
+            return Poll::Pending;
+        }
+        let Some(mut work) = self.work.try_lock() else { return Poll::Pending };
+        Self::poll(&mut work, &mut Context::from_waker(&self.wakers.clone().into()))
+    }
+
+    fn poll(work: &mut Option<Pin<Box<dyn Future<Output = T> + Send>>>, context: &mut Context<'_>) -> Poll<T> {
+        let polled = work.as_mut().map_or(Poll::Pending, |work| work.as_mut().poll(context));
+        work.take_if(|_| polled.is_ready());
+        polled
     }
 }
 
@@ -165,5 +263,31 @@ impl Drop for BackgroundRuntime {
         if thread.join().is_err() {
             tracing::error!("a background runtime panicked while it stopped");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With one poll for each `HELP_AFTER`, this work would take half an hour.
+    #[test]
+    fn work_keeps_its_speed_while_the_application_is_blocked() {
+        let application = Builder::new_current_thread().build().unwrap();
+        let runtime = application.block_on(BackgroundRuntime::start("helper", 1)).unwrap();
+        let background = runtime.background();
+        let (done, outcome) = std::sync::mpsc::channel();
+
+        // Nothing drives the application's runtime from here on.
+        runtime.handle().spawn(async move {
+            let work = async {
+                for _ in 0..18_000 {
+                    tokio::task::yield_now().await;
+                }
+                "done"
+            };
+            done.send(background.run_near_application(work).await).unwrap();
+        });
+        assert_eq!(outcome.recv_timeout(Duration::from_mins(1)), Ok("done"));
     }
 }

@@ -5,6 +5,8 @@
 
 use leasehold_core::time::TimestampMs;
 use parking_lot::Mutex;
+#[cfg(any(target_os = "linux", target_os = "macos"))]
+use rustix::time::ClockId;
 use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -23,6 +25,12 @@ pub trait Clock: Send + Sync + 'static {
 
     /// Time since some fixed moment, including the time that the machine slept.
     fn uptime(&self) -> Duration {
+        self.monotonic()
+    }
+
+    /// Like [`Clock::monotonic`], but several times cheaper to read. On a real clock it moves in steps of 1 to 10 ms, and
+    /// is behind by up to one step.
+    fn coarse(&self) -> Duration {
         self.monotonic()
     }
 
@@ -50,6 +58,15 @@ pub trait Clock: Send + Sync + 'static {
 #[derive(Debug)]
 pub struct SystemClock {
     started: Instant,
+    /// The same moment on the kernel's monotonic clock.
+    #[cfg(target_os = "linux")]
+    started_in_kernel: Duration,
+}
+
+#[cfg(any(target_os = "linux", target_os = "macos"))]
+fn kernel_time(clock: ClockId) -> Duration {
+    let time = rustix::time::clock_gettime(clock);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the one place that reads the machine's clock")]
@@ -72,7 +89,11 @@ mod ambient {
 
 impl Default for SystemClock {
     fn default() -> Self {
-        Self { started: ambient::instant() }
+        Self {
+            started: ambient::instant(),
+            #[cfg(target_os = "linux")]
+            started_in_kernel: kernel_time(ClockId::Monotonic),
+        }
     }
 }
 
@@ -91,12 +112,16 @@ impl Clock for SystemClock {
 
     #[cfg(any(target_os = "linux", target_os = "macos"))]
     fn uptime(&self) -> Duration {
-        use rustix::time::{ClockId, clock_gettime};
         #[cfg(target_os = "linux")]
-        let time = clock_gettime(ClockId::Boottime);
+        let clock = ClockId::Boottime;
         #[cfg(target_os = "macos")]
-        let time = clock_gettime(ClockId::Monotonic);
-        Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+        let clock = ClockId::Monotonic;
+        kernel_time(clock)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn coarse(&self) -> Duration {
+        kernel_time(ClockId::MonotonicCoarse).saturating_sub(self.started_in_kernel)
     }
 
     fn sleep_until(&self, until: Duration) -> Sleep {

@@ -164,9 +164,7 @@ impl Totals {
     /// Returns the drawn operations that never succeeded. One that is only ever refused proves little.
     fn missing(&self) -> Vec<&'static str> {
         let is_drawn = |name: &&str| leasehold_generators::EXEMPT.iter().all(|(exempt, _)| exempt != name);
-        // The programs register no live actors. The conformance tests call one on every store.
-        let can_succeed = |name: &&str| *name != "call_live_actor";
-        let expected = self.offered.iter().copied().filter(is_drawn).filter(can_succeed);
+        let expected = self.offered.iter().copied().filter(is_drawn);
         expected.filter(|name| !self.granted.contains_key(name)).collect()
     }
 

@@ -48,6 +48,7 @@ mod kept;
 mod names;
 mod player;
 pub mod program;
+mod room;
 pub mod shrink;
 #[cfg(test)]
 mod tests;

@@ -4,6 +4,7 @@ use super::answer::describe;
 use super::contents;
 use super::kept;
 use super::program::{Program, Setup, Step};
+use super::room;
 use super::transcript::Transcript;
 use crate::checker::Assumptions;
 use crate::harness::{self, Harness, Options, Target};
@@ -49,6 +50,7 @@ async fn play_into(program: &Program, target: Target, options: Options, transcri
     let clock_stepped_back = program.steps.iter().any(|step| matches!(step, Step::StepWall(..0)));
     // Failures may be reported with a retry policy of their own.
     harness.assumptions = Assumptions { stored_retry_policy_binds: false, clock_stepped_back };
+    room::register(&harness);
     harness.settle().await;
     transcript.offered = harness.handle.capabilities().supports.into_keys().collect();
     let tag = harness.backend.tag();
@@ -144,6 +146,9 @@ impl Player<'_> {
                 self.hang_up().await;
                 self.harness.kill_for(ms).await;
             }
+        }
+        if matches!(step, Step::Restart | Step::Drain(_) | Step::Kill(_)) {
+            room::register(&self.harness);
         }
         self.harness.settle().await;
     }

@@ -24,6 +24,9 @@ const KEPT: &[(&str, &str)] = &[
     ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/envelope.rs"),
     ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/commits.rs"),
     ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/outbox.rs"),
+    ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/mailbox/envelopes.rs"),
+    // A mailbox holds its idle instance for askers, and an instance sends to mailboxes.
+    ("actors/src/apps/live/mailbox/mod.rs", "actors/src/apps/live/mailbox/lending.rs"),
     // An actor's hooks take its context, which is generic over the actor.
     ("runtime/sdk/src/live/actor.rs", "runtime/sdk/src/live/context.rs"),
     // Users match on the edge or the execution that a conflict is about, so the error keeps their types.

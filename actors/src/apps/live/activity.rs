@@ -7,23 +7,24 @@
 //! A method may return first, and compute its reply afterwards in a separate task. Such *late replies* are counted
 //! apart from the pending messages. The [parent module](crate::apps::live) explains asks, tells and hooks.
 
+use super::counters::Counters;
 use super::mailbox::{Mailbox, Progress};
+use super::target::{MapKey, Target};
 use crate::apps::flag::Flag;
 use crate::apps::ownership_term::OwnershipTerm;
-use crate::shared::meters::Histogram;
 use crate::shared::meters::table::Metric;
+use dashmap::DashMap;
+use foldhash::fast::RandomState;
+use indexmap::IndexMap;
 use leasehold_backend::Clock;
 use leasehold_core::partition::Partition;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
-
-/// The kind and the key of an actor.
-pub(super) type Name = (Arc<str>, Arc<str>);
 
 /// The phases of a graceful shutdown, in their order. Each flag is set when its phase begins.
 #[derive(Default)]
@@ -57,69 +58,6 @@ impl Phases {
     }
 }
 
-/// The counters of one kind of actors on this node.
-#[derive(Default)]
-pub(super) struct Counters {
-    /// The pending messages in the low 32 bits and the late replies in the high 32 bits, so that one atomic operation
-    /// reads both.
-    messages: AtomicU64,
-    /// The pending tells that are in an outbox, or are being sent to the next owner. They do not count toward
-    /// `messages_max`.
-    pub outgoing: AtomicU64,
-    /// The number of the next ask that an actor of this kind makes.
-    pub asks: AtomicU64,
-    /// The calls that have returned.
-    pub calls: Mutex<Calls>,
-    /// Actors whose start hook has ended and whose stop hook has not.
-    pub started: AtomicU64,
-    /// The panics in this kind's methods and hooks.
-    pub panics: AtomicU64,
-    /// The number of always-running actors (`singleton.rs`) that have not yet tried to start.
-    pub unstarted_singletons: AtomicU64,
-}
-
-impl Counters {
-    /// A message that is queued, running or being forwarded.
-    pub const PENDING: u64 = 1;
-    /// A message whose method has ended, and whose reply is still being computed.
-    pub const LATE: u64 = 1 << 32;
-
-    /// Adds [`Self::PENDING`] or [`Self::LATE`]. Returns the previous number of pending messages.
-    pub fn add(&self, weight: u64) -> u64 {
-        self.messages.fetch_add(weight, Ordering::SeqCst) % Self::LATE
-    }
-
-    /// Subtracts what [`Self::add`] has added.
-    pub fn remove(&self, weight: u64) {
-        self.messages.fetch_sub(weight, Ordering::SeqCst);
-    }
-
-    /// Returns the number of messages that are queued, running or being forwarded.
-    pub fn pending(&self) -> u64 {
-        self.messages.load(Ordering::SeqCst) % Self::LATE
-    }
-
-    fn late(&self) -> u64 {
-        self.messages.load(Ordering::SeqCst) / Self::LATE
-    }
-}
-
-/// The outcomes and durations of calls. The outcome of a late reply is counted in `State::events` instead.
-#[derive(Default)]
-pub(super) struct Calls {
-    pub ok: u64,
-    pub failed: u64,
-    pub durations: Histogram,
-}
-
-impl Calls {
-    pub fn merge(&mut self, other: &Self) {
-        self.ok += other.ok;
-        self.failed += other.failed;
-        self.durations.merge(&other.durations);
-    }
-}
-
 /// A moving average of the time by which one more stop hook delays the end of all others.
 #[derive(Default)]
 pub(super) struct StopTime(Option<Duration>);
@@ -137,11 +75,14 @@ impl StopTime {
     }
 }
 
+/// The actors of one ownership term, in an order that a simulation can repeat.
+type Actors = IndexMap<Target, Arc<Mailbox>, RandomState>;
+
 /// The registered actors and the totals, under one lock.
 #[derive(Default)]
 pub(super) struct State {
     /// The actors by partition and epoch.
-    actors: BTreeMap<(Partition, u64), BTreeMap<Name, Arc<Mailbox>>>,
+    actors: BTreeMap<(Partition, u64), Actors>,
     /// The name and the counters of each registered kind.
     pub kinds: Vec<(Arc<str>, Arc<Counters>)>,
     /// Messages that were accepted, and neither handled nor passed on.
@@ -171,7 +112,7 @@ impl State {
     }
 
     pub fn late(&self) -> u64 {
-        self.sum(Counters::late)
+        self.sum(|counters| counters.late.load(Ordering::SeqCst))
     }
 
     pub fn started(&self) -> u64 {
@@ -183,11 +124,7 @@ impl State {
     }
 
     /// Returns the actors of a partition in a range of epochs, one map for each epoch.
-    pub fn actors(
-        &self,
-        partition: Partition,
-        epochs: Range<u64>,
-    ) -> impl Iterator<Item = &BTreeMap<Name, Arc<Mailbox>>> {
+    pub fn actors(&self, partition: Partition, epochs: Range<u64>) -> impl Iterator<Item = &Actors> {
         // `range` panics if the start is after the end.
         let first = epochs.start.min(epochs.end);
         self.actors.range((partition, first)..(partition, epochs.end)).map(|(_, actors)| actors)
@@ -195,13 +132,12 @@ impl State {
 
     /// Counts the actors in the ownership terms that `matches` accepts.
     pub fn count_actors(&self, matches: impl Fn(&OwnershipTerm) -> bool) -> u32 {
-        let is_counted =
-            |actors: &&BTreeMap<Name, Arc<Mailbox>>| actors.values().next().is_some_and(|one| matches(&one.term));
+        let is_counted = |actors: &&Actors| actors.values().next().is_some_and(|one| matches(&one.term));
         self.actors.values().filter(is_counted).map(|actors| actors.len() as u32).sum()
     }
 
     pub fn mailboxes(&self) -> Vec<Arc<Mailbox>> {
-        self.actors.values().flat_map(BTreeMap::values).cloned().collect()
+        self.actors.values().flat_map(IndexMap::values).cloned().collect()
     }
 }
 
@@ -209,6 +145,8 @@ impl State {
 #[derive(Default)]
 pub(super) struct Activity {
     pub phases: Phases,
+    /// The open mailbox of each active key, of all kinds.
+    pub mailboxes: DashMap<MapKey, Arc<Mailbox>, RandomState>,
     state: Mutex<State>,
     /// True once anything has waited in [`Self::until`]. Before that, the end of a message notifies nobody.
     is_watched: AtomicBool,
@@ -218,6 +156,18 @@ pub(super) struct Activity {
 impl Activity {
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
+    }
+
+    /// Returns a key's mailbox on this node, without opening one.
+    #[inline]
+    pub fn find(&self, kind: &str, key: &str) -> Option<Arc<Mailbox>> {
+        self.mailboxes.get(&MapKey::new(kind, key)).map(|mailbox| mailbox.clone())
+    }
+
+    /// Removes a closed mailbox, unless its key has a new one already.
+    pub fn forget(&self, mailbox: &Arc<Mailbox>) {
+        self.mailboxes
+            .remove_if(&MapKey::new(&mailbox.target.kind, &mailbox.target.key), |_, known| Arc::ptr_eq(known, mailbox));
     }
 
     /// Counts an event for the metrics. `label` is empty if the metric has only the kind as its label.
@@ -238,6 +188,7 @@ impl Activity {
     }
 
     /// Makes the callers of [`Self::until`] check their conditions again.
+    #[inline]
     pub fn note_change(&self) {
         if self.is_watched.load(Ordering::SeqCst) {
             self.changed.notify_waiters();
@@ -253,8 +204,7 @@ impl Activity {
             return None;
         }
 
-        let name = (mailbox.target.kind.clone(), mailbox.target.key.clone());
-        state.actors.entry((term.partition, term.epoch)).or_default().insert(name, mailbox.clone());
+        state.actors.entry((term.partition, term.epoch)).or_default().insert(mailbox.target.clone(), mailbox.clone());
         Some(Registration(mailbox.clone()))
     }
 }
@@ -276,12 +226,11 @@ impl Drop for Registration {
         progress.stopped.set();
 
         let epoch = (term.partition, term.epoch);
-        let name = (target.kind.clone(), target.key.clone());
         let mut state = kind.activity.lock();
         let Some(actors) = state.actors.get_mut(&epoch) else { return };
         // After an idle stop, the key's next actor may already have registered.
-        if actors.get(&name).is_some_and(|mailbox| Arc::ptr_eq(mailbox, &self.0)) {
-            actors.remove(&name);
+        if actors.get(target).is_some_and(|mailbox| Arc::ptr_eq(mailbox, &self.0)) {
+            actors.swap_remove(target);
         }
         if actors.is_empty() {
             state.actors.remove(&epoch);

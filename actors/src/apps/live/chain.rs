@@ -27,6 +27,10 @@ struct Link {
 }
 
 impl Chain {
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
     fn links(&self) -> impl Iterator<Item = &Link> {
         std::iter::successors(self.0.as_deref(), |link| link.rest.0.as_deref())
     }

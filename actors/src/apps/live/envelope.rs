@@ -5,11 +5,10 @@
 //! message has been handled, forwarded to another node or returned to its sender. A message that is dropped before that
 //! counts as lost.
 
-use super::activity::Counters;
 use super::errors::full;
 use super::mailbox::Mailbox;
 use super::payload::{Message, Payload};
-use leasehold_contract::EngineResult;
+use leasehold_contract::{EngineError, EngineResult};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{SemaphorePermit, oneshot};
@@ -20,15 +19,39 @@ pub(super) enum Delivery {
     /// An ask has its reply, or a tell is in the mailbox.
     Done(Option<Payload>),
     /// The mailbox closed before the message started.
-    Returned(Message),
+    Returned(Box<Message>),
 }
 
-pub(super) type ReplyChannel = oneshot::Sender<EngineResult<Delivery>>;
+/// The rare outcomes are boxed, so that every reply is small.
+type Outcome = Result<Delivery, Box<EngineError>>;
+
+pub(super) type ReplyChannel = oneshot::Sender<Outcome>;
+pub(super) type ReplyReceiver = oneshot::Receiver<Outcome>;
+
+/// The span of a message. It is `None` while spans are disabled, and boxed so that an envelope is small then.
+#[derive(Default)]
+pub(super) struct MessageSpan(Option<Box<Span>>);
+
+impl MessageSpan {
+    pub fn new(span: Span) -> Self {
+        Self((!span.is_none()).then(|| Box::new(span)))
+    }
+
+    #[inline]
+    pub fn in_scope<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _entered = self.0.as_deref().map(Span::enter);
+        work()
+    }
+
+    pub fn to_span(&self) -> Span {
+        self.0.as_deref().cloned().unwrap_or_else(Span::none)
+    }
+}
 
 /// A message in a mailbox.
 pub(super) struct Envelope {
     pub message: Message,
-    pub span: Span,
+    pub span: MessageSpan,
     pub receipt: Receipt,
 }
 
@@ -39,7 +62,7 @@ impl Envelope {
         if self.receipt.reply_to.is_none() {
             return Some(self);
         }
-        self.receipt.respond(Ok(Delivery::Returned(self.message)));
+        self.receipt.respond(Ok(Delivery::Returned(Box::new(self.message))));
         None
     }
 }
@@ -55,6 +78,7 @@ pub(super) struct Receipt {
 
 impl Receipt {
     /// Returns true for an ask whose caller no longer waits.
+    #[inline]
     pub fn is_abandoned(&self) -> bool {
         self.reply_to.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
@@ -65,7 +89,7 @@ impl Receipt {
         // Release the permit first, because the caller may need it for its next message.
         self.permit.settle();
         drop(self.later);
-        drop(self.reply_to.map(|reply_to| reply_to.send(outcome)));
+        drop(self.reply_to.map(|reply_to| reply_to.send(outcome.map_err(Box::new))));
     }
 }
 
@@ -100,40 +124,51 @@ impl Drop for LaterSlot {
 /// Counts a message toward `messages_max`, and lets a shutdown wait for it.
 pub(super) struct MessagePermit {
     pub mailbox: Arc<Mailbox>,
-    /// The amount that this permit adds to the counters: `Counters::PENDING` or `Counters::LATE`.
-    weight: u64,
+    count: Count,
     /// True from the time that the mailbox accepts the message until it is settled. If the permit is dropped in
     /// between, the message counts as lost.
     is_owed: bool,
-    /// True if it is counted in `Counters::outgoing`.
-    is_outgoing: bool,
+}
+
+/// The counter that a permit has raised.
+#[derive(Clone, Copy)]
+enum Count {
+    None,
+    Pending,
+    /// The message is pending in an outbox.
+    Outgoing,
+    /// Its reply is being computed after the method has returned.
+    Late,
 }
 
 impl MessagePermit {
     /// Takes a permit, unless the kind is at its limit.
     #[inline]
     pub fn take(mailbox: Arc<Mailbox>) -> EngineResult<Self> {
-        let kind = &mailbox.kind;
-        let max = kind.options.messages_max;
-        let is_full =
-            kind.counters.add(Counters::PENDING) >= max as u64 + kind.counters.outgoing.load(Ordering::Relaxed);
+        let max = mailbox.kind.options.messages_max;
+        let has_room = mailbox.kind.counters.begin_message(max as u64);
 
         // Create the permit even at the limit, because dropping it undoes the count.
-        let permit = Self { mailbox, weight: Counters::PENDING, is_owed: false, is_outgoing: false };
-        if is_full { Err(full("actor_messages", max)) } else { Ok(permit) }
+        let permit = Self { mailbox, count: Count::Pending, is_owed: false };
+        if has_room { Ok(permit) } else { Err(full("actor_messages", max)) }
     }
 
     /// Returns a permit whatever the limit, for a call that has another bound.
     pub fn unbounded(mailbox: Arc<Mailbox>) -> Self {
-        mailbox.kind.counters.add(Counters::PENDING);
-        Self { mailbox, weight: Counters::PENDING, is_owed: false, is_outgoing: false }
+        mailbox.kind.counters.begin_unlimited_message();
+        Self { mailbox, count: Count::Pending, is_owed: false }
+    }
+
+    /// Returns the permit of a timer's or a stream's call, which is no message that a shutdown must wait for.
+    pub const fn uncounted(mailbox: Arc<Mailbox>) -> Self {
+        Self { mailbox, count: Count::None, is_owed: false }
     }
 
     /// Returns the permit of a message in an outbox, which takes no room from the messages to the sender's kind.
     pub fn outgoing(mailbox: Arc<Mailbox>) -> Self {
         mailbox.kind.counters.outgoing.fetch_add(1, Ordering::Relaxed);
         let mut permit = Self::unbounded(mailbox);
-        permit.is_outgoing = true;
+        permit.count = Count::Outgoing;
         permit
     }
 
@@ -151,20 +186,31 @@ impl MessagePermit {
     /// only after the stop hooks.
     pub fn make_late(&mut self) {
         let kind = &self.mailbox.kind;
-        kind.counters.add(Counters::LATE - Counters::PENDING);
-        self.weight = Counters::LATE;
+        // A shutdown reads both numbers under this lock, and must count the message exactly once.
+        let state = kind.activity.lock();
+        kind.counters.late.fetch_add(1, Ordering::SeqCst);
+        kind.counters.end_message();
+        drop(state);
+
+        self.count = Count::Late;
         kind.activity.note_change();
     }
 }
 
 impl Drop for MessagePermit {
+    #[inline]
     fn drop(&mut self) {
         let kind = &self.mailbox.kind;
         // A shutdown reads both numbers under this lock, and must count the message exactly once.
         let state = self.is_owed.then(|| kind.activity.lock());
-        kind.counters.remove(self.weight);
-        if self.is_outgoing {
-            kind.counters.outgoing.fetch_sub(1, Ordering::Relaxed);
+        match self.count {
+            Count::None => {}
+            Count::Pending => kind.counters.end_message(),
+            Count::Outgoing => {
+                kind.counters.end_message();
+                kind.counters.outgoing.fetch_sub(1, Ordering::Relaxed);
+            }
+            Count::Late => drop(kind.counters.late.fetch_sub(1, Ordering::SeqCst)),
         }
         if let Some(mut state) = state {
             state.dropped += 1;

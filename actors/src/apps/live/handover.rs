@@ -1,8 +1,8 @@
 //! Makes the new owner of a key wait for the key's earlier actors, on whichever node they still run.
 //!
 //! Otherwise two actors of one key could run at once, and the new one could load its state before the old one has saved
-//! it. So each [ownership term](crate::apps::ownership_term) lists its `Predecessors`, the nodes that may still run
-//! actors of earlier epochs.
+//! it. A partition's epoch rises with each new owner, so an earlier actor is one with a lower epoch. Each
+//! [ownership term](crate::apps::ownership_term) lists its `Predecessors`, the nodes that may still run such actors.
 //!
 //! ```text
 //! old owner                              new owner
@@ -17,8 +17,8 @@
 //! sends the rest straight to C. Those must not overtake the ones at B. So a forwarded message waits until the actors
 //! of all later epochs than its sender's have forwarded their own queues.
 
-use super::activity::Name;
 use super::mailbox::Mailbox;
+use super::target::Target;
 use crate::apps::ownership_term::{LOOK_EVERY, OwnershipTerm};
 use crate::cluster::Peer;
 use crate::cluster::protocol::AwaitActors;
@@ -37,13 +37,12 @@ pub(super) const STOP_HOOK_MAX: Duration = Duration::from_secs(30);
 /// The longest wait for forwarded messages. The wait for a running message has no limit, just as without a move.
 const FORWARDING_MAX: Duration = Duration::from_secs(65);
 
-/// The step that the earlier actors must have finished. `Stopped` means that all have run their stop hooks.
+/// The step that the earlier actors must have finished.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Until {
     /// The actors of all epochs after `after_epoch` have forwarded their queued messages. With 0, that is all actors.
-    Forwarded {
-        after_epoch: u64,
-    },
+    Forwarded { after_epoch: u64 },
+    /// All earlier actors have run their stop hooks.
     Stopped,
 }
 
@@ -108,7 +107,8 @@ async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, reque
         let sent_at = clock.monotonic();
         let response = peer.ask_once("await_actors", request).await;
 
-        // The old actor keeps running if the connection drops briefly, so an interrupted wait is retried.
+        // If the connection broke after the peer had begun to wait, its actor is probably still running. So keep asking
+        // for `OVERLAP_MAX`. A request that fails at once means that the peer is gone, and starts no such period.
         let was_waiting =
             matches!(response, Err(EngineError::OutcomeUnknown { .. })) && clock.monotonic() > sent_at + LOOK_EVERY;
         if was_waiting {
@@ -137,12 +137,12 @@ async fn wait_at(engine: &EngineHandle, term: &OwnershipTerm, peer: &Peer, reque
 /// Waits for this node's actors. Returns true if it still has any earlier actor of the partition.
 pub(crate) async fn await_actors(engine: &EngineHandle, request: &AwaitActors) -> bool {
     let activity = &engine.node.kinds.activity;
-    let name: Option<Name> = request.actor.as_ref().map(|(kind, key)| (kind.as_str().into(), key.as_str().into()));
+    let target = request.actor.as_ref().map(|(kind, key)| Target::new(kind, key));
     let epochs = request.after_epoch.saturating_add(1)..request.before_epoch;
     let mut awaited: Vec<Arc<Mailbox>> = Vec::new();
     for actors in activity.lock().actors(request.partition, epochs) {
-        match &name {
-            Some(name) => awaited.extend(actors.get(name).cloned()),
+        match &target {
+            Some(target) => awaited.extend(actors.get(target).cloned()),
             None => awaited.extend(actors.values().cloned()),
         }
     }

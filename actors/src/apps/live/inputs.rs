@@ -2,11 +2,10 @@
 //! and the outbox.
 
 use super::commits::{Commits, Effect, StateCell, StateWriter};
-use super::delivery::Mode;
+use super::direct::{FirstMailbox, post};
 use super::mailbox::Mailbox;
 use super::outbox::Letter;
 use super::payload::{Item, Message};
-use super::route::Route;
 use super::sources::{Action, Sources};
 use super::target::Target;
 use super::{ActorContext, StopReason, check_name};
@@ -34,6 +33,7 @@ pub struct Inputs {
     engine: Arc<EngineHandle>,
     mailbox: Arc<Mailbox>,
     context: ActorContext,
+    first_told: FirstMailbox,
     /// Most actors have no timers or streams, and allocate nothing.
     ///
     /// The mutex is never locked, and only lets a method hold `&self` across an await.
@@ -44,6 +44,8 @@ pub struct Inputs {
     has_begun: bool,
     /// True once the actor has asked to stop after the current call.
     pub(super) wants_stop: bool,
+    /// True after a timer or a stream has been set or cancelled, until [`Self::take_needs_task`].
+    has_changed_sources: bool,
     stop_reason: Option<StopReason>,
 }
 
@@ -54,15 +56,18 @@ impl Inputs {
             engine,
             mailbox,
             context,
+            first_told: FirstMailbox::default(),
             sources: Mutex::default(),
             commits: None,
             has_begun: false,
             wants_stop: false,
+            has_changed_sources: false,
             stop_reason: None,
         }
     }
 
     /// Returns the actor's node.
+    #[inline]
     pub fn engine(&self) -> &EngineHandle {
         &self.engine
     }
@@ -105,6 +110,7 @@ impl Inputs {
         self.commits.is_some()
     }
 
+    #[inline]
     pub(super) fn sources(&mut self) -> Option<&mut Sources> {
         self.sources.get_mut().as_deref_mut()
     }
@@ -123,16 +129,19 @@ impl Inputs {
     fn set_timer(&mut self, name: &str, delay: Duration, action: Action) {
         // During the start hook, store only the delay. `begin` adds the time at which the hook ended.
         let now = if self.has_begun { self.engine.env.clock.monotonic() } else { Duration::ZERO };
+        self.has_changed_sources = true;
         self.sources.get_mut().get_or_insert_default().set_timer(name, now + delay, action);
     }
 
     /// Adds a stream of calls. It replaces any timer or stream with this name.
     pub fn follow(&mut self, name: &str, calls: BoxStream<'static, Message>) {
+        self.has_changed_sources = true;
         self.sources.get_mut().get_or_insert_default().follow(&self.mailbox, name, calls);
     }
 
     /// Removes a timer or a stream. Returns false if there is none with this name.
     pub fn cancel(&mut self, name: &str) -> bool {
+        self.has_changed_sources = true;
         self.sources().is_some_and(|sources| sources.cancel(name))
     }
 
@@ -148,17 +157,19 @@ impl Inputs {
     /// `resource_exhausted` if the outbox is full for this address, and `invalid_input` for an invalid key.
     pub fn tell(&self, kind: &str, key: &str, mut message: Message) -> EngineResult<()> {
         check_name("key", key)?;
-        let to = Target::new(kind, key);
+        let (engine, outbox) = (&*self.engine, &self.mailbox.outbox);
 
         // Skip the outbox if all changes are durable and no earlier message to this address is unfinished. A message to
         // an actor on this node then goes straight into its mailbox.
-        if self.commits.as_ref().is_none_or(|commits| commits.is_clean()) && !self.mailbox.outbox.owes(&to, u64::MAX) {
-            let Err(unsent) = Route::to(self.engine.clone(), to.clone()).post(message, Mode::Tell, None) else {
-                return Ok(());
-            };
+        if self.commits.as_ref().is_none_or(|commits| commits.is_clean())
+            && (outbox.is_empty() || !outbox.owes(&Target::new(kind, key), u64::MAX))
+            && let Some(mailbox) = self.first_told.or_find_any(engine, kind, key)
+            && mailbox.admits_directly(engine, &mut message, engine.env.clock.coarse())
+        {
+            let Err(unsent) = post(&mailbox, message, None) else { return Ok(()) };
             message = unsent;
         }
-        self.emit(Effect::Tell(Letter::accept(&self.mailbox, to, message)?));
+        self.emit(Effect::Tell(Letter::accept(&self.mailbox, Target::new(kind, key), message)?));
         Ok(())
     }
 
@@ -174,6 +185,11 @@ impl Inputs {
     /// Stops the instance after the current call.
     pub const fn stop(&mut self) {
         self.wants_stop = true;
+    }
+
+    /// Returns true if a call has changed what the actor's task waits for.
+    pub(super) fn take_needs_task(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed_sources) || self.wants_stop
     }
 
     /// Starts the timers that the start hook has set.

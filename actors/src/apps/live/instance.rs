@@ -19,6 +19,9 @@ pub trait Definition: Send + Sync {
     /// Converts a message to the form that [`Instance::call`] takes, or returns the reason why this code cannot run it.
     fn prepare(&self, message: &mut Message) -> EngineResult<()>;
 
+    /// Returns true if any method is [pure](Instance::call_pure).
+    fn has_pure_methods(&self) -> bool;
+
     /// Returns the call of an exposed method with a JSON argument, and the function that writes its reply.
     fn read_json(&self, method: &str, argument: &[u8]) -> EngineResult<(Message, ToJson)>;
 
@@ -30,6 +33,9 @@ pub trait Definition: Send + Sync {
 pub trait Instance: Send {
     /// Runs a message that the definition has prepared.
     fn call(&mut self, message: Message) -> BoxFuture<'_, Reply>;
+
+    /// Like [`Self::call`], for a message whose `is_pure` is set: its method is a plain function.
+    fn call_pure(&mut self, message: Message) -> Result<Payload, HookError>;
 
     /// Runs the stop hook.
     fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>>;

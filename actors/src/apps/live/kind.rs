@@ -1,15 +1,16 @@
-//! Holds the mailboxes of one kind of live actors, and bounds their number.
+//! Opens the mailboxes of one kind of live actors, and bounds their number.
 //!
 //! Each key has a mailbox while it is active, and one task that runs its actor (`delivery/supervisor.rs`).
 
 use super::ActorOptions;
-use super::activity::{Activity, Counters, Registration};
+use super::activity::{Activity, Registration};
+use super::counters::Counters;
 use super::errors::full;
 use super::instance::Definition;
 use super::mailbox::Mailbox;
+use super::target::{MapKey, Target};
 use crate::apps::ownership_term::OwnershipTerm;
 use crate::shared::meters::table::Metric;
-use dashmap::DashMap;
 use leasehold_contract::EngineResult;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -21,8 +22,6 @@ pub(super) struct Kind {
     pub definition: Box<dyn Definition>,
     pub activity: Arc<Activity>,
     pub counters: Arc<Counters>,
-    /// The mailbox of each active key.
-    mailboxes: DashMap<Arc<str>, Arc<Mailbox>>,
     /// One permit for each further actor that may start.
     actors: Arc<Semaphore>,
     /// One permit for each further stop hook that may run.
@@ -43,7 +42,6 @@ impl Kind {
             definition,
             activity,
             counters: Arc::default(),
-            mailboxes: DashMap::new(),
             actors: Arc::new(Semaphore::new(options.actors_max)),
             stop_turns: Arc::new(Semaphore::new(options.stop_hooks)),
         }
@@ -54,11 +52,6 @@ impl Kind {
         self.activity.count(metric, &self.name, label);
     }
 
-    /// Returns a key's mailbox on this node, without opening one.
-    pub fn find(&self, key: &str) -> Option<Arc<Mailbox>> {
-        self.mailboxes.get(key).map(|mailbox| mailbox.clone())
-    }
-
     /// Finds the mailbox of a key, or opens one. Returns `None` if the ownership term is over.
     ///
     /// A new mailbox comes with an [`Opened`], with which the caller must start its supervisor.
@@ -67,7 +60,7 @@ impl Kind {
         key: &Arc<str>,
         term: OwnershipTerm,
     ) -> EngineResult<Option<(Arc<Mailbox>, Option<Opened>)>> {
-        let entry = self.mailboxes.entry(key.clone());
+        let entry = self.activity.mailboxes.entry(MapKey::new(&self.name, key));
         if let dashmap::Entry::Occupied(known) = &entry {
             let known = known.get();
             // The caller's term is outdated, because a later one already has a mailbox.
@@ -81,14 +74,9 @@ impl Kind {
 
         let actor_permit =
             self.actors.clone().try_acquire_owned().map_err(|_| full("actors", self.options.actors_max))?;
-        let mailbox = Mailbox::new(self.clone(), key.clone(), term);
+        let mailbox = Mailbox::new(self.clone(), Target { kind: self.name.clone(), key: key.clone() }, term);
         let Some(registration) = self.activity.register(&mailbox) else { return Ok(None) };
         entry.insert(mailbox.clone());
         Ok(Some((mailbox, Some(Opened { registration, actor_permit }))))
-    }
-
-    /// Removes a closed mailbox, unless its key has a new one already.
-    pub fn forget(&self, mailbox: &Arc<Mailbox>) {
-        self.mailboxes.remove_if(&mailbox.target.key, |_, known| Arc::ptr_eq(known, mailbox));
     }
 }

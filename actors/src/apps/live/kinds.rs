@@ -17,7 +17,7 @@ use std::sync::{Arc, Weak};
 #[derive(Default)]
 pub(crate) struct Kinds {
     by_name: Mutex<BTreeMap<Arc<str>, Arc<Kind>>>,
-    /// The engine's handle is large, so all routes and actors share one.
+    /// The engine's handle is large, so all actors share one.
     engine: Mutex<Weak<EngineHandle>>,
     /// The running actors and pending messages, which handovers and shutdowns wait for.
     pub(super) activity: Arc<Activity>,

@@ -5,7 +5,7 @@
 //! # Model
 //!
 //! ```text
-//! Route ── its last mailbox is open ──────────▶ Mailbox ──▶ one task: Supervisor ▶ Running ▶ Instance
+//! Route ── the mailbox is open here ──────────▶ Mailbox ──▶ one task: Supervisor ▶ Running ▶ Instance
 //!   └───── otherwise, through the key's owner ──┘                     timers, streams ──┘          │
 //!                               askers, subscribers, Outbox ◀── Commits, if it has stored state ◀──┘
 //! ```
@@ -20,9 +20,8 @@
 //! # Authority
 //!
 //! An actor belongs to one ownership term (`apps/ownership_term.rs`). A call starts only while this node is certain to
-//! be the partition's only owner, although the expiry of the node's lease in the store is checked only once for each
-//! short batch of calls. A running call may continue after the term has ended, so the actor passes the term's epoch to
-//! outside systems as a fence.
+//! be the partition's only owner. A running call may continue after the term has ended, so the actor passes the term's
+//! epoch to outside systems as a fence.
 //!
 //! # Failures
 //!
@@ -31,10 +30,13 @@
 //! old owner runs them under its old epoch, and the next actor waits for that too.
 
 mod activity;
+mod asking;
 mod chain;
 mod commits;
+mod counters;
 mod delivery;
 mod departure;
+mod direct;
 mod encoding_check;
 mod envelope;
 mod errors;
@@ -48,6 +50,7 @@ mod observe;
 mod outbox;
 mod outlook;
 mod payload;
+mod pure;
 mod reply;
 mod response;
 mod restart_pause;
@@ -61,7 +64,9 @@ mod subscription;
 mod target;
 mod ticks;
 mod topics;
+mod waking;
 
+pub use asking::Asking;
 pub use commits::{StateCell, StateWriter};
 pub use delivery::{Hold, call_json, hold};
 pub(crate) use delivery::{answer, check_message, stream_hold, stream_topic};
@@ -147,7 +152,7 @@ pub struct ActorOptions {
     /// engine's `permit_wait` (1 second), and then gets an error with the pool `actor_mailbox`.
     pub mailbox: usize,
     /// The maximum number of queued or running messages across all actors, 65,536 by default. The error's pool is
-    /// `actor_messages`.
+    /// `actor_messages`. Each sending thread can exceed it by a thousandth.
     pub messages_max: usize,
     /// The maximum number of actors, 65,536 by default. A message that would start another actor gets an error with the
     /// pool `actors`.
@@ -221,13 +226,18 @@ pub fn register(
     options.validate()?;
 
     let kind = engine.node.kinds.add(name, options, definition)?;
-    observe::start_watchdog(engine);
+    // The node's first kind starts the tasks that all kinds share.
+    if let Some(ticker) = engine.node.kinds.ticks.start() {
+        observe::start_watchdog(engine, ticker);
+        waking::follow_node(engine);
+    }
     for key in always_running {
         singleton::start(engine, &kind, key);
     }
     Ok(())
 }
 
+#[inline]
 fn check_name(what: &str, name: &str) -> EngineResult<()> {
     if (1..=NAME_BYTES_MAX).contains(&name.len()) {
         return Ok(());

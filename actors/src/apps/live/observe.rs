@@ -1,10 +1,11 @@
 //! Shows what a node's live actors are doing: to the metrics, the log and operators.
 //!
 //! A live actor runs one call at a time, so a call that hangs blocks all its other messages. A watchdog task looks for
-//! such calls and reports them. It also sends a tick once a second, for the timeouts in `ticks.rs`.
+//! such calls and reports them. It also shrinks empty mailboxes, and sends a tick once a second for the timeouts in
+//! `ticks.rs`.
 
 use super::mailbox::{Mailbox, Status};
-use super::ticks::TICK;
+use super::ticks::{TICK, Ticker};
 use crate::cluster::protocol::HungActor;
 use crate::engine::EngineHandle;
 use crate::shared::meters::SampleSet;
@@ -16,29 +17,34 @@ use std::time::Duration;
 
 /// The time after which a running call is reported.
 pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(30);
-/// The ticks between two searches for hung calls. Calls record no time themselves, so a report can be this much late.
-const TICKS_PER_SEARCH: u32 = 5;
+/// The least ticks between two searches for hung calls. Calls record no time themselves, so a report can be this late.
+const TICKS_PER_SEARCH: usize = 5;
+/// With more actors, the searches are further apart, so that their cost per second does not grow.
+const SEARCHED_PER_TICK: usize = 20_000;
 /// The most hung actors that a node reports.
 const REPORTED_MAX: usize = 100;
 
-/// Starts the task that ticks and logs hung calls, unless it runs already. It uses the engine's runtime, because a hung
-/// call may block the application's.
-pub(super) fn start_watchdog(engine: &EngineHandle) {
-    let Some(ticker) = engine.node.kinds.ticks.start() else { return };
-
+/// Starts the task that ticks and logs hung calls. It uses the engine's runtime, because a hung call may block the
+/// application's.
+pub(super) fn start_watchdog(engine: &EngineHandle, ticker: Ticker) {
     let activity = engine.node.kinds.activity.clone();
     let clock = engine.env.clock.clone();
     let watch = async move {
+        let mut ticks = TICKS_PER_SEARCH;
         loop {
-            for _ in 0..TICKS_PER_SEARCH {
+            for _ in 0..ticks {
                 clock.sleep(TICK).await;
                 ticker.tick();
+                // A message that ends just as a shutdown begins to watch may not have seen that, so repeat its signal.
+                activity.note_change();
             }
 
             let mailboxes = activity.lock().mailboxes();
+            ticks = TICKS_PER_SEARCH.max(mailboxes.len() / SEARCHED_PER_TICK);
             let now = clock.monotonic();
-            for mailbox in &mailboxes {
-                log_if_hung(mailbox, now);
+            for mailbox in mailboxes {
+                log_if_hung(&mailbox, now);
+                mailbox.shrink();
                 tokio::task::coop::consume_budget().await;
             }
         }
@@ -93,7 +99,7 @@ pub(crate) fn write_metrics(engine: &EngineHandle, samples: &mut SampleSet) {
         samples.count(Metric::LiveFailedStops, &[kind], 0);
         samples.count(Metric::LiveDroppedTells, &[kind], 0);
 
-        let calls = counters.calls.lock();
+        let calls = counters.calls();
         samples.count(Metric::LiveCalls, &[kind, "ok"], calls.ok);
         samples.count(Metric::LiveCalls, &[kind, "error"], calls.failed);
         samples.histogram(Metric::LiveCallTime, &[kind], &calls.durations);
@@ -124,7 +130,7 @@ pub struct InstanceView {
 
 /// Describes a key on this node, if it has an instance or a message that waits for one.
 pub fn inspect(engine: &EngineHandle, kind: &str, key: &str) -> Option<InstanceView> {
-    let mailbox = engine.node.kinds.get(kind)?.find(key)?;
+    let mailbox = engine.node.kinds.activity.find(kind, key)?;
     let age = mailbox.started_at().map(|started_at| engine.env.clock.monotonic().saturating_sub(started_at));
     mailbox.inspect(|status, queued| {
         let running = if let Status::Running { method, .. } = status { Some(method.to_string()) } else { None };
@@ -135,5 +141,5 @@ pub fn inspect(engine: &EngineHandle, kind: &str, key: &str) -> Option<InstanceV
 
 /// Returns the error of a key's start hook on this node, unless a later start has succeeded.
 pub fn start_error(engine: &EngineHandle, kind: &str, key: &str) -> Option<String> {
-    engine.node.kinds.get(kind)?.find(key)?.start_error.lock().as_deref().map(str::to_owned)
+    engine.node.kinds.activity.find(kind, key)?.start_error.lock().as_deref().map(str::to_owned)
 }

@@ -2,14 +2,19 @@
 //!
 //! Each address has its own queue and its own task, so an unreachable address delays no other. The outbox belongs to
 //! the mailbox, and the key's next mailbox waits until it is empty. So messages keep their order across instances.
+//!
+//! An address has one request under way at a time. A request to another node also carries the messages that wait behind
+//! its first, the *followers*. That node accepts them in order, and stops at the first that it cannot take at once. So a
+//! busy sender needs few round trips, and a message that must be retried is never overtaken.
 
 use super::delivery::Mode;
 use super::envelope::MessagePermit;
-use super::errors::full;
+use super::errors::{full, has_not_run};
 use super::mailbox::Mailbox;
-use super::payload::Message;
+use super::payload::{Message, unpack};
 use super::scope::{self, Code};
 use super::target::Target;
+use crate::cluster::protocol::MethodCall;
 use crate::engine::EngineHandle;
 use crate::shared::meters::table::Metric;
 use futures::FutureExt;
@@ -17,6 +22,7 @@ use leasehold_contract::EngineResult;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tracing::{Instrument, Span};
@@ -24,9 +30,16 @@ use tracing::{Instrument, Span};
 /// The timeout of a message. `Target::send` starts no try in its last 3 seconds, so the retries last for 30.
 const TIMEOUT: Duration = Duration::from_secs(33);
 
+/// The most followers in one request, and the bytes after which it takes no more.
+const FOLLOWERS_MAX: usize = 256;
+const FOLLOWER_BYTES: usize = 256 << 10;
+
 /// The unfinished messages of one key.
 #[derive(Default)]
+#[repr(C)]
 pub(super) struct Outbox {
+    /// True while `state` has a queue. Every tell checks this, so it needs no lock.
+    is_busy: AtomicBool,
     state: Mutex<State>,
     /// Is notified when a message is finished.
     finished: Notify,
@@ -74,6 +87,7 @@ impl Drop for Ticket {
         queue.unfinished.remove(&self.number);
         if queue.unfinished.is_empty() {
             state.queues.remove(&self.to);
+            outbox.is_busy.store(!state.queues.is_empty(), Ordering::Release);
         }
         outbox.finished.notify_waiters();
     }
@@ -91,8 +105,9 @@ impl Outbox {
         state.queues.get(to).and_then(|queue| queue.unfinished.first()).is_some_and(|first| *first <= last)
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
-        self.state.lock().queues.is_empty()
+        !self.is_busy.load(Ordering::Acquire)
     }
 
     /// Returns the addresses to which a message is being sent.
@@ -114,6 +129,7 @@ impl Outbox {
     /// Drops the queued messages at the node's end. They refer to the mailbox, and would keep it in memory.
     pub fn clear(&self) {
         let queues = std::mem::take(&mut self.state.lock().queues);
+        self.is_busy.store(false, Ordering::Release);
         drop(queues);
     }
 
@@ -123,6 +139,35 @@ impl Outbox {
         let queue = state.queues.get_mut(to)?;
         queue.has_task = !queue.letters.is_empty();
         queue.letters.pop_front()
+    }
+
+    /// Takes up to `max` of the next messages to an address, and encodes them. It stops at one that has no encoding.
+    fn take_followers(&self, to: &Target, max: usize) -> (Vec<Letter>, Vec<MethodCall>) {
+        let (mut letters, mut calls, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let next = || self.state.lock().queues.get_mut(to)?.letters.pop_front();
+        while letters.len() < max
+            && bytes < FOLLOWER_BYTES
+            && let Some(letter) = next()
+        {
+            // A large message goes alone, so that it cannot make the request too large for the others.
+            let encoded = letter.span.in_scope(|| letter.message.encode());
+            let Some(call) = encoded.ok().filter(|call| call.argument.len() <= FOLLOWER_BYTES) else {
+                self.put_back(to, vec![letter]);
+                break;
+            };
+            bytes += call.argument.len();
+            calls.push(call);
+            letters.push(letter);
+        }
+        (letters, calls)
+    }
+
+    /// Returns messages to the front of their queue.
+    fn put_back(&self, to: &Target, letters: Vec<Letter>) {
+        let mut state = self.state.lock();
+        // The queue is gone only at the node's end. The letters are then dropped after the lock is released.
+        let Some(queue) = state.queues.get_mut(to) else { return drop(state) };
+        letters.into_iter().rev().for_each(|letter| queue.letters.push_front(letter));
     }
 }
 
@@ -138,6 +183,7 @@ impl Letter {
         }
         queue.unfinished.insert(number);
         state.accepted = number;
+        mailbox.outbox.is_busy.store(true, Ordering::Release);
         drop(state);
 
         let ticket = Ticket { mailbox: mailbox.clone(), to, number };
@@ -165,27 +211,41 @@ impl Letter {
     }
 }
 
-/// Sends a message, and then the others to its address, one at a time.
+/// Sends a message, and then the others to its address.
 async fn deliver(engine: &EngineHandle, mailbox: &Mailbox, first: Letter) {
+    let outbox = &mailbox.outbox;
+    let partition = first.ticket.to.partition(engine);
     let mut next = Some(first);
     let mut delivered_at = Duration::ZERO;
     let mut is_failing = false;
+    let mut followers_max = FOLLOWERS_MAX;
     while let Some(Letter { message, span, queued_at, permit, ticket }) = next {
+        let to = &ticket.to;
+        // After a failure, this message may be close to its timeout, which must not take later ones with it.
+        let may_lead = !is_failing && engine.router.peer_of(partition).is_some();
+        let (mut followers, calls) = outbox.take_followers(to, if may_lead { followers_max } else { 0 });
+
         // The timeout starts again after each successful delivery, so a receiver that is only slow loses nothing.
         let began = queued_at.max(delivered_at);
-        let sent = ticket.to.send(engine, &mut Some(message), Mode::Outbox, began, TIMEOUT).instrument(span).await;
+        let sent = to.send(engine, &mut Some(message), &calls, Mode::Outbox, began, TIMEOUT).instrument(span).await;
+        let accepted = sent.and_then(|answer| answer.map_or(Ok(0), unpack::<usize>));
 
-        match &sent {
-            Ok(_) => {
+        match &accepted {
+            Ok(accepted) => {
                 delivered_at = engine.env.clock.monotonic();
                 permit.settle();
+                followers.drain(..*accepted).for_each(|letter| letter.permit.settle());
+                // Followers that a slow receiver does not take are encoded again, so send it fewer.
+                followers_max = if followers.is_empty() { followers_max * 2 + 1 } else { *accepted }.min(FOLLOWERS_MAX);
             }
             Err(error) => {
-                mailbox.kind.count(Metric::LiveDroppedTells, "");
+                // The followers may have arrived only if their leader may have, and are then never sent again.
+                let lost_followers = if has_not_run(error) { 0 } else { followers.drain(..).count() };
+                (0..=lost_followers).for_each(|_| mailbox.kind.count(Metric::LiveDroppedTells, ""));
                 if !is_failing {
                     tracing::warn!(
                         from = %mailbox.target,
-                        to = %ticket.to,
+                        %to,
                         %error,
                         "a live actor's message is dropped and may be lost; further ones in a row are only counted"
                     );
@@ -193,8 +253,9 @@ async fn deliver(engine: &EngineHandle, mailbox: &Mailbox, first: Letter) {
                 drop(permit);
             }
         }
-        is_failing = sent.is_err();
+        is_failing = accepted.is_err();
+        outbox.put_back(to, followers);
         // The ticket keeps the queue in the outbox until now, so no second task can have started.
-        next = mailbox.outbox.next(&ticket.to);
+        next = outbox.next(to);
     }
 }

@@ -74,26 +74,41 @@ pub struct Message {
     pub index: usize,
     /// True if the method returns a `Later`, which `Definition::prepare` fills in too.
     pub may_reply_late: bool,
+    /// True if the method is a plain function that an asker may run itself. `Definition::prepare` fills this in too.
+    pub is_pure: bool,
+    /// True if it has come from another node, so that its reply must be encoded.
+    pub(super) is_remote: bool,
     pub(super) chain: Chain,
 }
 
 impl Message {
     /// Returns the call of a method.
+    #[inline]
     pub fn call(method: Cow<'static, str>, argument: Payload) -> Self {
-        Self { method, argument, index: 0, may_reply_late: false, chain: Chain::default() }
+        Self {
+            method,
+            argument,
+            index: 0,
+            may_reply_late: false,
+            is_pure: false,
+            is_remote: false,
+            chain: Chain::default(),
+        }
     }
 
     /// Returns the call that another node has sent. Its argument stays encoded until the method's type is known.
     pub(super) fn received(call: MethodCall) -> Self {
-        Self { chain: Chain::received(call.chain), ..Self::call(call.method.into(), Box::new(Encoded(call.argument))) }
+        let message = Self::call(call.method.into(), Box::new(Encoded(call.argument)));
+        Self { chain: Chain::received(call.chain), is_remote: true, ..message }
     }
 
-    /// Encodes the call for another node.
+    /// Encodes the call for another node, with the trace of the current span.
     pub(super) fn encode(&self) -> EngineResult<MethodCall> {
         Ok(MethodCall {
             method: self.method.to_string(),
             argument: self.argument.encode()?,
             chain: self.chain.encode(),
+            trace: leasehold_fleet::current_trace(),
         })
     }
 }

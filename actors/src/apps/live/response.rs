@@ -4,7 +4,7 @@
 //! That future runs in a task of its own, while the actor continues with its next message.
 
 use super::HookError;
-use super::envelope::{Delivery, Receipt};
+use super::envelope::{Delivery, MessageSpan, Receipt};
 use super::errors::METHOD_FAILED;
 use super::mailbox::Mailbox;
 use super::payload::Payload;
@@ -29,9 +29,8 @@ use tracing::{Instrument, Span};
 pub(super) struct Response {
     method: Cow<'static, str>,
     reply: Reply,
-    span: Span,
-    /// `None` for a timer or a stream whose method cannot reply late.
-    receipt: Option<Receipt>,
+    span: MessageSpan,
+    receipt: Receipt,
     /// For a late reply, the number of the actor's last outgoing message when the method returned. If the reply's code
     /// calls another actor, it first waits for the messages to that actor up to this number.
     last_tell: u64,
@@ -43,8 +42,8 @@ impl Response {
         mailbox: &Mailbox,
         method: Cow<'static, str>,
         reply: Reply,
-        span: Span,
-        receipt: Option<Receipt>,
+        span: MessageSpan,
+        receipt: Receipt,
     ) -> Self {
         let last_tell = if matches!(reply, Reply::Later { .. }) { mailbox.outbox.accepted() } else { 0 };
         Self { method, reply, span, receipt, last_tell }
@@ -54,9 +53,10 @@ impl Response {
     pub fn send(self, engine: &Arc<EngineHandle>, mailbox: &Arc<Mailbox>) {
         let Self { method, reply, span, receipt, last_tell } = self;
         match reply {
-            Reply::Now(result) => respond(mailbox, &method, result, receipt),
+            Reply::Now(result) => respond(mailbox, &method, result, Some(receipt)),
             Reply::Later { result, is_cancellable } => {
-                let result = scope::enter(mailbox.clone(), Code::Later(last_tell), result).instrument(span).boxed();
+                let result =
+                    scope::enter(mailbox.clone(), Code::Later(last_tell), result).instrument(span.to_span()).boxed();
                 reply_later(engine, mailbox, method, result, is_cancellable, receipt);
             }
         }
@@ -73,16 +73,26 @@ pub(super) fn guarded<T>(span: Span, work: impl Future<Output = T>) -> impl Futu
 #[inline]
 pub(super) fn respond(mailbox: &Mailbox, method: &str, result: Result<Payload, HookError>, receipt: Option<Receipt>) {
     let outcome = result.map(|reply| Delivery::Done(Some(reply))).map_err(|error| {
-        let message = describe(&error);
         if receipt.as_ref().is_none_or(|receipt| receipt.reply_to.is_none() || receipt.is_abandoned()) {
             let (kind, key) = (&*mailbox.target.kind, &*mailbox.target.key);
-            tracing::error!(kind, key, method, error = message, "a live actor's method failed, and nobody awaits it");
+            tracing::error!(
+                kind,
+                key,
+                method,
+                error = describe(&error),
+                "a live actor's method failed, and nobody awaits it"
+            );
         }
-        EngineError::Transport { backend: METHOD_FAILED, kind: BackendErrorKind::Other, message }
+        method_failed(&error)
     });
     if let Some(receipt) = receipt {
         receipt.respond(outcome);
     }
+}
+
+/// Returns the form in which an asker gets a method's error.
+pub(super) fn method_failed(error: &HookError) -> EngineError {
+    EngineError::Transport { backend: METHOD_FAILED, kind: BackendErrorKind::Other, message: describe(error) }
 }
 
 /// Computes a reply in a task of its own. If `is_cancellable`, that ends early when the asker leaves.
@@ -92,20 +102,18 @@ fn reply_later(
     method: Cow<'static, str>,
     result: BoxFuture<'static, Result<Payload, HookError>>,
     is_cancellable: bool,
-    mut receipt: Option<Receipt>,
+    mut receipt: Receipt,
 ) {
-    if let Some(receipt) = &mut receipt {
-        receipt.permit.make_late();
-    }
+    receipt.permit.make_late();
     // A late reply keeps its actor from stopping as idle, unless a periodic timer made the call. Such a timer would
     // otherwise keep the actor running for ever.
-    let is_tick = receipt.as_ref().and_then(|receipt| receipt.later.as_ref()).is_some_and(|slot| slot.tick.is_some());
+    let is_tick = receipt.later.as_ref().is_some_and(|slot| slot.tick.is_some());
     let keeper = (!is_tick).then(|| mailbox.keep());
 
     let (owner, mailbox) = (engine.clone(), mailbox.clone());
     let reply = async move {
         let _keeper = keeper;
-        let reply_to = receipt.as_mut().and_then(|receipt| receipt.reply_to.as_mut()).filter(|_| is_cancellable);
+        let reply_to = receipt.reply_to.as_mut().filter(|_| is_cancellable);
         let result = tokio::select! {
             biased;
             () = owner.env.terms.node_ended.wait() => return,
@@ -115,22 +123,17 @@ fn reply_later(
 
         let Some(result) = result else {
             mailbox.kind.count(Metric::LiveCalls, "cancelled");
-            if let Some(receipt) = receipt {
-                receipt.permit.settle();
-            }
+            receipt.permit.settle();
             return;
         };
         match result {
             Ok(result) => {
                 mailbox.kind.count(Metric::LiveCalls, if result.is_ok() { "ok" } else { "error" });
-                respond(&mailbox, &method, result, receipt);
+                respond(&mailbox, &method, result, Some(receipt));
             }
             Err(panic) => {
                 mailbox.kind.count(Metric::LiveCalls, "panic");
-                let error = report_panic(&owner, &mailbox, &panic);
-                if let Some(receipt) = receipt {
-                    receipt.respond(Err(error));
-                }
+                receipt.respond(Err(report_panic(&owner, &mailbox, &panic)));
             }
         }
     };

@@ -1,137 +1,124 @@
 //! Sends messages to one key. While the key's mailbox is on this node and has room, a message goes straight into it.
 //!
 //! That fast path needs no lookup of the owner and no waiting. In every other case, the message takes the slow path,
-//! `Target::send`, which also produces all errors. `ask` waits for a reply, and `tell` does not.
+//! `Target::send`, which also produces all errors. An ask waits for its reply in `asking.rs`.
 
-use super::delivery::{ASK, Mode, TIMEOUT_MAX, timed_out};
-use super::envelope::{Delivery, Envelope, LaterSlot, MessagePermit, Receipt, ReplyChannel};
+use super::delivery::Mode;
+use super::direct::{FirstMailbox, post};
 use super::errors::not_run;
-use super::mailbox::Mailbox;
-use super::payload::{Message, Payload};
+use super::payload::Message;
+use super::pure::{self, Tried};
 use super::scope::Caller;
 use super::subscription::{self, Receiver};
 use super::target::Target;
 use crate::engine::EngineHandle;
 use futures::future::BoxFuture;
-use leasehold_contract::{EngineError, EngineResult};
-use parking_lot::Mutex;
+use leasehold_contract::EngineResult;
 use std::borrow::Cow;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
+
+/// In a burst of tells to one actor, only one in this many uses the task's Tokio budget. Yielding usually wakes another
+/// thread, which costs as much as dozens of tells.
+const TELLS_PER_BUDGET: usize = 8;
 
 /// The way to the actor of one kind and key, wherever it runs.
 pub struct Route {
     engine: Arc<EngineHandle>,
-    target: Target,
-    /// The key's mailbox when it was last found on this node, which saves looking it up.
-    last_mailbox: Mutex<Weak<Mailbox>>,
+    kind: Cow<'static, str>,
+    key: String,
+    /// The same address in the form that the slow path needs. A route that makes one quick call never allocates it.
+    target: OnceLock<Target>,
+    first_mailbox: FirstMailbox,
 }
 
 impl Route {
     /// Creates the route to an actor. The kind and the key are validated only when the route is used.
-    pub fn new(engine: &EngineHandle, kind: &str, key: &str) -> Self {
-        Self::to(engine.node.kinds.shared(engine), Target::new(kind, key))
-    }
-
-    pub(super) fn to(engine: Arc<EngineHandle>, target: Target) -> Self {
-        Self { engine, target, last_mailbox: Mutex::default() }
+    #[inline]
+    pub fn new(engine: Arc<EngineHandle>, kind: Cow<'static, str>, key: String) -> Self {
+        Self { engine, kind, key, target: OnceLock::new(), first_mailbox: FirstMailbox::default() }
     }
 
     /// Returns the caller's node.
+    #[inline]
     pub fn engine(&self) -> &EngineHandle {
         &self.engine
     }
 
     /// Returns the actor's kind.
+    #[inline]
     pub fn kind(&self) -> &str {
-        &self.target.kind
+        &self.kind
     }
 
     /// Returns the actor's key.
     pub fn key(&self) -> &str {
-        &self.target.key
+        &self.key
     }
 
-    /// Sends a message and waits for its reply.
-    pub async fn ask(&self, mut message: Message, timeout: Duration) -> EngineResult<Payload> {
-        let timeout = timeout.min(TIMEOUT_MAX);
-        let began = self.engine.env.clock.monotonic();
-        let caller = Caller::current();
-        // The actor would wait for itself for ever.
-        if caller.as_ref().is_some_and(|caller| caller.is(&self.target)) {
-            return Err(EngineError::invalid_input(
-                "an actor cannot ask itself, because it runs one method at a time; use tell, or call the function",
-            ));
-        }
-
-        // Only so many stop hooks run at once. If the caller is one, let another run while it waits (`stop_turn.rs`).
-        let away = caller.as_ref().and_then(|caller| caller.leave_turn(&self.engine));
-        // If the caller is an actor, the ask must not overtake its earlier writes or its messages to this key.
-        if let Some(effects) = caller.as_ref().and_then(|caller| caller.earlier_effects(&self.target)) {
-            Box::pin(self.wait_for(effects, timeout)).await?;
-        }
-        // Record who waits for whom, so that the target can detect a deadlock (`chain.rs`).
-        let pending = caller.as_ref().and_then(|caller| caller.begin_ask(&mut message));
-        let reply = self.send_ask(message, began, timeout).await;
-
-        drop(pending);
-        if let Some(away) = away {
-            Box::pin(away.end()).await;
-        }
-        reply
+    pub(super) fn target(&self) -> &Target {
+        self.target.get_or_init(|| Target::new(&self.kind, &self.key))
     }
 
     /// Waits until the calling actor's earlier changes are durable, and its earlier messages to this key have arrived.
-    async fn wait_for(&self, effects: BoxFuture<'_, EngineResult<()>>, timeout: Duration) -> EngineResult<()> {
+    pub(super) async fn wait_for(
+        &self,
+        effects: BoxFuture<'_, EngineResult<()>>,
+        timeout: Duration,
+    ) -> EngineResult<()> {
         tokio::select! {
             biased;
             finished = effects => finished,
             () = self.engine.env.clock.sleep(timeout) => Err(not_run(format!(
-                "the calling actor's earlier changes or messages to {} were still unfinished after {timeout:?}",
-                self.target
+                "the calling actor's earlier changes or messages to {self:?} were still unfinished after {timeout:?}"
             ))),
         }
     }
 
-    async fn send_ask(&self, message: Message, began: Duration, timeout: Duration) -> EngineResult<Payload> {
-        let (clock, ticks) = (&*self.engine.env.clock, &self.engine.node.kinds.ticks);
-        let (reply_to, reply) = oneshot::channel();
-        let delivery = match self.post(message, Mode::Ask, Some(reply_to)) {
-            Err(message) => Delivery::Returned(message),
-            Ok(()) => tokio::select! {
-                biased;
-                reply = reply => reply.map_err(|_| EngineError::OutcomeUnknown { op: ASK })??,
-                () = ticks.sleep(clock, began, timeout) => return Err(timed_out(Mode::Ask, timeout)),
-            },
-        };
-
-        let reply = match delivery {
-            Delivery::Done(reply) => reply,
-            // The fast path was not possible, or the mailbox closed before the message started.
-            Delivery::Returned(message) => {
-                Box::pin(self.target.send(&self.engine, &mut Some(message), Mode::Ask, began, timeout)).await?
+    /// The fast path of an ask: runs a pure method at once, or queues the message. `now` is the coarse time.
+    #[inline]
+    pub(super) fn try_ask(&self, mut message: Message, now: Duration) -> Tried {
+        let mailbox = self.first_mailbox.or_find(&self.engine, &self.kind, &self.key);
+        if let Some(mailbox) = &mailbox {
+            if !mailbox.admits_directly(&self.engine, &mut message, now) {
+                return Tried::Unsent(message);
             }
+            if message.is_pure {
+                match pure::call(mailbox, &*self.engine.env.clock, message, now) {
+                    Tried::Unsent(unsent) => message = unsent,
+                    tried => return tried,
+                }
+            }
+        }
+
+        let (reply_to, reply) = oneshot::channel();
+        let posted = match &mailbox {
+            Some(mailbox) => post(mailbox, message, Some(reply_to)),
+            None => self.target().post_first(&self.engine, message, Some(reply_to)),
         };
-        reply.ok_or(EngineError::OutcomeUnknown { op: ASK })
+        posted.map_or_else(Tried::Unsent, |_| Tried::Awaited(reply))
     }
 
     /// Sends a message and waits until it is in the actor's mailbox.
     pub async fn tell(&self, mut message: Message) -> EngineResult<()> {
         let caller = Caller::current();
-        let effects = caller.as_ref().and_then(|caller| caller.earlier_effects(&self.target));
+        let effects = caller.as_ref().and_then(|caller| caller.earlier_effects(self.target()));
         // Try the fast path, unless the caller is an actor whose earlier writes or messages must finish first.
         if effects.is_none() {
-            let Err(unsent) = self.post(message, Mode::Tell, None) else {
-                // A loop of tells would otherwise never let other tasks run.
-                tokio::task::coop::consume_budget().await;
-                return Ok(());
-            };
-            message = unsent;
+            match self.try_tell(message) {
+                Err(unsent) => message = unsent,
+                Ok(queued) => {
+                    // A loop of tells would otherwise never let other tasks run.
+                    if queued % TELLS_PER_BUDGET == 1 {
+                        tokio::task::coop::consume_budget().await;
+                    }
+                    return Ok(());
+                }
+            }
         }
 
-        // The slow path. As in `ask`, a stop hook lets another one run while it waits.
+        // The slow path. As in an ask, a stop hook lets another one run while it waits.
         Box::pin(async {
             let env = &self.engine.env;
             let (began, timeout) = (env.clock.monotonic(), env.options.command_deadline);
@@ -139,7 +126,7 @@ impl Route {
             if let Some(effects) = effects {
                 self.wait_for(effects, timeout).await?;
             }
-            let sent = self.target.send(&self.engine, &mut Some(message), Mode::Tell, began, timeout).await;
+            let sent = self.target().send(&self.engine, &mut Some(message), &[], Mode::Tell, began, timeout).await;
             if let Some(away) = away {
                 away.end().await;
             }
@@ -148,48 +135,23 @@ impl Route {
         .await
     }
 
+    /// The fast path of a tell. Returns the number of the mailbox's incoming messages.
+    fn try_tell(&self, mut message: Message) -> Result<usize, Message> {
+        let Some(mailbox) = self.first_mailbox.or_find(&self.engine, &self.kind, &self.key) else {
+            return self.target().post_first(&self.engine, message, None);
+        };
+        let is_admitted = mailbox.admits_directly(&self.engine, &mut message, self.engine.env.clock.coarse());
+        if is_admitted { post(&mailbox, message, None) } else { Err(message) }
+    }
+
     /// Subscribes to a topic, and waits until the actor's owner has registered that.
     pub async fn subscribe(&self, topic: Cow<'static, str>) -> EngineResult<Receiver> {
-        subscription::subscribe(&self.engine, &self.target, topic).await
-    }
-
-    /// The fast path: queues the message in a local mailbox. Returns the message if it needs a wait or an error.
-    #[inline]
-    pub(super) fn post(&self, mut message: Message, mode: Mode, reply_to: Option<ReplyChannel>) -> Result<(), Message> {
-        let Some(mailbox) = self.direct_mailbox() else { return Err(message) };
-        let kind = &mailbox.kind;
-        let is_open = !kind.activity.phases.closed.is_set() && !self.engine.env.terms.node_ended.is_set();
-        if !is_open || !mailbox.term.holds() || kind.definition.prepare(&mut message).is_err() {
-            return Err(message);
-        }
-
-        let later = message.may_reply_late.then(|| LaterSlot::try_take(&mailbox)).flatten();
-        if message.may_reply_late && later.is_none() {
-            return Err(message);
-        }
-        let Ok(room) = mailbox.room.try_acquire() else { return Err(message) };
-        let Ok(permit) = MessagePermit::take(mailbox.clone()) else { return Err(message) };
-        let span = self.target.message_span(mode);
-        mailbox.push(room, Envelope { message, span, receipt: Receipt { reply_to, permit, later } })
-    }
-
-    /// Returns the key's mailbox if it is on this node, and a sender need not wait for earlier owners.
-    #[inline]
-    fn direct_mailbox(&self) -> Option<Arc<Mailbox>> {
-        let mut last = self.last_mailbox.lock();
-        if let Some(mailbox) = last.upgrade().filter(|mailbox| !mailbox.room.is_closed()) {
-            return Some(mailbox);
-        }
-
-        let mailbox = self.engine.node.kinds.get(&self.target.kind)?.find(&self.target.key);
-        let mailbox = mailbox.filter(|mailbox| mailbox.is_direct.load(Ordering::Acquire))?;
-        *last = Arc::downgrade(&mailbox);
-        Some(mailbox)
+        subscription::subscribe(&self.engine, self.target(), topic).await
     }
 }
 
 impl std::fmt::Debug for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.target.fmt(f)
+        write!(f, "{}/{}", self.kind, self.key)
     }
 }

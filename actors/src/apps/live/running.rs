@@ -2,7 +2,7 @@
 //! time.
 //!
 //! [`Running::serve`] alternates between the mailbox and the `Inputs`, which hold the timers and streams. It runs the
-//! calls in batches, between which other tasks get the thread. Every message passes through this file, so it avoids
+//! calls in turns, between which other tasks get the thread. Every message passes through this file, so it avoids
 //! locks, timers and clock reads where it can.
 //!
 //! A call starts only while the [ownership term](crate::apps::ownership_term) holds. An actor stops when it has been
@@ -10,36 +10,40 @@
 //! once.
 
 use super::StopReason;
-use super::activity::Calls;
 use super::commits::{Effect, Readiness};
-use super::envelope::{Envelope, MessagePermit, Receipt};
+use super::envelope::{Envelope, MessagePermit, MessageSpan, Receipt};
 use super::errors::for_caller;
+use super::inputs::Inputs;
 use super::instance::Instance;
 use super::mailbox::{Mailbox, Popped, Status};
 use super::payload::Message;
 use super::reply::Reply;
-use super::response::{Response, guarded, respond};
+use super::response::{Response, respond};
 use super::sources::Input;
 use crate::engine::EngineHandle;
-use crate::shared::meters::CALL;
 use crate::shared::meters::table::Metric;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either};
 use leasehold_backend::{Clock, Sleep};
 use leasehold_fleet::panic_message;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tracing::Span;
+use tokio::task::coop::unconstrained;
 
-/// An actor lets other tasks run after this many calls in a row, or after `BATCH_TIME`.
+/// An actor lets other tasks run after this many calls in a row, or after `TURN_TIME`.
 ///
-/// A sender yields after 128 tells. The limit is higher, because yielding in the middle of those would wake another
-/// thread.
-const BATCH_CALLS: u32 = 256;
-const BATCH_TIME: Duration = Duration::from_micros(200);
+/// It is more than a full mailbox, because yielding in the middle of a burst would wake another thread.
+const TURN_CALLS: u32 = 2048;
+const TURN_TIME: Duration = Duration::from_micros(200);
+/// A turn reads the exact time only after so many calls. Slow calls end it too, when the coarse clock moves.
+const CALLS_PER_CLOCK_READ: u32 = 16;
+
+/// An alarm that is this far ahead of the coarse time has certainly not rung.
+const FAR: Duration = Duration::from_secs(1);
 
 /// The reason why an instance has stopped taking calls.
 pub(super) enum Served {
@@ -48,162 +52,177 @@ pub(super) enum Served {
     Panicked(String, Option<Receipt>),
 }
 
-/// The next thing for an instance to do.
+/// The next thing for an instance to do. The boxes make it cheap to return.
 enum Work {
-    Call(Message, Span, Option<Receipt>),
-    End(Served),
+    Call(Box<Envelope>),
+    End(Box<Served>),
+}
+
+impl Work {
+    fn stop(reason: StopReason) -> Self {
+        Self::End(Box::new(Served::Stop(reason)))
+    }
 }
 
 /// The calls that an actor runs without a pause.
-struct Batch {
+struct Turn {
+    /// The coarse time of its first call.
     began: Duration,
+    /// The exact time when it was first read.
+    timed_from: Option<Duration>,
     /// The number of times that the actor has looked for work.
     polls: u32,
-    has_calls: bool,
-    /// True if the ownership term held when the batch began. Checking the node's lease in the store reads the clock. A
-    /// batch is shorter than that lease's precision, so one check is enough.
-    has_lease: bool,
 }
 
 /// A started instance.
 pub(super) struct Running {
-    pub instance: Box<dyn Instance>,
+    /// `None` while it is offered to askers (`pure.rs`).
+    instance: Option<Box<dyn Instance>>,
+    /// True if the instance is offered to askers whenever it is idle.
+    is_lent: bool,
     /// The end of the last activity, or `None` while one is in progress.
     active_at: Option<Duration>,
     /// True after a message, so that a timer or a stream goes next.
     is_inputs_turn: bool,
-    batch: Option<Batch>,
+    turn: Option<Turn>,
     /// One sleep for the next timer and the idle stop. It is replaced only by an earlier one, so it can end too soon.
     alarm: Option<(Duration, Sleep)>,
     /// The wait for a paused ownership term to hold again.
     resumed: Option<BoxFuture<'static, ()>>,
-    /// The time at which the last call began, until its duration is recorded.
-    call_began: Option<Duration>,
-    /// The calls of this batch. Adding each to the kind's metrics would make all its actors share a lock.
-    calls: Calls,
     /// True once a call has returned.
     pub has_worked: bool,
 }
 
 impl Running {
-    pub fn new(mut instance: Box<dyn Instance>, now: Duration) -> Self {
+    pub fn new(mut instance: Box<dyn Instance>, mailbox: &Mailbox, now: Duration) -> Self {
         instance.inputs().begin(now);
         Self {
-            instance,
+            is_lent: mailbox.kind.definition.has_pure_methods() && !instance.inputs().has_state(),
+            instance: Some(instance),
             active_at: None,
             is_inputs_turn: false,
-            batch: None,
+            turn: None,
             alarm: None,
             resumed: None,
-            call_began: None,
-            calls: Calls::default(),
             has_worked: false,
         }
     }
 
+    #[inline]
+    pub fn instance(&mut self) -> &mut dyn Instance {
+        &mut **self.instance.as_mut().expect("the task has taken the instance back")
+    }
+
     /// Runs calls until the instance must stop. Dropping the future cancels the running call, and keeps the instance.
+    /// The caller must then wait for [`Self::poll_take_back`].
     ///
     /// The caller must wake the task when the ownership term ends, and in each phase of a shutdown.
     pub async fn serve(&mut self, engine: &Arc<EngineHandle>, mailbox: &Arc<Mailbox>) -> Served {
+        let clock = &*engine.env.clock;
+        // The coarse time. The end of one call is also the beginning of the next, which saves reading the clock.
+        let (mut now, mut is_current) = (Duration::ZERO, false);
         loop {
-            let (message, span, receipt) = match poll_fn(|context| self.poll_work(context, engine, mailbox)).await {
-                Work::Call(message, span, receipt) => (message, span, receipt),
-                Work::End(served) => return served,
-            };
-
-            let method = message.method.clone();
-            let call = guarded(span.clone(), async { self.instance.call(message).await });
-            // A test clock jumps ahead while methods run, so it must not enforce the timeout.
-            let returned = match mailbox.kind.options.method_timeout.filter(|_| !engine.env.clock.skips()) {
-                None => call.await,
-                Some(timeout) => Box::pin(within(engine, &method, timeout, call)).await,
-            };
-            let reply = match returned {
-                Ok(reply) => self.end_call(reply),
-                Err(panic) => {
-                    mailbox.kind.count(Metric::LiveCalls, "panic");
-                    return Served::Panicked(panic, receipt);
+            let next = poll_fn(|context| {
+                if self.instance.is_none()
+                    && let Some(served) = ready!(self.poll_take_back(mailbox))
+                {
+                    return Poll::Ready(Work::End(Box::new(served)));
                 }
+                if !std::mem::take(&mut is_current) {
+                    now = clock.coarse();
+                }
+                self.poll_work(context, clock, mailbox, now)
+            });
+            let envelope = match next.await {
+                Work::Call(envelope) => envelope,
+                Work::End(served) => return *served,
             };
 
-            let inputs = self.instance.inputs();
-            inputs.emit(Effect::Response(Response::new(mailbox, method, reply, span, receipt)));
+            let method = envelope.message.method.clone();
+            let is_encoded = envelope.message.is_remote && envelope.receipt.reply_to.is_some();
+            let call = run(self.instance(), mailbox, envelope.message, &envelope.span, is_encoded);
+            // A test clock jumps ahead while methods run, so it must not enforce the timeout.
+            let call = match mailbox.kind.options.method_timeout.filter(|_| !clock.skips()) {
+                None => Either::Left(call),
+                Some(timeout) => Either::Right(Box::pin(within(engine, &method, timeout, call))),
+            };
+            let reply = match call.await {
+                Ok(reply) => reply,
+                Err(panic) => return panicked(mailbox, panic, envelope.receipt),
+            };
+
+            let began = std::mem::replace(&mut now, clock.coarse());
+            is_current = true;
+            self.has_worked = true;
+            let inputs = self.instance().inputs();
+            match end_call(inputs, mailbox, reply, now.saturating_sub(began)) {
+                Reply::Now(result) if !inputs.has_state() => respond(mailbox, &method, result, Some(envelope.receipt)),
+                reply => inputs.emit(Effect::Response(Response::new(
+                    mailbox,
+                    method,
+                    reply,
+                    envelope.span,
+                    envelope.receipt,
+                ))),
+            }
             if inputs.wants_stop {
                 return Served::Stop(StopReason::Requested);
             }
         }
     }
 
-    /// Commits and counts a call that has returned. If its changes were rolled back, it fails whatever it has returned.
+    /// Waits until the task has the instance. Returns the reason to stop if an asker's call has left one.
     #[inline]
-    fn end_call(&mut self, mut reply: Reply) -> Reply {
-        if let Some(commits) = &self.instance.inputs().commits
-            && let Err(error) = commits.end_method()
-            && !matches!(reply, Reply::Now(Err(_)))
-        {
-            reply = Reply::Now(Err(error.into()));
+    pub fn poll_take_back(&mut self, mailbox: &Mailbox) -> Poll<Option<Served>> {
+        if self.instance.is_some() {
+            return Poll::Ready(None);
         }
+        let Some(loan) = mailbox.take_back() else { return Poll::Pending };
 
-        self.has_worked = true;
-        self.calls.ok += u64::from(matches!(reply, Reply::Now(Ok(_))));
-        self.calls.failed += u64::from(matches!(reply, Reply::Now(Err(_))));
-        reply
-    }
-
-    /// Ends the batch, and adds its calls to the metrics.
-    pub fn end_batch(&mut self, engine: &EngineHandle, mailbox: &Mailbox) {
-        if self.call_began.is_some() {
-            self.time_last_call(engine.env.clock.monotonic());
-        }
-        if self.batch.take().is_some_and(|batch| batch.has_calls) {
-            mailbox.kind.counters.calls.lock().merge(&std::mem::take(&mut self.calls));
-        }
-    }
-
-    #[inline]
-    fn time_last_call(&mut self, now: Duration) {
-        if let Some(began) = self.call_began.take() {
-            self.calls.durations.observe(&CALL, now.saturating_sub(began).as_micros() as u64);
-        }
-    }
-
-    /// Records that a call begins.
-    #[inline]
-    fn begin_call(&mut self, now: Duration, message: Message, span: Span, receipt: Option<Receipt>) -> Work {
-        self.call_began = Some(now);
-        if let Some(batch) = &mut self.batch {
-            batch.has_calls = true;
-        }
-        Work::Call(message, span, receipt)
+        let wants_stop = self.instance.insert(loan.instance).inputs().wants_stop;
+        self.active_at = loan.called_at.or(self.active_at);
+        self.has_worked |= loan.called_at.is_some();
+        Poll::Ready(match loan.panic {
+            Some(panic) => Some(panicked(mailbox, panic.0, panic.1)),
+            None => (wants_stop && self.has_worked).then_some(Served::Stop(StopReason::Requested)),
+        })
     }
 
     /// Returns the next call or the reason to stop. If there is neither, it arranges for the task to be woken.
     #[inline]
-    fn poll_work(&mut self, context: &mut Context<'_>, engine: &EngineHandle, mailbox: &Arc<Mailbox>) -> Poll<Work> {
-        let clock = &*engine.env.clock;
+    fn poll_work(
+        &mut self,
+        context: &mut Context<'_>,
+        clock: &dyn Clock,
+        mailbox: &Arc<Mailbox>,
+        coarse: Duration,
+    ) -> Poll<Work> {
         let phases = &mailbox.kind.activity.phases;
-        let now = clock.monotonic();
+        let inputs = self.instance().inputs();
+        let readiness = inputs.commits.as_ref().map_or(Readiness::Ready, |commits| commits.readiness());
+        let has_sources = inputs.sources().is_some();
+
+        // Only timers, and an alarm that may have rung, need the exact time.
+        let is_alarm_far = self.alarm.as_ref().is_none_or(|(at, _)| coarse + FAR < *at);
+        let now = if is_alarm_far && !has_sources { coarse } else { clock.monotonic() };
         let mut active_at = *self.active_at.get_or_insert(now);
-        self.time_last_call(now);
 
         // Stop after a failed write, a move, the end of a shutdown's grace period or an operator's request.
-        let readiness = self.instance.inputs().commits.as_ref().map_or(Readiness::Ready, |commits| commits.readiness());
         let fault = (readiness == Readiness::Faulted).then_some(StopReason::WriteRefused);
         if let Some(reason) = fault.or_else(|| mailbox.interruption()) {
-            return Poll::Ready(Work::End(Served::Stop(reason)));
+            return Poll::Ready(Work::stop(reason));
         }
-        // The batch is over. Yield to other tasks, and continue right afterwards.
-        let Some(is_owner) = self.continue_batch(mailbox, now) else {
-            self.end_batch(engine, mailbox);
-            context.waker().wake_by_ref();
-            return Poll::Pending;
-        };
+        if self.ends_turn(clock, coarse) {
+            mailbox.return_room();
+            // Its first poll schedules this task again, after the other tasks, the sockets and the timers.
+            ready!(pin!(tokio::task::yield_now()).poll(context));
+        }
 
+        let is_owner = mailbox.term.holds_at(coarse);
         let may_start = is_owner && readiness == Readiness::Ready;
 
         // Timers and streams alternate with messages. They are no longer polled once a shutdown rejects new messages,
         // so that they cannot prolong it.
-        let has_sources = self.instance.inputs().sources().is_some();
         let takes_inputs = has_sources && may_start && !phases.closed.is_set();
         let is_inputs_turn = std::mem::take(&mut self.is_inputs_turn);
         if takes_inputs
@@ -214,15 +233,15 @@ impl Running {
         }
 
         // Take the next message. If there is none, `is_kept` says whether something prevents an idle stop.
-        let (is_blocked, is_kept) = match self.pop(context, mailbox, may_start) {
-            Popped::Envelope(Envelope { message, span, receipt }) => {
+        let (is_blocked, is_kept) = match mailbox.pop(may_start) {
+            Popped::Envelope(envelope) => {
                 self.active_at = None;
                 self.is_inputs_turn = true;
-                return Poll::Ready(self.begin_call(now, message, span, Some(receipt)));
+                return Poll::Ready(Work::Call(envelope));
             }
             Popped::Empty { is_closed, .. } if is_closed || phases.stopping.is_set() => {
                 let reason = if is_closed { StopReason::Moved } else { StopReason::Shutdown };
-                return Poll::Ready(Work::End(Served::Stop(reason)));
+                return Poll::Ready(Work::stop(reason));
             }
             Popped::Empty { is_kept, was_released, .. } => {
                 if was_released {
@@ -237,16 +256,18 @@ impl Running {
         // The idle check comes before the inputs, because a slow periodic call is always due.
         let idle_at = active_at + mailbox.kind.options.idle;
         if idle_at <= now && !is_kept && !self.is_kept_by_inputs() {
-            return Poll::Ready(Work::End(Served::Stop(StopReason::Idle)));
+            return Poll::Ready(Work::stop(StopReason::Idle));
         }
         if takes_inputs && let Some(work) = self.poll_input(context, mailbox, now) {
             return Poll::Ready(work);
         }
 
         // There is nothing to do. Sleep until the next timer or the idle stop, whichever comes first.
-        let idle_at = (!is_kept && !self.is_kept_by_inputs()).then_some(idle_at);
-        let timer = self.instance.inputs().sources().and_then(|sources| sources.next_timer()).filter(|_| takes_inputs);
-        let wake_at = idle_at.into_iter().chain(timer).min();
+        let mut wake_at = (!(is_kept || has_sources && self.is_kept_by_inputs())).then_some(idle_at);
+        if takes_inputs && let Some(timer) = self.instance().inputs().sources().and_then(|sources| sources.next_timer())
+        {
+            wake_at = Some(wake_at.map_or(timer, |idle_at| idle_at.min(timer)));
+        }
         if !is_owner && (is_blocked || has_sources) {
             self.wait_for_term(context, mailbox);
         }
@@ -254,28 +275,32 @@ impl Running {
         if clock.skips() {
             mailbox.set_status(Status::Waiting(wake_at));
         }
-        self.end_batch(engine, mailbox);
-        self.sleep(context, clock, wake_at);
+        self.turn = None;
+        self.sleep(context, clock, now, wake_at);
+        if self.is_lent
+            && !is_blocked
+            && let Some(instance) = self.instance.take()
+        {
+            mailbox.offer(instance);
+        }
         Poll::Pending
     }
 
-    /// Counts a poll, and returns whether this node still owns the key. Returns `None` if the batch is over.
-    fn continue_batch(&mut self, mailbox: &Mailbox, now: Duration) -> Option<bool> {
-        let batch = self.batch.get_or_insert_with(|| Batch {
-            began: now,
-            polls: 0,
-            has_calls: false,
-            has_lease: mailbox.term.holds(),
-        });
-        batch.polls += 1;
-        if batch.polls > BATCH_CALLS || now > batch.began + BATCH_TIME {
-            return None;
+    /// Counts a poll, and returns true if the actor's turn is over.
+    #[inline]
+    fn ends_turn(&mut self, clock: &dyn Clock, coarse: Duration) -> bool {
+        let turn = self.turn.get_or_insert(Turn { began: coarse, timed_from: None, polls: 0 });
+        turn.polls += 1;
+        let mut is_over = coarse > turn.began + TURN_TIME;
+        if turn.polls.is_multiple_of(CALLS_PER_CLOCK_READ) {
+            let now = clock.monotonic();
+            is_over |= turn.polls >= TURN_CALLS || now > *turn.timed_from.get_or_insert(now) + TURN_TIME;
         }
-        Some(batch.has_lease && mailbox.term.seems_to_hold())
+        self.turn.take_if(|_| is_over).is_some()
     }
 
     fn is_kept_by_inputs(&mut self) -> bool {
-        self.instance.inputs().sources().is_some_and(|sources| sources.prevents_idle_stop())
+        self.instance().inputs().sources().is_some_and(|sources| sources.prevents_idle_stop())
     }
 
     /// Wakes the task once its ownership term holds again.
@@ -290,24 +315,13 @@ impl Running {
         }
     }
 
-    /// Takes the next envelope that somebody still wants.
-    #[inline]
-    fn pop(&self, context: &Context<'_>, mailbox: &Mailbox, may_start: bool) -> Popped {
-        loop {
-            match mailbox.pop(context, may_start) {
-                Popped::Envelope(envelope) if envelope.receipt.is_abandoned() => envelope.receipt.permit.settle(),
-                popped => return popped,
-            }
-        }
-    }
-
     /// Returns the call of a due timer or of a stream item, if there is one.
     fn poll_input(&mut self, context: &mut Context<'_>, mailbox: &Arc<Mailbox>, now: Duration) -> Option<Work> {
-        let sources = self.instance.inputs().sources()?;
+        let sources = self.instance().inputs().sources()?;
         let polled = catch_unwind(AssertUnwindSafe(|| sources.poll(context, mailbox, now)));
         let Input { mut message, later, is_activity } = match polled {
             Ok(input) => input?,
-            Err(panic) => return Some(Work::End(Served::Panicked(panic_message(&*panic), None))),
+            Err(panic) => return Some(Work::End(Box::new(Served::Panicked(panic_message(&*panic), None)))),
         };
         if is_activity {
             self.active_at = None;
@@ -322,25 +336,66 @@ impl Running {
 
         mailbox.begin_call(message.method.clone());
         // A shutdown waits for a late reply through its permit.
-        let receipt = later.map(|slot| Receipt {
-            reply_to: None,
-            permit: MessagePermit::unbounded(mailbox.clone()),
-            later: Some(slot),
-        });
-        Some(self.begin_call(now, message, mailbox.target.span(None), receipt))
+        let take_permit = if later.is_some() { MessagePermit::unbounded } else { MessagePermit::uncounted };
+        let receipt = Receipt { reply_to: None, permit: take_permit(mailbox.clone()), later };
+        Some(Work::Call(Box::new(Envelope { message, span: MessageSpan::new(mailbox.target.span(None)), receipt })))
     }
 
-    /// Wakes the task at the latest at this time.
-    fn sleep(&mut self, context: &mut Context<'_>, clock: &dyn Clock, wake_at: Option<Duration>) {
+    /// Wakes the task at the latest at `wake_at`.
+    #[inline]
+    fn sleep(&mut self, context: &mut Context<'_>, clock: &dyn Clock, now: Duration, wake_at: Option<Duration>) {
         let Some(wake_at) = wake_at else { return };
+        let is_kept = self.alarm.as_ref().is_some_and(|(at, _)| now < *at && *at <= wake_at);
 
-        self.alarm.take_if(|(at, _)| *at > wake_at);
+        // Without its Tokio budget, the sleep would not register the waker.
+        self.alarm.take_if(|_| !is_kept);
         let (_, sleep) = self.alarm.get_or_insert_with(|| (wake_at, clock.sleep_until(wake_at)));
-        if sleep.as_mut().poll(context).is_ready() {
+        if unconstrained(sleep).poll_unpin(context).is_ready() {
             self.alarm = None;
             context.waker().wake_by_ref();
         }
     }
+}
+
+/// Commits and counts a call that has returned. If its changes were rolled back, it fails whatever it has returned.
+#[inline]
+fn end_call(inputs: &Inputs, mailbox: &Mailbox, mut reply: Reply, duration: Duration) -> Reply {
+    if let Some(commits) = &inputs.commits
+        && let Err(error) = commits.end_method()
+        && !matches!(reply, Reply::Now(Err(_)))
+    {
+        reply = Reply::Now(Err(error.into()));
+    }
+
+    let is_ok = if let Reply::Now(result) = &reply { Some(result.is_ok()) } else { None };
+    mailbox.kind.counters.note_call(is_ok, duration);
+    reply
+}
+
+/// Runs a method in its span, and returns the text of a panic. With `is_encoded`, it also encodes the reply.
+#[inline]
+fn run<'a>(
+    instance: &'a mut dyn Instance,
+    mailbox: &'a Mailbox,
+    message: Message,
+    span: &'a MessageSpan,
+    is_encoded: bool,
+) -> impl Future<Output = Result<Reply, String>> + 'a {
+    let mut call = span.in_scope(|| catch_unwind(AssertUnwindSafe(move || { instance }.call(message))));
+    poll_fn(move |context| {
+        let call = call.as_mut().map_err(|panic| panic_message(&**panic))?;
+        let poll = || call.poll_unpin(context).map(|reply| if is_encoded { reply.encoded() } else { reply });
+        let polled = span.in_scope(|| catch_unwind(AssertUnwindSafe(poll))).map_err(|panic| panic_message(&*panic))?;
+        if polled.is_pending() {
+            mailbox.return_room();
+        }
+        polled.map(Ok)
+    })
+}
+
+fn panicked(mailbox: &Mailbox, panic: String, receipt: Receipt) -> Served {
+    mailbox.kind.count(Metric::LiveCalls, "panic");
+    Served::Panicked(panic, Some(receipt))
 }
 
 /// Runs a call, and fails like a panic if it takes longer than `timeout`.
@@ -350,12 +405,10 @@ async fn within(
     timeout: Duration,
     call: impl Future<Output = Result<Reply, String>>,
 ) -> Result<Reply, String> {
-    let clock = &*engine.env.clock;
-    let began = clock.monotonic();
     tokio::select! {
         biased;
         returned = call => returned,
-        () = engine.node.kinds.ticks.sleep(clock, began, timeout) => {
+        () = engine.node.kinds.ticks.sleep(&*engine.env.clock, timeout) => {
             Err(format!("the method {method:?} ran for longer than its `method_timeout` of {timeout:?}"))
         }
     }

@@ -17,9 +17,9 @@ pub(super) const WORK: Scale = Scale {
     per_unit: 1e3,
 };
 
-/// Microseconds, from 0.5 ms to a minute.
+/// Microseconds, from 5 ms to a minute. The coarse clock that measures them has no finer steps.
 pub(crate) const CALL: Scale = Scale {
-    bounds: &[500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000, 60_000_000],
+    bounds: &[5000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000, 60_000_000],
     per_unit: 1e6,
 };
 

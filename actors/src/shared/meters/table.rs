@@ -77,7 +77,7 @@ metrics! {
     LiveMessages "live_actor_messages" Gauge [kind] "Messages to live actors that are queued or running"
     LivePanics "live_actor_panics" Counter [kind] "Panics in live actors"
     LiveCalls "live_actor_calls" Counter [kind outcome] "Calls of live actors: ok, error, panic, cancelled, not_run"
-    LiveCallTime "live_actor_call_seconds" Histogram(CALL) [kind] "The time for which methods of live actors run"
+    LiveCallTime "live_actor_call_seconds" Histogram(CALL) [kind] "Run times of live actors' methods, in steps of 1 to 10 ms"
     LiveStarts "live_actor_starts" Counter [kind reason] "Starts of live actors: message, subscriber, crash, retry"
     LiveFailedStops "live_actor_failed_stops" Counter [kind] "Stop hooks that failed, panicked or ran out of time"
     LiveDroppedTells "live_actor_dropped_tells" Counter [kind] "Messages that live actors could not deliver"

@@ -333,6 +333,10 @@ impl Definition for Stuck {
         Ok(())
     }
 
+    fn has_pure_methods(&self) -> bool {
+        false
+    }
+
     fn read_json(&self, method: &str, _: &[u8]) -> EngineResult<(Message, live::ToJson)> {
         Err(live::lacks_method("stuck", method, "exposed_method"))
     }
@@ -347,6 +351,10 @@ struct StuckInstance(Inputs);
 impl Instance for StuckInstance {
     fn call(&mut self, _: Message) -> BoxFuture<'_, Reply> {
         pending().boxed()
+    }
+
+    fn call_pure(&mut self, _: Message) -> Result<live::Payload, HookError> {
+        unreachable!("it has no pure method")
     }
 
     fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>> {
@@ -366,7 +374,7 @@ async fn a_forwarded_tell_that_is_rejected_lets_later_ones_pass_and_is_sent_agai
     for partition in cluster.partitions.flows() {
         let is_in_it = |key: &String| live::partition_of(&cluster.engine(0), "stuck", key) == partition;
         let key = (0..1000).map(|key| key.to_string()).find(is_in_it).unwrap();
-        let address = Route::new(&cluster.engine(0), "stuck", &key);
+        let address = Route::new(cluster.engine(0).into(), "stuck".into(), key);
         for item in 0..4_u32 {
             cluster.time(address.tell(Message::call("add".into(), Box::new(item)))).await.0.unwrap();
         }

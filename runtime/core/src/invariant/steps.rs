@@ -2,8 +2,8 @@
 //! also recognises the changes of a workflow that are exceptions to the invariants in `change.rs`. Only tests run these
 //! checks.
 //!
-//! [`crate::steps`] explains restarts, and how a workflow unwinds after it has finished without success. In the texts
-//! below, a *lost* end is any end but a completion, and the *floor* is the first journal entry that still counts.
+//! [`crate::steps`] explains restarts, and how a workflow unwinds: after a failure or a cancellation, it ends its
+//! children and runs its undos. An execution is settled once it has ended and has nothing left to unwind.
 
 use super::{Violation, ensure, readable};
 use crate::capability::CapabilitySet;
@@ -12,23 +12,27 @@ use crate::state::AttemptState;
 use crate::state::EligibilityState;
 use crate::steps::{Awaiting, Journal, Linger, NEVER, Predecessor, STEPS_2_CAPABILITY, STEPS_CAPABILITY};
 
-/// Checks the journal's summary (its *head*) and the link to a parent against the execution that holds them.
+/// Checks the journal's summary and the link to a parent against the execution that holds them.
 pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
     let vector = execution.vector();
     let journal = readable(execution, execution.journal())?;
     let rule = |holds, rule| ensure(execution, holds, rule);
 
     let is_settled = readable(execution, execution.is_settled())?;
-    // A lease *lingers* if it is kept after its attempt has ended, because the handler may still be running.
+    // `Linger` keeps a lease after its attempt has ended, because the handler may still be running.
     let is_cut_off = execution.is_lost() || vector.attempt_state() == AttemptState::PendingRetryAttempt;
-    rule(is_cut_off || !execution.has_extension::<Linger>(), "a lease lingers only after a lost end or a timeout")?;
+    rule(
+        is_cut_off || !execution.has_extension::<Linger>(),
+        "a lease outlives its attempt only after an end without success or a timeout",
+    )?;
     rule(!is_settled || !execution.has_extension::<Awaiting>(), "nothing waits for a settled execution")?;
     rule(!readable(execution, execution.owes_hook())?, "a settled failure has started its hook")?;
     let may_run = vector.is_eligible() || vector.is_active();
     rule(!may_run || !execution.has_extension::<Predecessor>(), "a successor runs after its predecessor")?;
 
     if let Some(link) = readable(execution, execution.parent())? {
-        // The replay of a failed undo makes a child unwind again.
+        // A child reports to its parent once, when it first settles. After a replay, of itself or of a failed undo, it
+        // can be unsettled although it has reported.
         let unwinds_again = vector.is_terminal() && execution.spec.requirements.contains(STEPS_2_CAPABILITY);
         rule(
             link.is_reported == is_settled || (link.is_reported && (execution.replay_count > 0 || unwinds_again)),
@@ -37,6 +41,7 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
     }
 
     let Some(journal) = journal else { return Ok(()) };
+    // A restart makes the entries before `floor` obsolete. Those up to `trimmed` have been deleted.
     rule(
         journal.trimmed < journal.floor && journal.floor <= journal.length + 1,
         "only entries below the floor are deleted",
@@ -46,7 +51,8 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
         "a worker's write requires workers with steps",
     )?;
 
-    // A hold or a dependency hides the delay of a parked execution, so the park stays then too.
+    // A parked execution waits for a time, or until its journal reaches a length. If an operator or a dependency also
+    // blocks it, the state shows that cause instead.
     let is_park_valid = journal.park.as_ref().is_none_or(|park| match vector.eligibility_state() {
         EligibilityState::NotEligibleUntilTime => journal.length < park.until_length,
         state => matches!(state, EligibilityState::BlockedByOperator | EligibilityState::BlockedByDependencies),

@@ -5,6 +5,7 @@
 //! which decide when a chunk arrives.
 
 use super::Pipes;
+use crate::Duplex;
 use bytes::Bytes;
 use leasehold_platform::Sleep;
 use std::io::{self, ErrorKind};
@@ -27,6 +28,12 @@ pub(super) struct End {
 impl End {
     pub fn new(pipes: Pipes, wire: u64) -> Self {
         Self { pipes, wire, delayed: None }
+    }
+}
+
+impl Duplex for End {
+    fn session(&self) -> [u8; 32] {
+        [0; 32]
     }
 }
 

@@ -1,6 +1,6 @@
 //! Lets the messages of concurrent calls share one write.
 //!
-//! HTTP/2 flushes as soon as it has one frame, and a system call for each small message costs more than the message.
+//! A connection flushes as soon as it has one frame, and a system call for each small message costs more than the message.
 
 use crate::Duplex;
 use std::io::{self, IoSlice};
@@ -9,17 +9,30 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
 
 /// Wraps a socket so that a flush first lets the other ready tasks run, and add their messages.
-pub(super) fn gathering(socket: impl Duplex) -> Box<dyn Duplex> {
-    Box::new(Gathering { socket: BufWriter::new(socket), has_paused: false })
+/// `session` becomes its [`Duplex::session`].
+pub(super) fn gathering(socket: impl Socket, session: [u8; 32]) -> Box<dyn Duplex> {
+    Box::new(Gathering { socket: BufWriter::new(socket), session, has_paused: false })
 }
+
+/// The stream under a [`Duplex`].
+pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Socket for T {}
 
 struct Gathering<T> {
     socket: BufWriter<T>,
+    session: [u8; 32],
     /// True from the first poll of a flush until its end, so that each flush pauses only once.
     has_paused: bool,
 }
 
-impl<T: Duplex> AsyncRead for Gathering<T> {
+impl<T: Socket> Duplex for Gathering<T> {
+    fn session(&self) -> [u8; 32] {
+        self.session
+    }
+}
+
+impl<T: Socket> AsyncRead for Gathering<T> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -29,7 +42,7 @@ impl<T: Duplex> AsyncRead for Gathering<T> {
     }
 }
 
-impl<T: Duplex> AsyncWrite for Gathering<T> {
+impl<T: Socket> AsyncWrite for Gathering<T> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.socket).poll_write(context, bytes)
     }
@@ -71,7 +84,7 @@ mod tests {
     #[tokio::test]
     async fn each_flush_pauses_once_and_sends_what_was_written_meanwhile() {
         let (near, mut far) = tokio::io::duplex(64);
-        let (mut socket, mut received) = (gathering(near), [0; 64]);
+        let (mut socket, mut received) = (gathering(near, [0; 32]), [0; 64]);
         for _ in 0..2 {
             socket.write_all(b"one ").await.unwrap();
             assert!(socket.flush().now_or_never().is_none());

@@ -1,7 +1,8 @@
-//! Connects the nodes of a cluster over TCP, with or without mutual TLS.
+//! Connects the nodes of a cluster over TCP. Every connection is encrypted with TLS 1.3.
 
 mod files;
 mod gather;
+mod own_key;
 mod reload;
 mod tls;
 
@@ -10,7 +11,6 @@ pub use tls::{Tls, public_server};
 
 use crate::{Duplex, Incoming, Network};
 use async_trait::async_trait;
-use gather::gathering;
 use socket2::{SockRef, TcpKeepalive};
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
@@ -21,7 +21,9 @@ use tokio::net::{TcpListener, TcpStream};
 /// the requests that it had left open.
 const KEEPALIVE: Duration = Duration::from_secs(10);
 
-/// TCP, with or without TLS. An address is `host:port`.
+/// TCP with TLS. An address is `host:port`.
+///
+/// Without [`Tls`] certificates, each node makes its own keys, and only the cluster's secret authenticates it.
 #[derive(Debug)]
 pub struct Tcp {
     /// Belongs to no runtime, because the application binds it and the node's runtime accepts on it.
@@ -50,24 +52,14 @@ impl Tcp {
 #[async_trait]
 impl Network for Tcp {
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Duplex>> {
-        let socket = tuned(TcpStream::connect(address).await?)?;
-        Ok(match &self.tls {
-            Some(tls) => gathering(tls.connect(socket).await?),
-            None => gathering(socket),
-        })
+        tls::connect(self.tls.as_ref(), tuned(TcpStream::connect(address).await?)?).await
     }
 
     async fn accept(&self) -> io::Result<Incoming> {
         let Some(listener) = &self.listener else { return std::future::pending().await };
         let (socket, _) = TcpListener::from_std(listener.try_clone()?)?.accept().await?;
         let tls = self.tls.clone();
-        Ok(Box::pin(async move {
-            let socket = tuned(socket)?;
-            Ok(match tls {
-                Some(tls) => gathering(tls.accept(socket).await?),
-                None => gathering(socket),
-            })
-        }))
+        Ok(Box::pin(async move { tls::accept(tls.as_ref(), tuned(socket)?).await }))
     }
 }
 

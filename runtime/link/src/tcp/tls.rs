@@ -1,7 +1,8 @@
-//! Sets up mutual TLS between the nodes of a cluster, which encrypts their traffic and authenticates both ends. It also
-//! reads the certificate of the public HTTP server.
+//! Starts TLS between the nodes of a cluster: mutual TLS if they have certificates, and otherwise with keys that they
+//! make themselves (`own_key.rs`). It also reads the certificate of the public HTTP server.
 
-use super::{Reloading, files};
+use super::gather::gathering;
+use super::{Reloading, files, own_key};
 use crate::Duplex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
@@ -10,13 +11,17 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{
-    ClientConfig, DigitallySignedStruct, Error, InvalidMessage, RootCertStore, ServerConfig, SignatureScheme,
+    AlertDescription, ClientConfig, DigitallySignedStruct, Error, InvalidMessage, PeerIncompatible, RootCertStore,
+    ServerConfig, SignatureScheme,
 };
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+/// The label of the value that identifies a TLS session (RFC 9266).
+const SESSION_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
 
 /// The settings of mutual TLS 1.3. A node shows the same certificate as server and as client.
 ///
@@ -76,16 +81,30 @@ impl Tls {
         self.0.refresh().await;
         self.0.current()
     }
+}
 
-    pub(super) async fn connect(&self, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
-        // rustls requires a name, but `AnyName` ignores it.
-        let name = ServerName::from(socket.peer_addr()?.ip());
-        Ok(Box::new(self.sides().await.connector.connect(name, socket).await.map_err(explain)?))
-    }
+/// Runs the handshake of a connection that this node has opened.
+pub(super) async fn connect(tls: Option<&Tls>, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
+    let connector = match tls {
+        Some(tls) => tls.sides().await.connector,
+        None => Arc::new(own_key::client(provider()).map_err(io::Error::other)?).into(),
+    };
+    // rustls requires a name, but neither verifier reads it.
+    let name = ServerName::from(socket.peer_addr()?.ip());
+    let stream = connector.connect(name, socket).await.map_err(explain)?;
+    let session = stream.get_ref().1.export_keying_material([0; 32], SESSION_LABEL, None);
+    Ok(gathering(stream, session.map_err(io::Error::other)?))
+}
 
-    pub(super) async fn accept(&self, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
-        Ok(Box::new(self.sides().await.acceptor.accept(socket).await.map_err(explain)?))
-    }
+/// Runs the handshake of a connection that this node has accepted.
+pub(super) async fn accept(tls: Option<&Tls>, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
+    let acceptor = match tls {
+        Some(tls) => tls.sides().await.acceptor,
+        None => Arc::new(own_key::server(provider()).map_err(io::Error::other)?).into(),
+    };
+    let stream = acceptor.accept(socket).await.map_err(explain)?;
+    let session = stream.get_ref().1.export_keying_material([0; 32], SESSION_LABEL, None);
+    Ok(gathering(stream, session.map_err(io::Error::other)?))
 }
 
 /// Reads the pair of a server that asks its clients for no certificate. It speaks TLS 1.2 and 1.3.
@@ -121,7 +140,13 @@ fn unusable(cert: &Path, key: &Path, error: Error) -> String {
 /// Rewords the common failures of a handshake.
 fn explain(error: io::Error) -> io::Error {
     let text = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => "this node uses TLS and the other does not",
+        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
+            "it does not speak TLS, so it is no node of this release"
+        }
+        Some(
+            Error::AlertReceived(AlertDescription::HandshakeFailure)
+            | Error::PeerIncompatible(PeerIncompatible::IncorrectCertificateTypeExtension),
+        ) => "only one of the two nodes has a certificate",
         Some(Error::InvalidCertificate(
             rustls::CertificateError::UnknownIssuer | rustls::CertificateError::BadSignature,
         )) => "its certificate is not signed by this node's CA",

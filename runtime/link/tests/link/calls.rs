@@ -1,6 +1,6 @@
 //! Calls, their failures and their cancellation.
 
-use crate::pair::{A, B, HELLO, Pair, assert_broken, assert_unsent, ended, link, pattern, settle};
+use crate::pair::{A, B, CHANNELS, HELLO, Pair, assert_broken, assert_unsent, ended, link, pattern, settle};
 use futures::FutureExt;
 use leasehold_link::{Channel, Failure, MESSAGE_BYTES_MAX, Pool, serve};
 use std::sync::Arc;
@@ -8,9 +8,11 @@ use tokio::io::AsyncReadExt;
 
 #[tokio::test(start_paused = true)]
 async fn bodies_of_any_size_travel_both_ways() {
-    let pair = Pair::new();
-    for length in [0, 1, 65_536, 20 << 20] {
-        assert!(pair.link.call(Channel::Data, "echo", pattern(length)).await == Ok(pattern(length)), "{length}");
+    for channel in CHANNELS {
+        let pair = Pair::on(channel);
+        for length in [0, 1, 32_768, 32_769, 65_536, 20 << 20] {
+            assert!(pair.link.call(channel, "echo", pattern(length)).await == Ok(pattern(length)), "{length}");
+        }
     }
 }
 
@@ -21,52 +23,64 @@ async fn the_handler_gets_the_proven_caller() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_carries_the_text_of_the_handler() {
-    let pair = Pair::new();
-    assert_eq!(ended(pair.spawn("other", HELLO)).await, Err(Failure::Refused("no route other".into())));
+    for channel in CHANNELS {
+        let pair = Pair::on(channel);
+        assert_eq!(ended(pair.spawn("other", HELLO)).await, Err(Failure::Refused("no route other".into())));
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_request_over_the_limit_is_refused_and_such_an_answer_is_broken() {
-    let pair = Pair::new();
-    let outcome = ended(pair.spawn("echo", vec![0; MESSAGE_BYTES_MAX + 1].into())).await;
-    assert!(matches!(outcome, Err(Failure::Refused(text)) if text.contains("128 MiB")));
-    assert_eq!(pair.seen.requests(), 0);
-    assert_broken(ended(pair.spawn("huge", HELLO)).await);
+    for channel in CHANNELS {
+        let pair = Pair::on(channel);
+        let outcome = ended(pair.spawn("echo", vec![0; MESSAGE_BYTES_MAX + 1].into())).await;
+        assert!(matches!(outcome, Err(Failure::Refused(text)) if text.contains("128 MiB")));
+        assert_eq!(pair.seen.requests(), 0);
+        assert_broken(ended(pair.spawn("huge", HELLO)).await);
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_wrong_route_or_a_panic_fails_only_its_own_call() {
-    let pair = Pair::new();
-    let held = pair.spawn("held", HELLO);
-    assert_unsent(ended(pair.spawn("no path", HELLO)).await, "is not a valid path");
-    assert_broken(ended(pair.spawn("once", HELLO)).await);
-    assert_broken(ended(pair.spawn("panic", HELLO)).await);
-    pair.seen.release.add_permits(1);
-    assert_eq!(ended(held).await, Ok(HELLO));
+    for channel in CHANNELS {
+        let pair = Pair::on(channel);
+        let held = pair.spawn("held", HELLO);
+        if channel == Channel::Data {
+            assert_unsent(ended(pair.spawn("no path", HELLO)).await, "is not a valid path");
+        }
+        assert_broken(ended(pair.spawn("once", HELLO)).await);
+        assert_broken(ended(pair.spawn("panic", HELLO)).await);
+        pair.seen.release.add_permits(1);
+        assert_eq!(ended(held).await, Ok(HELLO));
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_call_has_no_time_limit_and_its_cancellation_drops_the_handler() {
-    let pair = Pair::new();
-    let call = pair.spawn("held", HELLO);
-    pair.advance(3_600_000).await;
-    assert_eq!((pair.seen.alive(), pair.link.waiting(Channel::Data)), (1, 1));
-    call.abort();
-    settle().await;
-    assert_eq!((pair.seen.alive(), pair.link.waiting(Channel::Data)), (0, 0));
+    for channel in CHANNELS {
+        let pair = Pair::on(channel);
+        let call = pair.spawn("held", HELLO);
+        pair.advance(3_600_000).await;
+        assert_eq!((pair.seen.alive(), pair.link.waiting(channel)), (1, 1));
+        call.abort();
+        settle().await;
+        assert_eq!((pair.seen.alive(), pair.link.waiting(channel)), (0, 0));
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_request_cancelled_halfway_never_reaches_the_handler() {
-    let pair = Pair::connected().await;
-    pair.pipes.cut("a", "b");
-    let call = pair.spawn("echo", pattern(16 << 20));
-    settle().await;
-    call.abort();
-    settle().await;
-    pair.pipes.heal();
-    assert_eq!(ended(pair.spawn("echo", HELLO)).await, Ok(HELLO));
-    assert_eq!(pair.seen.requests(), 2);
+    for channel in CHANNELS {
+        let pair = Pair::connected_on(channel).await;
+        pair.pipes.cut("a", "b");
+        let call = pair.spawn("echo", pattern(16 << 20));
+        settle().await;
+        call.abort();
+        settle().await;
+        pair.pipes.heal();
+        assert_eq!(ended(pair.spawn("echo", HELLO)).await, Ok(HELLO));
+        assert_eq!(pair.seen.requests(), 2);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,16 +121,18 @@ async fn thousands_of_cancelled_streams_leave_the_connection_open() {
 
 #[tokio::test(start_paused = true)]
 async fn dropping_the_server_drops_its_handlers_and_a_later_one_goes_on() {
-    let pair = Pair::new();
-    let call = pair.spawn("held", HELLO);
-    settle().await;
-    pair.server.abort();
-    assert_broken(ended(call).await);
-    assert_eq!(pair.seen.alive(), 0);
-    let call = pair.spawn("echo", HELLO);
-    settle().await;
-    tokio::spawn(serve(pair.b.clone(), pair.seen.handler()));
-    assert_eq!(ended(call).await, Ok(HELLO));
+    for channel in CHANNELS {
+        let pair = Pair::on(channel);
+        let call = pair.spawn("held", HELLO);
+        settle().await;
+        pair.server.abort();
+        assert_broken(ended(call).await);
+        assert_eq!(pair.seen.alive(), 0);
+        let call = pair.spawn("echo", HELLO);
+        settle().await;
+        tokio::spawn(serve(pair.b.clone(), pair.seen.handler()));
+        assert_eq!(ended(call).await, Ok(HELLO));
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,7 +152,7 @@ async fn a_call_is_a_post_of_msgpack_and_a_refused_stream_is_unsent() {
     // The mock leaves the four messages of the proof to node B, then speaks HTTP/2 itself.
     tokio::spawn(async move {
         let (mut from, mut to) = (network.accept().await.unwrap().await.unwrap(), network.connect("b").await.unwrap());
-        for length in [72, 41, 32, 33] {
+        for length in [73, 41, 32, 33] {
             tokio::io::copy(&mut (&mut from).take(length), &mut to).await.unwrap();
             std::mem::swap(&mut from, &mut to);
         }

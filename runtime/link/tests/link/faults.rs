@@ -1,6 +1,6 @@
 //! The faults of pipes, as links see them.
 
-use crate::pair::{A, B, HELLO, Pair, assert_broken, assert_unsent, ended, endpoint, link, pattern, settle};
+use crate::pair::{A, B, CHANNELS, HELLO, Pair, assert_broken, assert_unsent, ended, endpoint, link, pattern, settle};
 use leasehold_link::{Channel, serve};
 use leasehold_platform::{Clock, Entropy, SeededEntropy};
 use std::sync::mpsc;
@@ -35,13 +35,15 @@ async fn a_delay_follows_the_clock_and_ends_with_healing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_severed_connection_breaks_its_calls_and_the_next_call_connects() {
-    let pair = Pair::new();
-    let call = pair.spawn("held", HELLO);
-    settle().await;
-    pair.pipes.sever("b", "a");
-    assert_broken(ended(call).await);
-    assert_eq!(pair.echo().await, Ok(HELLO));
-    assert_eq!((pair.seen.requests(), pair.seen.alive()), (2, 0));
+    for channel in CHANNELS {
+        let pair = Pair::on(channel);
+        let call = pair.spawn("held", HELLO);
+        settle().await;
+        pair.pipes.sever("b", "a");
+        assert_broken(ended(call).await);
+        assert_eq!(pair.echo().await, Ok(HELLO));
+        assert_eq!((pair.seen.requests(), pair.seen.alive()), (2, 0));
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,7 +85,7 @@ fn trace(seed: u64) -> Vec<String> {
         let link = link(pair.a.clone(), B, "b");
         for index in 0..1000 {
             let (link, clock, record) = (link.clone(), pair.clock.clone(), record.clone());
-            let [channel, fault, size] = [2, 40, 4000].map(|bound| (random.next_u64() % bound) as usize);
+            let [channel, fault, size] = [3, 40, 4000].map(|bound| (random.next_u64() % bound) as usize);
             match fault {
                 0 => pair.pipes.sever("a", "b"),
                 1 => pair.pipes.cut("b", "a"),
@@ -94,7 +96,8 @@ fn trace(seed: u64) -> Vec<String> {
                 _ => {}
             }
             tokio::spawn(async move {
-                let outcome = link.call([Channel::Control, Channel::Data][channel], "echo", pattern(size)).await;
+                let channel = [Channel::Control, Channel::Data, Channel::Actors][channel];
+                let outcome = link.call(channel, "echo", pattern(size)).await;
                 record.send(format!("{index} {:?} {:?}", clock.monotonic(), outcome.map(|it| it.len()))).unwrap();
             });
         }

@@ -7,4 +7,7 @@ mod pair;
 mod proof;
 mod questions;
 #[cfg(feature = "tcp")]
+mod relay;
+mod shared;
+#[cfg(feature = "tcp")]
 mod tcp;

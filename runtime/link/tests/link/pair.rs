@@ -21,6 +21,9 @@ pub const B: NodeId = NodeId::from_uuid(Uuid::from_u128(0xb));
 pub const WAIT_MS: u64 = 250;
 pub const HELLO: Bytes = Bytes::from_static(b"hello");
 
+/// One channel of each protocol.
+pub const CHANNELS: [Channel; 2] = [Channel::Data, Channel::Actors];
+
 pub type Call = JoinHandle<Result<Bytes, Failure>>;
 
 pub fn endpoint(network: Arc<dyn Network>, clock: Arc<dyn Clock>, node: NodeId) -> Endpoint {
@@ -106,34 +109,44 @@ pub struct Pair {
     pub a: Endpoint,
     pub b: Endpoint,
     pub link: Arc<Link>,
+    /// The channel of `echo` and `spawn`.
+    pub channel: Channel,
     pub seen: Arc<Seen>,
     pub server: JoinHandle<Infallible>,
 }
 
 impl Pair {
     pub fn new() -> Self {
+        Self::on(Channel::Data)
+    }
+
+    pub fn on(channel: Channel) -> Self {
         let clock = Arc::new(ManualClock::new(TimestampMs(0)));
         let pipes = Pipes::new(clock.clone());
         let (a, b) = (endpoint(pipes.at("a"), clock.clone(), A), endpoint(pipes.at("b"), clock.clone(), B));
         let seen = Seen::new();
         let server = tokio::spawn(serve(b.clone(), seen.handler()));
-        Self { link: link(a.clone(), B, "b"), clock, pipes, a, b, seen, server }
+        Self { link: link(a.clone(), B, "b"), channel, clock, pipes, a, b, seen, server }
     }
 
     pub async fn connected() -> Self {
-        let pair = Self::new();
+        Self::connected_on(Channel::Data).await
+    }
+
+    pub async fn connected_on(channel: Channel) -> Self {
+        let pair = Self::on(channel);
         pair.echo().await.unwrap();
         settle().await;
         pair
     }
 
     pub async fn echo(&self) -> Result<Bytes, Failure> {
-        self.link.call(Channel::Data, "echo", HELLO).await
+        self.link.call(self.channel, "echo", HELLO).await
     }
 
     pub fn spawn(&self, route: &'static str, body: Bytes) -> Call {
-        let link = self.link.clone();
-        tokio::spawn(async move { link.call(Channel::Data, route, body).await })
+        let (link, channel) = (self.link.clone(), self.channel);
+        tokio::spawn(async move { link.call(channel, route, body).await })
     }
 
     /// Moves the clock between two moments at which all tasks wait.

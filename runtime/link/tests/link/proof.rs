@@ -16,7 +16,7 @@ fn mock_without_secret(pair: &Pair) {
     let network = pair.pipes.at("c");
     tokio::spawn(async move {
         let mut io = network.accept().await.unwrap().await.unwrap();
-        io.write_all(&[b"LHLINK1\n\0".as_slice(), B.as_uuid().as_bytes(), &[7; 16], &[0; 33]].concat()).await.unwrap();
+        io.write_all(&[b"LHLINK2\n\0".as_slice(), B.as_uuid().as_bytes(), &[7; 16], &[0; 33]].concat()).await.unwrap();
         drop(io.read_to_end(&mut Vec::new()).await);
     });
 }

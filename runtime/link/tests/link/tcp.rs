@@ -1,4 +1,4 @@
-//! Real sockets on the loopback address, with and without TLS.
+//! Real sockets on the loopback address, with and without certificates.
 
 use crate::pair::{A, B, HELLO, Seen, assert_broken, assert_unsent, endpoint, link, pattern};
 use leasehold_link::{Channel, Link, Pool, Tcp, Tls, local_address_towards, serve};
@@ -24,7 +24,7 @@ fn tls(own: &Authority, trusted: &Authority) -> Option<Tls> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_and_questions_work_with_and_without_tls_whatever_the_name() {
+async fn calls_and_questions_work_with_and_without_certificates_whatever_the_name() {
     let authority = Authority::for_names(&["elsewhere.invalid"]).unwrap();
     for tls in [None, tls(&authority, &authority)] {
         let (link, server) = start(tls.clone(), tls).await;
@@ -33,6 +33,7 @@ async fn calls_and_questions_work_with_and_without_tls_whatever_the_name() {
             link.call(Channel::Control, "echo", HELLO)
         );
         assert!(large == Ok(pattern(20 << 20)) && small == Ok(HELLO));
+        assert!(link.call(Channel::Actors, "echo", pattern(20 << 20)).await == Ok(pattern(20 << 20)));
         let mut answers = link.open(Channel::Data, Pool::Requests, "once", HELLO).await.unwrap();
         assert_eq!(answers.next().await, Some(Ok(HELLO)));
 
@@ -54,8 +55,8 @@ async fn a_closed_port_is_named() {
 async fn the_caller_learns_what_differs_in_tls() {
     let (ours, theirs) = (Authority::new().unwrap(), Authority::new().unwrap());
     for (caller, server, words) in [
-        (None, tls(&ours, &ours), "it uses TLS and this node does not"),
-        (tls(&ours, &ours), None, "this node uses TLS and the other does not"),
+        (None, tls(&ours, &ours), "only one of the two nodes has a certificate"),
+        (tls(&ours, &ours), None, "only one of the two nodes has a certificate"),
         (tls(&ours, &ours), tls(&theirs, &ours), "its certificate is not signed by this node's CA"),
         (tls(&theirs, &ours), tls(&ours, &ours), "TLS failed (received fatal alert"),
     ] {

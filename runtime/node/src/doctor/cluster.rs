@@ -8,18 +8,13 @@ use leasehold_cli::doctor::Finding;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-/// Checks that the traffic between nodes uses TLS or stays on loopback.
+/// Checks the certificates for the traffic between nodes, if there are any.
 pub fn listener(cluster: &Cluster, listen: SocketAddr) -> Finding {
     const CHECK: &str = "cluster listener";
     match cluster_tls(cluster) {
         Err(error) => Finding::failure(CHECK, error, "fix this setting, or the server will not start"),
-        Ok(Some(_)) => Finding::ok(CHECK, format!("{listen}, with TLS")),
-        Ok(None) if listen.ip().to_canonical().is_loopback() => Finding::ok(CHECK, format!("{listen}, on loopback")),
-        Ok(None) => Finding::warning(
-            CHECK,
-            format!("{listen} has no TLS: payloads travel between nodes unencrypted"),
-            "set cluster.tls_cert, tls_key and tls_ca, unless the network is private or encrypted",
-        ),
+        Ok(Some(_)) => Finding::ok(CHECK, format!("{listen}, with TLS and your certificates")),
+        Ok(None) => Finding::ok(CHECK, format!("{listen}, with TLS and the node's own keys")),
     }
 }
 

@@ -9,7 +9,7 @@ impl Client {
     /// Returns the control of the fleets on all nodes. It needs an embedded node: with a client of a server, each call
     /// fails with `invalid_input`.
     pub fn fleets(&self) -> Fleets {
-        Fleets(self.local().cloned().map(FleetControl::new))
+        Fleets(self.local().map(|engine| FleetControl::new((**engine).clone())))
     }
 }
 

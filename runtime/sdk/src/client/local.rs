@@ -27,7 +27,8 @@ use tokio::sync::OwnedMutexGuard;
 
 /// The [`Target`] of an embedded client.
 struct Local {
-    engine: EngineHandle,
+    /// The handles of live actors share it.
+    engine: Arc<EngineHandle>,
     /// Keeps the sends to each mailbox in order.
     outboxes: Outboxes,
     codec: Codec,
@@ -46,7 +47,7 @@ fn is_unsent(error: &EngineError) -> bool {
 }
 
 impl Local {
-    fn new(engine: EngineHandle, codec: Codec) -> Self {
+    fn new(engine: Arc<EngineHandle>, codec: Codec) -> Self {
         Self { engine, outboxes: Outboxes::default(), codec, order: KeyOrder::default() }
     }
 
@@ -121,11 +122,11 @@ impl Local {
 impl Client {
     /// Returns a client of an engine in this process. Applications call `node.client()`.
     pub fn embedded(engine: EngineHandle) -> Self {
-        Self { target: Arc::new(Local::new(engine, Codec::new())) }
+        Self { target: Arc::new(Local::new(Arc::new(engine), Codec::new())) }
     }
 
     /// Returns the engine, or `None` for a client of a server.
-    pub(crate) fn local(&self) -> Option<&EngineHandle> {
+    pub(crate) fn local(&self) -> Option<&Arc<EngineHandle>> {
         self.target.local()
     }
 }
@@ -165,7 +166,7 @@ fn place(engine: &EngineHandle, submission: Draft) -> EngineResult<Create> {
 #[async_impl]
 impl Target for Local {
     fn engine(&self) -> &dyn Engine {
-        &self.engine
+        &*self.engine
     }
 
     fn codec(&self) -> &Codec {
@@ -184,7 +185,7 @@ impl Target for Local {
         &*self.engine.env().entropy
     }
 
-    fn local(&self) -> Option<&EngineHandle> {
+    fn local(&self) -> Option<&Arc<EngineHandle>> {
         Some(&self.engine)
     }
 

@@ -53,7 +53,7 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
 
     /// Returns the engine if it is in this process.
     #[cfg(feature = "engine")]
-    fn local(&self) -> Option<&leasehold_actors::EngineHandle> {
+    fn local(&self) -> Option<&Arc<leasehold_actors::EngineHandle>> {
         None
     }
 

@@ -172,7 +172,7 @@ impl<A, I, O> Debug for Method<A, I, O> {
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct Address<A> {
-    name: String,
+    name: Cow<'static, str>,
     key: String,
     #[serde(skip)]
     actor: PhantomData<fn() -> A>,
@@ -181,7 +181,17 @@ pub struct Address<A> {
 impl<A> Address<A> {
     /// Returns an address with a name that is known only at run time. Otherwise use [`DurableActor::at`].
     pub fn named(name: impl Into<String>, key: impl Into<String>) -> Self {
-        Self { name: name.into(), key: key.into(), actor: PhantomData }
+        Self::of(Cow::Owned(name.into()), key.into())
+    }
+
+    pub(crate) const fn of(name: Cow<'static, str>, key: String) -> Self {
+        Self { name, key, actor: PhantomData }
+    }
+
+    /// Returns the name and the key.
+    #[cfg(feature = "engine")]
+    pub(crate) fn into_parts(self) -> (Cow<'static, str>, String) {
+        (self.name, self.key)
     }
 
     /// Returns the name of the actor.
@@ -204,14 +214,14 @@ impl<A: DurableActor> Address<A> {
     /// Builds a message to this actor, with the options of the actor and then those of the method.
     pub(crate) fn child<I, O>(&self, method: &Method<A, I, O>, argument: &impl Serialize) -> Child {
         let mut child = Child::json(format!("{}.{}", self.name, method.name), argument);
-        child.queueing.mailbox = Some(MailboxPolicy::actor(&self.name, &self.key));
+        child.queueing.mailbox = Some(MailboxPolicy::actor(self.name(), &self.key));
         (method.options)(A::options(child))
     }
 }
 
 impl<A> Clone for Address<A> {
     fn clone(&self) -> Self {
-        Self::named(&self.name, &self.key)
+        Self::of(self.name.clone(), self.key.clone())
     }
 }
 

@@ -56,6 +56,7 @@ use leasehold_actors::apps::live::HookError;
 /// | Call a method later, or periodically | [`Live::after`], [`Live::every`] |
 /// | Read a socket or a channel | [`Live::follow`] |
 /// | Send items to subscribers on any node | [`Live::publish`], [`LiveHandle::subscribe`](super::LiveHandle::subscribe) |
+/// | Answer a quick ask several times faster | [`LiveActorBuilder::pure_method`](super::LiveActorBuilder::pure_method) |
 /// | Wait for something slow without blocking the actor | [`Later`](super::Later) |
 /// | Run without a message, and restart by itself | [`LiveActorBuilder::always_running`](super::LiveActorBuilder::always_running) |
 /// | Use a database pool | [`Live::data`], [`Live::fence`] |
@@ -113,6 +114,6 @@ pub trait LiveActor: Sized + Send + 'static {
 
     /// Returns the address of the actor with this key, of 1 to 256 bytes.
     fn at(key: impl Into<String>) -> Address<Self> {
-        Address::named(Self::NAME, key)
+        Address::of(Self::NAME.into(), key.into())
     }
 }

@@ -3,7 +3,7 @@
 use super::{Live, LiveActor, LiveContext, LiveMethodFn, LiveValue};
 use crate::Method;
 use crate::worker::DataMap;
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::{BoxFuture, FutureExt, ready};
 use leasehold_actors::EngineHandle;
 use leasehold_actors::apps::live::{
     self, ActorOptions, Definition, HookError, Inputs, Instance, Message, Payload, Reply, ToJson,
@@ -14,7 +14,13 @@ use std::fmt::{self, Debug, Formatter};
 use std::sync::Arc;
 
 /// A method without its types. It takes the argument that `convert` has prepared.
-type Function<A> = Box<dyn for<'a> Fn(&'a mut Live<A>, Payload) -> BoxFuture<'a, Reply> + Send + Sync>;
+enum Function<A> {
+    Async(Box<AsyncFunction<A>>),
+    Pure(Box<PureFunction<A>>),
+}
+
+type AsyncFunction<A> = dyn for<'a> Fn(&'a mut Live<A>, Payload) -> BoxFuture<'a, Reply> + Send + Sync;
+type PureFunction<A> = dyn Fn(&mut Live<A>, Payload) -> Result<Payload, HookError> + Send + Sync;
 
 /// Reads the argument of one method from JSON.
 type FromJson = fn(&[u8]) -> Result<Payload, String>;
@@ -61,18 +67,58 @@ impl<A: LiveActor> LiveActorBuilder<A> {
 
     /// Registers the function of a method. That includes the methods that only timers and streams call.
     pub fn method<I: LiveValue, O: LiveValue>(
-        mut self,
+        self,
         method: Method<A, I, O>,
         function: impl for<'a> LiveMethodFn<'a, A, I, O>,
     ) -> Self {
+        let may_reply_late = function.may_reply_late();
+        let function = Function::Async(Box::new(move |me, argument| function.begin(me, live::take(argument))));
+        self.add(method, function, may_reply_late)
+    }
+
+    /// Registers a plain function as a method. If the actor is idle, an asker on its node runs the function itself,
+    /// which is several times faster. Otherwise the call is queued as usual. An actor with stored state always queues it.
+    ///
+    /// The function must return quickly, because it blocks the asker's thread, and no timeout can stop it. It may see the
+    /// asker's task-local values, and any task or Tokio timer that it creates belongs to the asker's runtime.
+    ///
+    /// ```
+    /// # use leasehold_sdk::{HookError, Method, live::*};
+    /// struct Counter(u64);
+    /// # impl LiveActor for Counter {
+    /// #     const NAME: &str = "counter";
+    /// #     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> { Ok(Self(0)) }
+    /// # }
+    ///
+    /// const ADD: Method<Counter, u64, u64> = Method::new("add");
+    ///
+    /// fn add(me: &mut Live<Counter>, amount: u64) -> anyhow::Result<u64> {
+    ///     me.0 += amount;
+    ///     Ok(me.0)
+    /// }
+    ///
+    /// # fn register(builder: LiveActorBuilder<Counter>) -> anyhow::Result<()> {
+    /// builder.pure_method(ADD, add).start()?;
+    /// # Ok(())
+    /// # }
+    /// # fn main() {}
+    /// ```
+    pub fn pure_method<I: LiveValue, O: LiveValue, E: Into<HookError>>(
+        self,
+        method: Method<A, I, O>,
+        function: impl Fn(&mut Live<A>, I) -> Result<O, E> + Send + Sync + 'static,
+    ) -> Self {
+        let call = move |me: &mut Live<A>, argument| match function(me, live::take(argument)) {
+            Ok(result) => Ok(Box::new(result) as Payload),
+            Err(error) => Err(error.into()),
+        };
+        self.add(method, Function::Pure(Box::new(call)), false)
+    }
+
+    fn add<I: LiveValue, O>(mut self, method: Method<A, I, O>, function: Function<A>, may_reply_late: bool) -> Self {
         self.check(method.name(), method.has_durable_options());
-        self.methods.push(Registered {
-            name: method.into_name(),
-            convert: live::convert::<I>,
-            may_reply_late: function.may_reply_late(),
-            json: None,
-            function: Box::new(move |me, argument| function.begin(me, live::take(argument))),
-        });
+        let convert = live::convert::<I>;
+        self.methods.push(Registered { name: method.into_name(), convert, function, may_reply_late, json: None });
         self
     }
 
@@ -162,7 +208,16 @@ impl<A: LiveActor> Definition for Code<A> {
         message.index = position.ok_or_else(|| live::lacks_method(A::NAME, &message.method, "method"))?;
         let known = &self.methods[message.index];
         message.may_reply_late = known.may_reply_late;
+        message.is_pure = matches!(known.function, Function::Pure(_));
+        // A name from another node is allocated. The registered one is usually a constant, which is free to clone.
+        if matches!(message.method, Cow::Owned(_)) {
+            message.method.clone_from(&known.name);
+        }
         (known.convert)(&mut message.argument).map_err(|error| live::unreadable(A::NAME, &error))
+    }
+
+    fn has_pure_methods(&self) -> bool {
+        self.methods.iter().any(|known| matches!(known.function, Function::Pure(_)))
     }
 
     fn read_json(&self, method: &str, argument: &[u8]) -> EngineResult<(Message, ToJson)> {
@@ -190,7 +245,17 @@ struct Running<A> {
 
 impl<A: LiveActor> Instance for Running<A> {
     fn call(&mut self, message: Message) -> BoxFuture<'_, Reply> {
-        (self.methods[message.index].function)(&mut self.me, message.argument)
+        match &self.methods[message.index].function {
+            Function::Async(function) => function(&mut self.me, message.argument),
+            Function::Pure(function) => ready(Reply::Now(function(&mut self.me, message.argument))).boxed(),
+        }
+    }
+
+    fn call_pure(&mut self, message: Message) -> Result<Payload, HookError> {
+        let Function::Pure(function) = &self.methods[message.index].function else {
+            unreachable!("`prepare` marks only the messages of pure methods");
+        };
+        function(&mut self.me, message.argument)
     }
 
     fn stop(&mut self) -> BoxFuture<'_, Result<(), HookError>> {

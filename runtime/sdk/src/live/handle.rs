@@ -2,8 +2,8 @@
 
 use super::{LiveActor, LiveError, LiveValue, Subscriber, Topic, remote};
 use crate::{Address, Client, Method};
-use futures::future::{BoxFuture, FutureExt};
-use leasehold_actors::apps::live::{Message, Route, check_encoding, unpack};
+use futures::future::{BoxFuture, FutureExt, ready};
+use leasehold_actors::apps::live::{Asking, Message, Route, check_encoding, unpack};
 use leasehold_contract::EngineError;
 use leasehold_core::wire;
 use std::fmt::{self, Debug, Formatter};
@@ -21,7 +21,10 @@ impl Client {
     /// A client of a server can call only [exposed methods](super::LiveActorBuilder::exposed_method), and cannot subscribe.
     pub fn live<A: LiveActor>(&self, address: Address<A>) -> LiveHandle<A> {
         LiveHandle(match self.local() {
-            Some(engine) => Reach::Node(Arc::new(Route::new(engine, address.name(), address.key()))),
+            Some(engine) => {
+                let (kind, key) = address.into_parts();
+                Reach::Node(Arc::new(Route::new(engine.clone(), kind, key)))
+            }
             None => Reach::Server(Arc::new((self.clone(), address))),
         })
     }
@@ -73,13 +76,16 @@ enum Reach<A> {
 impl<A: LiveActor> LiveHandle<A> {
     /// Calls a method and waits for its result, by default for 30 seconds. See [`LiveAsk::timeout`].
     pub fn ask<I: LiveValue, O: LiveValue>(&self, method: Method<A, I, O>, argument: I) -> LiveAsk<O> {
-        let unsent = self.reach().map(|reach| match reach {
-            Reach::Node(route) => Unsent::Node(route.clone(), Self::message(route, method, argument)),
-            Reach::Server(server) => {
-                Unsent::Server(Box::new(remote::Call::new(&server.0, &server.1, method, &argument)))
+        let call = match self.reach() {
+            Ok(Reach::Node(route)) => {
+                Call::Node(Asking::new(route.clone(), Self::message(route, method, argument), ASK_TIMEOUT))
             }
-        });
-        LiveAsk { unsent: Some(unsent), timeout: ASK_TIMEOUT, running: None }
+            Ok(Reach::Server(server)) => {
+                Call::Server(Some(Box::new(remote::Call::new(&server.0, &server.1, method, &argument))), ASK_TIMEOUT)
+            }
+            Err(error) => Call::Boxed(ready(Err(error)).boxed()),
+        };
+        LiveAsk(call)
     }
 
     /// Calls a method, and waits only until the call is in the actor's mailbox. It is lost if that node crashes.
@@ -155,22 +161,21 @@ impl<A> Debug for LiveHandle<A> {
 
 /// A call to a live actor that waits for the method's result. Dropping it cancels the call, unless that has started.
 #[must_use = "a call does nothing until it is awaited"]
-pub struct LiveAsk<O> {
-    /// The call, or the error from building it, until the first poll takes it.
-    unsent: Option<Result<Unsent, LiveError>>,
-    timeout: Duration,
-    running: Option<BoxFuture<'static, Result<O, LiveError>>>,
-}
+pub struct LiveAsk<O>(Call<O>);
 
-enum Unsent {
-    Node(Arc<Route>, Message),
-    Server(Box<remote::Call>),
+enum Call<O> {
+    Node(Asking),
+    /// A call through a server with its timeout, until the first poll takes it.
+    Server(Option<Box<remote::Call>>, Duration),
+    Boxed(BoxFuture<'static, Result<O, LiveError>>),
 }
 
 impl<O> LiveAsk<O> {
     /// Sets the longest wait for the result. A call that is still queued at the timeout never runs.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
+        if let Call::Node(Asking { timeout: limit, .. }) | Call::Server(_, limit) = &mut self.0 {
+            *limit = timeout;
+        }
         self
     }
 }
@@ -179,25 +184,24 @@ impl<O: LiveValue> Future for LiveAsk<O> {
     type Output = Result<O, LiveError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        if let Some(unsent) = self.unsent.take() {
-            self.running = Some(match unsent? {
-                Unsent::Node(route, message) => ask(route, message, self.timeout).boxed(),
-                Unsent::Server(call) => call.ask(self.timeout).boxed(),
-            });
+        match &mut self.0 {
+            Call::Node(asking) => {
+                let reply = std::task::ready!(asking.poll_unpin(context)).map_err(LiveError::of)?;
+                let result = unpack(reply).map_err(LiveError::Unknown)?;
+                check_encoding(asking.route().engine(), asking.route().kind(), &result, wire::decode_value);
+                Poll::Ready(Ok(result))
+            }
+            Call::Server(call, timeout) => {
+                self.0 = Call::Boxed(call.take().expect("only this poll takes it").ask(*timeout).boxed());
+                self.poll(context)
+            }
+            Call::Boxed(call) => call.poll_unpin(context),
         }
-        self.running.as_mut().expect("a finished call must not be polled").as_mut().poll(context)
     }
-}
-
-async fn ask<O: LiveValue>(route: Arc<Route>, message: Message, timeout: Duration) -> Result<O, LiveError> {
-    let reply = route.ask(message, timeout).await.map_err(LiveError::of)?;
-    let result = unpack(reply).map_err(LiveError::Unknown)?;
-    check_encoding(route.engine(), route.kind(), &result, wire::decode_value);
-    Ok(result)
 }
 
 impl<O> Debug for LiveAsk<O> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LiveAsk").field("timeout", &self.timeout).finish_non_exhaustive()
+        f.debug_struct("LiveAsk").finish_non_exhaustive()
     }
 }

@@ -1,6 +1,12 @@
 //! Implements `Steps::close`, which closes a topic and takes the messages that are left.
 //!
 //! Without it, a message that arrives just before the handler returns would be accepted and never read.
+//!
+//! It writes to the workflow's journal in two rounds, so that a later run returns the same messages:
+//!
+//! 1. A `close` entry. The server refuses further messages of the topic from then on.
+//! 2. For each message that is left, a `result` entry named `<step>/<position of the message>`. Its `of` field holds
+//!    that position, which marks the message as received.
 
 use super::api::Steps;
 use super::choice::{Check, REMEDY, check_topic, misfit};
@@ -43,8 +49,10 @@ impl Steps {
     }
 }
 
-/// Stores the `close` entry, takes each remaining message of the topic, and returns their values. `misfit` returns the
-/// reason why a message does not decode.
+/// Runs both rounds, and returns the messages' values. `misfit` returns the reason why a message does not decode.
+///
+/// [`Site::outcome`] calls its closure again whenever the journal has changed, until it no longer returns
+/// `Blocked::Need`.
 async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<Bytes>>, StepFailed> {
     let name = &site.name;
     site.run.state().note_start(name);
@@ -65,16 +73,15 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
     });
     closed.await?;
 
-    // A message is taken by a `result` entry whose `of` field holds the message's position in the journal (`seq`). Each
-    // message gets its own result, the *taker*. They are stored in order, so only the last must be awaited.
-    let taker = |seq: u64| format!("{name}/{seq}");
-    let entries = site.until(|state| takes(site, &state.journal, topic, misfit)).await?;
+    // Queue a result for each message. They are stored in order, so only the last must be awaited.
+    let result_name = |seq: u64| format!("{name}/{seq}");
+    let entries = site.until(|state| missing_results(site, &state.journal, topic, misfit)).await?;
     let last = entries.last().and_then(|entry| entry.name.as_deref()).map(Name::from);
     site.run.state().writes.extend(entries);
     site.outcome(|state| {
         let journal = &state.journal;
         if let Some(last) = &last {
-            // `Need::Choice` also keeps other steps from returning until the takers are stored.
+            // `Need::Choice` also keeps other steps from returning until the results are stored.
             match journal.stored(last) {
                 None => return Err(Blocked::Need(Need::Choice(last.clone()))),
                 Some(Stored::Result { .. }) => {}
@@ -82,12 +89,13 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
             }
         }
 
-        // The takers' names count as used by this run, like the names of the handler's own steps.
-        let takers = journal.messages_of(topic).map(taker).filter(|name| journal.stored(name).is_some());
-        for taker in takers {
-            state.names.reserve(taker.into());
+        // The results' names count as used by this run, like the names of the handler's own steps.
+        let stored = journal.messages_of(topic).map(result_name).filter(|name| journal.stored(name).is_some());
+        for name in stored {
+            state.names.reserve(name.into());
         }
-        let is_taken = |seq: &u64| matches!(journal.stored(&taker(*seq)), Some(Stored::Result { of: Some(_), .. }));
+        let is_taken =
+            |seq: &u64| matches!(journal.stored(&result_name(*seq)), Some(Stored::Result { of: Some(_), .. }));
         Ok(journal.messages_of(topic).filter(is_taken).map(|seq| journal.message(seq)).collect())
     })
     .await
@@ -97,12 +105,12 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
 ///
 /// The result for a message that does not decode has no `of`, so it leaves the message untaken. It is still stored, so
 /// that later runs skip the message too.
-fn takes(site: &Site, journal: &Journal, topic: &Name, misfit: Check) -> Result<Vec<NewEntry>, Blocked> {
+fn missing_results(site: &Site, journal: &Journal, topic: &Name, misfit: Check) -> Result<Vec<NewEntry>, Blocked> {
     let mut entries = Vec::new();
     for seq in journal.untaken_of(topic) {
-        let taker = format!("{}/{seq}", site.name);
-        if journal.stored(&taker).is_none() {
-            let mut entry = NewEntry::named(EntryKind::Result, taker);
+        let name = format!("{}/{seq}", site.name);
+        if journal.stored(&name).is_none() {
+            let mut entry = NewEntry::named(EntryKind::Result, name);
             match misfit(journal.message(seq)) {
                 Some(reason) if site.run.on_bug == OnBug::Park => {
                     return Err(Blocked::Misuse(format!(

@@ -30,12 +30,15 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
         5 => leasehold_contract::DescribeSupervision::default().into(),
         _ => leasehold_contract::ReadStats { wait_ms: Some(1000), ..Default::default() }.into(),
     },
-    // The programs register no live actors, so these calls reach only the routing and the refusals.
-    |draw, _| match draw.dice.below(4) {
+    // The differential test registers the live actor `room`. Elsewhere these calls reach only the refusals.
+    |draw, _| match draw.dice.below(5) {
         0 => leasehold_contract::ListLiveActors::default().into(),
         1 => leasehold_contract::DescribeLiveActor::new("room", "lobby").into(),
         2 => leasehold_contract::StopLiveActor::new("room", "lobby").into(),
-        _ => leasehold_contract::CallLiveActor::new("room", "", "say").into(),
+        3 => leasehold_contract::CallLiveActor::new("room", "", "say").into(),
+        _ => leasehold_contract::CallLiveActor::new("room", "lobby", "say")
+            .asking(std::time::Duration::from_millis(1))
+            .into(),
     },
     |draw, id| leasehold_contract::ReadLaneDemand::new(draw.lane_of(id)).into(),
     |draw, execution_id| leasehold_contract::HoldExecution { execution_id, reason: draw.maybe_text() }.into(),

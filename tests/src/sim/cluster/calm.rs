@@ -50,7 +50,7 @@ impl Cluster {
         self.unsettle(NODE_LEASE + NEWS_TIME);
         self.weather.lock().is_stormy = false;
         let after_crash = self.ledger.lock().crashed_at.map(|at| at + NODE_LEASE + AFTER_LAPSE);
-        let due = after_crash.unwrap_or_default().max(self.now() + self.recovery_time());
+        let due = after_crash.max(self.end_of_reservations()).unwrap_or_default().max(self.now() + AFTER_CALM);
         while let Some(ms) = self.awaits_service(due).await {
             pass(&self.clock, ms).await;
         }
@@ -58,20 +58,18 @@ impl Cluster {
         self.balance().await;
     }
 
-    /// Returns the time from the end of all faults until every partition must be served.
+    /// Returns the time at which the last reservation of free partitions must have ended.
     ///
     /// A node that has missed a heartbeat suspects an outage of the store. For a lease after its next heartbeat, it
     /// leaves the free partitions of other nodes to their former owners.
-    fn recovery_time(&self) -> Duration {
-        let has_missed_one = |process: &Arc<Process>| {
-            process.backend.faults().injected().keys().any(|name| name.starts_with("heartbeat_"))
-        };
-        let was_frozen = self.ledger.lock().faults.contains_key("node_freezes");
-        if was_frozen || self.living().iter().any(has_missed_one) {
-            HEARTBEAT_EVERY + NODE_LEASE + AFTER_LAPSE
-        } else {
-            AFTER_CALM
-        }
+    fn end_of_reservations(&self) -> Option<Duration> {
+        let hang = Some(self.weather.lock().hangs_until);
+        let gaps = self
+            .living()
+            .into_iter()
+            .flat_map(|process| [process.backend.heartbeat_failed_at(), Some(*process.thaws_at.lock()), hang]);
+        let last_gap = gaps.flatten().filter(|at| !at.is_zero()).max()?;
+        Some(last_gap.min(self.now()) + HEARTBEAT_EVERY + NODE_LEASE + AFTER_LAPSE)
     }
 
     /// Sends a command from every node to every partition of flows, and repeats it until its owner has decided it.

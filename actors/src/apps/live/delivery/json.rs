@@ -23,7 +23,8 @@ pub async fn call_json(
 ) -> EngineResult<Option<Bytes>> {
     let target = &Target::new(kind, key);
     let mode = if timeout.is_some() { Mode::Ask } else { Mode::Tell };
-    let call = MethodCall { method: method.to_owned(), argument, chain: Vec::new() };
+    let call =
+        MethodCall { method: method.to_owned(), argument, chain: Vec::new(), trace: leasehold_fleet::current_trace() };
     let request = &ToActor { is_json: true, ..target.request(call, mode) };
 
     // Makes one try. `peer` is the key's owner, or `None` if that is this node.

@@ -8,18 +8,22 @@
 
 use super::json::deliver_json;
 use super::{ASK, Mode, Target, supervisor};
-use crate::apps::live::envelope::{Delivery, Envelope, LaterSlot, MessagePermit, Receipt};
+use crate::apps::live::direct::post;
+use crate::apps::live::envelope::{Delivery, Envelope, LaterSlot, MessagePermit, Receipt, ReplyChannel};
 use crate::apps::live::errors::{full, not_registered, not_run};
 use crate::apps::live::handover::{self, Until};
 use crate::apps::live::kind::Opened;
 use crate::apps::live::mailbox::Mailbox;
 use crate::apps::live::payload::{Message, Payload};
-use crate::apps::live::scope;
-use crate::cluster::protocol::ToActor;
+use crate::apps::live::{check_name, scope};
+use crate::apps::ownership_term::OwnershipTerm;
+use crate::cluster::protocol::{MethodCall, ToActor};
 use crate::engine::EngineHandle;
 use crate::write::router::unserved;
 use bytes::Bytes;
+use futures::FutureExt;
 use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::wire;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
@@ -36,12 +40,40 @@ impl Target {
         message: &mut Option<Message>,
         mode: Mode,
     ) -> EngineResult<Option<Payload>> {
+        // A forwarded message must always wait for its own set of earlier owners.
+        let mut direct = engine.node.kinds.activity.find(&self.kind, &self.key).filter(|mailbox| {
+            mode.forwarded_from().is_none()
+                && message
+                    .as_mut()
+                    .is_some_and(|message| mailbox.admits_directly(engine, message, engine.env.clock.coarse()))
+        });
         loop {
-            let open = self.open_here(engine, mode, message.as_mut()).await?;
+            let open = match direct.take() {
+                Some(mailbox) => Open { engine, mailbox, opened: None },
+                None => Box::pin(self.open_here(engine, mode, message.as_mut())).await?,
+            };
             match open.post(message, mode).await? {
                 Delivery::Done(reply) => return Ok(reply),
-                Delivery::Returned(returned) => *message = Some(returned),
+                Delivery::Returned(returned) => *message = Some(*returned),
             }
+        }
+    }
+
+    /// The fast path for an actor that is not running: opens its mailbox and queues the message, like [`post`].
+    pub fn post_first(
+        &self,
+        engine: &EngineHandle,
+        mut message: Message,
+        reply_to: Option<ReplyChannel>,
+    ) -> Result<usize, Message> {
+        let mode = if reply_to.is_some() { Mode::Ask } else { Mode::Tell };
+        let is_valid = check_name("kind", &self.kind).and_then(|()| check_name("key", &self.key)).is_ok();
+        let term = is_valid.then(|| engine.env.terms.holding(self.partition(engine))).flatten();
+        // Opening needs no wait if the term holds and has no earlier actors.
+        let term = term.filter(|term| term.predecessors.are_gone.load(Ordering::Acquire));
+        match term.and_then(|term| self.open_in(engine, term, mode, Some(&mut message)).now_or_never()) {
+            Some(Ok(Some(open))) => post(&open.mailbox, message, reply_to),
+            _ => Err(message),
         }
     }
 
@@ -53,35 +85,49 @@ impl Target {
         mut message: Option<&mut Message>,
     ) -> EngineResult<Open<'a>> {
         let partition = self.partition(engine);
-        // A forwarded message waits only for the owners after the one that accepted it.
-        let until = Until::Forwarded { after_epoch: mode.forwarded_from().unwrap_or(0) };
         loop {
-            let term = engine.term(partition).await?;
-            let kind = engine.node.kinds.get(&self.kind);
-            if let Some(kind) = &kind {
-                message.as_deref_mut().map_or(Ok(()), |message| kind.definition.prepare(message))?;
-                if mode.forwarded_from().is_some() {
-                    // Keep the partition from moving on while the previous owner is still forwarding.
-                    term.departure.note_forwarding(engine.env.clock.monotonic());
-                }
-                handover::wait(engine, &term, Some((&self.kind, &self.key)), until).await;
+            // If the partition has moved meanwhile, the next call of `term` fails, unless it has come back.
+            if let Some(open) =
+                self.open_in(engine, engine.term(partition).await?, mode, message.as_deref_mut()).await?
+            {
+                return Ok(open);
             }
-            if engine.env.terms.node_ended.is_set() || self.is_closed(engine, mode) {
-                return Err(unserved(partition));
-            }
-            // The partition has moved meanwhile. The next call of `term` fails, unless it has come back.
-            if term.ended.is_set() {
-                continue;
-            }
-
-            let kind = kind.ok_or_else(|| not_registered(&self.kind))?;
-            let Some((mailbox, opened)) = kind.mailbox(&self.key, term)? else { continue };
-            // This caller has waited for all earlier owners, so later senders may use the fast path.
-            if mode.forwarded_from().is_none() {
-                mailbox.is_direct.store(true, Ordering::Release);
-            }
-            return Ok(Open { engine, mailbox, opened });
         }
+    }
+
+    /// Like [`Self::open_here`], within one ownership term. Returns `None` if that has ended.
+    async fn open_in<'a>(
+        &self,
+        engine: &'a EngineHandle,
+        term: OwnershipTerm,
+        mode: Mode,
+        message: Option<&mut Message>,
+    ) -> EngineResult<Option<Open<'a>>> {
+        let kind = engine.node.kinds.get(&self.kind);
+        if let Some(kind) = &kind {
+            message.map_or(Ok(()), |message| kind.definition.prepare(message))?;
+            if mode.forwarded_from().is_some() {
+                // Keep the partition from moving on while the previous owner is still forwarding.
+                term.departure.note_forwarding(engine.env.clock.monotonic());
+            }
+            // A forwarded message waits only for the owners after the one that accepted it.
+            let until = Until::Forwarded { after_epoch: mode.forwarded_from().unwrap_or(0) };
+            handover::wait(engine, &term, Some((&self.kind, &self.key)), until).await;
+        }
+        if engine.env.terms.node_ended.is_set() || self.is_closed(engine, mode) {
+            return Err(unserved(term.partition));
+        }
+        if term.ended.is_set() {
+            return Ok(None);
+        }
+
+        let kind = kind.ok_or_else(|| not_registered(&self.kind))?;
+        let Some((mailbox, opened)) = kind.mailbox(&self.key, term)? else { return Ok(None) };
+        // This caller has waited for all earlier owners, so later senders may use the fast path.
+        if mode.forwarded_from().is_none() {
+            mailbox.is_direct.store(true, Ordering::Release);
+        }
+        Ok(Some(Open { engine, mailbox, opened }))
     }
 
     /// Returns true if a shutdown rejects the message. Until the grace period ends, a shutdown still admits the
@@ -149,9 +195,10 @@ impl Open<'_> {
             let permit = self.acquire(&mailbox.later_room, full("actor_laters", options.laters)).await?;
             later = permit.map(|permit| LaterSlot::new(mailbox, permit));
         }
-        let Some(room) = self.acquire(&mailbox.room, full("actor_mailbox", options.mailbox)).await? else {
-            return take(unsent).map(Delivery::Returned);
-        };
+        let mut room = None;
+        if let Some(_waiting) = mailbox.begin_wait_for_room() {
+            room = self.acquire(&mailbox.room, full("actor_mailbox", options.mailbox)).await?;
+        }
 
         // Queue the message. Dropping `self` then starts the supervisor of a new mailbox.
         let (reply_to, reply) = (mode == Mode::Ask).then(oneshot::channel).unzip();
@@ -160,9 +207,11 @@ impl Open<'_> {
         let pushed = mailbox.push(room, Envelope { message: take(unsent)?, span, receipt });
         drop(self);
         match (pushed, reply) {
-            (Err(message), _) => Ok(Delivery::Returned(message)),
-            (Ok(()), Some(reply)) => reply.await.map_err(|_| EngineError::OutcomeUnknown { op: ASK })?,
-            (Ok(()), None) => Ok(Delivery::Done(None)),
+            (Err(message), _) => Ok(Delivery::Returned(Box::new(message))),
+            (Ok(_), Some(reply)) => {
+                reply.await.map_err(|_| EngineError::OutcomeUnknown { op: ASK })?.map_err(|error| *error)
+            }
+            (Ok(_), None) => Ok(Delivery::Done(None)),
         }
     }
 
@@ -184,7 +233,7 @@ impl Open<'_> {
         tokio::select! {
             biased;
             permit = room.acquire() => Ok(permit.ok()),
-            () = env.clock.sleep(env.options.permit_wait) => Err(full),
+            () = async { env.clock.sleep(env.options.permit_wait).await } => Err(full),
         }
     }
 }
@@ -196,15 +245,31 @@ impl Drop for Open<'_> {
 }
 
 /// Delivers the message of a peer. It is never passed on: the peer finds the next owner itself.
-pub(crate) async fn answer(engine: EngineHandle, request: ToActor) -> EngineResult<Option<Bytes>> {
+pub(crate) async fn answer(engine: &EngineHandle, request: ToActor) -> EngineResult<Option<Bytes>> {
     let target = Target::new(&request.kind, &request.key);
     let mode = if request.is_ask { Mode::Ask } else { request.forwarded_from.map_or(Mode::Tell, Mode::Forward) };
-    let span = leasehold_fleet::remote_call_span(request.trace.as_ref());
+    let span = leasehold_fleet::remote_call_span(request.call.trace.as_ref());
 
     if request.is_json {
-        return deliver_json(&engine, &target, &request.call, mode).instrument(span).await;
+        return Box::pin(deliver_json(engine, &target, &request.call, mode)).instrument(span).await;
     }
     let mut message = Some(Message::received(request.call));
-    let reply = target.deliver_here(&engine, &mut message, mode).instrument(span).await?;
-    target.encoded_reply(reply.map(|reply| reply.encode()))
+    let reply = target.deliver_here(engine, &mut message, mode).instrument(span).await?;
+
+    if request.followers.is_empty() {
+        return target.encoded_reply(reply.map(|reply| reply.encode()));
+    }
+    wire::encode_value(&post_followers(engine, &target, request.followers)).map(Some)
+}
+
+/// Queues a peer's tells in their order, up to the first that needs a wait or an error. Returns the number queued.
+fn post_followers(engine: &EngineHandle, target: &Target, followers: Vec<MethodCall>) -> usize {
+    let Some(mailbox) = engine.node.kinds.activity.find(&target.kind, &target.key) else { return 0 };
+    let is_queued = |call: MethodCall| {
+        let _span = leasehold_fleet::remote_call_span(call.trace.as_ref()).entered();
+        let mut message = Message::received(call);
+        mailbox.admits_directly(engine, &mut message, engine.env.clock.coarse())
+            && post(&mailbox, message, None).is_ok()
+    };
+    followers.into_iter().map(is_queued).take_while(|is_queued| *is_queued).count()
 }

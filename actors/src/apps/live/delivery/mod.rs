@@ -30,7 +30,7 @@ pub(super) use upstream::Upstream;
 pub(crate) use upstream::stream_topic;
 
 use super::check_name;
-use super::envelope::Envelope;
+use super::envelope::{Envelope, MessageSpan};
 use super::errors::{LACKS_CODE, UNREADABLE, for_caller, has_not_run};
 use super::payload::{Encoded, Message, Payload};
 use super::scope;
@@ -99,11 +99,13 @@ impl Target {
 
     /// Opens the span of a message, below the span of its sender.
     #[inline]
-    pub fn message_span(&self, mode: Mode) -> Span {
+    pub fn message_span(&self, mode: Mode) -> MessageSpan {
         // Skip all work for spans while they are disabled, because every message passes here.
-        if tracing::level_filters::LevelFilter::current() < tracing::Level::INFO {
-            return Span::none();
-        }
+        let is_enabled = tracing::level_filters::LevelFilter::current() >= tracing::Level::INFO;
+        if is_enabled { MessageSpan::new(self.span_below_sender(mode)) } else { MessageSpan::default() }
+    }
+
+    fn span_below_sender(&self, mode: Mode) -> Span {
         let sender = Span::current();
         if mode == Mode::Ask || !scope::is_inside(|_| true) {
             return self.span(sender.id());
@@ -140,8 +142,8 @@ impl Target {
                 counters.outgoing.fetch_add(1, Ordering::Relaxed);
                 let mut unsent = Some(message);
                 let began = engine.env.clock.monotonic();
-                let sent = self.send(engine, &mut unsent, Mode::Forward(term.epoch), began, TIMEOUT_MAX);
-                let sent = sent.instrument(span.clone()).await;
+                let sent = self.send(engine, &mut unsent, &[], Mode::Forward(term.epoch), began, TIMEOUT_MAX);
+                let sent = sent.instrument(span.to_span()).await;
                 counters.outgoing.fetch_sub(1, Ordering::Relaxed);
 
                 let Err(error) = sent else {
@@ -173,10 +175,14 @@ impl Target {
     }
 
     /// Sends a message within `timeout` from `began`. The message stays in `message` if the owner rejects it.
+    ///
+    /// If the owner is another node, the tells in `followers` travel with this one. The result then holds the number of
+    /// those that it has accepted, which are the first ones.
     pub async fn send(
         &self,
         engine: &EngineHandle,
         message: &mut Option<Message>,
+        followers: &[MethodCall],
         mode: Mode,
         began: Duration,
         timeout: Duration,
@@ -186,7 +192,7 @@ impl Target {
         let once = |peer: Option<Arc<Peer>>| async move {
             let mut message = unsent.lock().take();
             let answer = match peer {
-                Some(peer) => Box::pin(self.deliver_at(&peer, &mut message, mode)).await,
+                Some(peer) => Box::pin(self.deliver_at(&peer, &mut message, followers, mode)).await,
                 None => self.deliver_here(engine, &mut message, mode).await,
             };
             **unsent.lock() = message;
@@ -247,8 +253,7 @@ impl Target {
             }
         };
         let expired = async {
-            let now = clock.monotonic();
-            engine.node.kinds.ticks.sleep(&**clock, now, (began + timeout).saturating_sub(now)).await;
+            engine.node.kinds.ticks.sleep(&**clock, (began + timeout).saturating_sub(clock.monotonic())).await;
         };
         tokio::select! {
             biased;
@@ -292,7 +297,7 @@ impl Target {
             is_ask: mode == Mode::Ask,
             forwarded_from: mode.forwarded_from(),
             is_json: false,
-            trace: leasehold_fleet::current_trace(),
+            followers: Vec::new(),
         }
     }
 
@@ -301,10 +306,12 @@ impl Target {
         &self,
         peer: &Peer,
         message: &mut Option<Message>,
+        followers: &[MethodCall],
         mode: Mode,
     ) -> EngineResult<Option<Payload>> {
         let op = mode.op();
-        let request = self.request(message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?, mode);
+        let call = message.as_ref().ok_or(EngineError::OutcomeUnknown { op })?.encode()?;
+        let request = ToActor { followers: followers.to_vec(), ..self.request(call, mode) };
         let reply = match mode {
             Mode::Forward(_) => peer.call_once(op, &request).await?,
             _ => peer.ask_once(op, &request).await?,

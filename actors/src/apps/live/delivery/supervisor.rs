@@ -20,15 +20,16 @@ use crate::apps::live::envelope::Envelope;
 use crate::apps::live::kind::Opened;
 use crate::apps::live::mailbox::Mailbox;
 use crate::apps::live::scope::{self, Code};
+use crate::apps::live::waking;
 use crate::apps::ownership_term::LOOK_EVERY;
 use crate::engine::EngineHandle;
 use crate::supervision::{Role, RunningGuard};
-use futures::FutureExt;
 use futures::future::join;
 use leasehold_backend::{Backoff, Clock};
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering, fence};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -51,6 +52,7 @@ struct Supervisor {
 /// Starts the supervisor of a new mailbox.
 pub(super) fn start(engine: &EngineHandle, mailbox: Arc<Mailbox>, opened: Opened) {
     let Opened { registration, actor_permit } = opened;
+    waking::follow_term(engine, &mailbox.term);
     let running = engine.env.tree.enter(Role::LiveActor, 1);
     let supervisor = Supervisor {
         engine: engine.node.kinds.shared(engine),
@@ -59,13 +61,12 @@ pub(super) fn start(engine: &EngineHandle, mailbox: Arc<Mailbox>, opened: Opened
         is_extended: false,
         _running: running,
     };
-    engine.env.tasks.spawn_application(supervisor.run(actor_permit).boxed());
+    engine.env.tasks.spawn_application(supervisor.run(actor_permit));
 }
 
 /// Waits for a condition without asking to be woken.
 ///
-/// [`Supervisor::run`] registers its task once with each flag that such a condition reads. An idle actor would
-/// otherwise hold a dozen registrations.
+/// Whoever changes what such a condition reads also wakes the key's task. For flags, `waking.rs` does that.
 fn when(condition: impl Fn() -> bool) -> impl Future<Output = ()> {
     poll_fn(move |_| if condition() { Poll::Ready(()) } else { Poll::Pending })
 }
@@ -77,6 +78,7 @@ impl Drop for Supervisor {
         self.mailbox.topics.close();
         // At the node's end, these may still refer to the mailbox, and would keep it in memory.
         self.mailbox.outbox.clear();
+        self.mailbox.end_lending();
         let commits = self.mailbox.commits.lock().take();
         drop(commits);
     }
@@ -108,18 +110,14 @@ impl Supervisor {
     /// Runs until the key is idle, the ownership term ends or the node stops. `actor_permit` counts the actor toward
     /// its kind's `actors_max`.
     async fn run(mut self, actor_permit: OwnedSemaphorePermit) {
-        let (engine, mailbox) = (self.engine.clone(), self.mailbox.clone());
-        let phases = &mailbox.kind.activity.phases;
+        poll_fn(|context| Poll::Ready(self.mailbox.task.get_or_init(|| context.waker().clone()))).await;
+        // See `waking.rs`, which has the other half of this fence.
+        fence(Ordering::SeqCst);
+
+        let terms = self.engine.env.terms.clone();
         tokio::select! {
             biased;
-            () = engine.env.terms.node_ended.wait() => {}
-            // This branch never completes. It registers the task with the flags that `when` reads. It is polled before
-            // the work, so a flag cannot be set unnoticed in between.
-            () = async {
-                poll_fn(|context| Poll::Ready(mailbox.task.get_or_init(|| context.waker().clone()))).await;
-                tokio::join!(biased; mailbox.term.ended.wait(), phases.closed.wait(), phases.stopping.wait(), phases.expired.wait());
-                std::future::pending::<()>().await;
-            } => {}
+            () = when(|| terms.node_ended.is_set()) => {}
             () = async {
                 let kept = self.run_term(Some(actor_permit)).await;
                 if !kept.is_empty() {
@@ -133,23 +131,29 @@ impl Supervisor {
     ///
     /// The second call, from [`Self::run_kept`], always returns none.
     async fn run_term(&self, actor_permit: Option<OwnedSemaphorePermit>) -> Vec<Envelope> {
-        // Set once the last instance has stopped.
-        let is_served = AtomicBool::new(false);
-        let ((), kept) = tokio::join!(
-            biased;
-            async {
-                scope::enter(self.mailbox.clone(), Code::Instance, self.serve()).await;
+        let mut serve = pin!(scope::enter(self.mailbox.clone(), Code::Instance, self.serve()));
+        // Every message passes through this wait, so it has no further layer of futures.
+        let has_ended = poll_fn(|context| match serve.as_mut().poll(context) {
+            Poll::Pending if !self.is_over() => Poll::Pending,
+            polled => Poll::Ready(polled.is_ready()),
+        })
+        .await;
+
+        // Forwarding does not wait for the running message, which may itself be sending to the next owner.
+        Box::pin(async move {
+            // Set once the last instance has stopped.
+            let is_served = AtomicBool::new(false);
+            let finish = async {
+                if !has_ended {
+                    serve.await;
+                }
                 // The forwarded messages may need this permit, if the next actor is on this node too.
                 drop(actor_permit);
                 is_served.store(true, Ordering::Relaxed);
-            },
-            // Forwarding does not wait for the running message, which may itself be sending to the next owner.
-            async {
-                when(|| self.is_over() || is_served.load(Ordering::Relaxed)).await;
-                Box::pin(self.hand_over(&is_served)).await
-            }
-        );
-        kept
+            };
+            join(finish, self.hand_over(&is_served)).await.1
+        })
+        .await
     }
 
     /// Closes the mailbox, and forwards its tells. Returns them instead if the next owner cannot run them.
@@ -232,7 +236,7 @@ impl Supervisor {
         self.is_extended = true;
 
         let term = &self.mailbox.term;
-        let mut run = std::pin::pin!(self.run_term(None));
+        let mut run = pin!(self.run_term(None));
         tokio::select! {
             biased;
             _ = &mut run => term.ended.set(),

@@ -25,7 +25,7 @@ impl Mailbox {
     /// Like [`Self::keep`], but also starts the actor whenever it has no instance. Returns `None` if it is closed.
     pub fn keep_for_subscriber(self: &Arc<Self>) -> Option<Keeper> {
         let mut queue = self.queue();
-        if queue.is_closed {
+        if self.is_closed() {
             return None;
         }
         queue.keepers += 1;
@@ -47,7 +47,7 @@ impl Mailbox {
     /// Returns `None` if the mailbox is closed.
     pub fn hold(self: &Arc<Self>) -> Option<(Holder, bool)> {
         let queue = self.queue();
-        if queue.is_closed {
+        if self.is_closed() {
             return None;
         }
         self.holders.fetch_add(1, Ordering::AcqRel);
@@ -55,6 +55,7 @@ impl Mailbox {
         Some((Holder(self.clone()), queue.started_at.is_some() || matches!(queue.status, Status::Running { .. })))
     }
 
+    #[inline]
     pub fn is_held(&self) -> bool {
         self.holders.load(Ordering::Acquire) > 0
     }
@@ -91,8 +92,9 @@ impl Holder {
             let stopped = self.0.stopped.notified();
             {
                 let queue = self.0.queue();
-                if queue.is_closed || matches!(queue.status, Status::Held) {
-                    return !queue.is_closed;
+                let is_closed = self.0.is_closed();
+                if is_closed || matches!(queue.status, Status::Held) {
+                    return !is_closed;
                 }
             }
             stopped.await;

@@ -1,14 +1,16 @@
 //! The message queue of one live actor, shared between its senders and the task that runs it.
 //!
-//! A sender takes a permit from `room`, and pushes an envelope. The key's task pops it, and returns the permit. A
-//! closed mailbox accepts nothing, so its senders look for the key's owner again. Unlike the mailbox of a durable
-//! actor, this one exists only in memory.
+//! Senders push envelopes, and the key's task pops them (`queue.rs`). A closed mailbox accepts nothing, so its senders
+//! look for the key's owner again. Unlike the mailbox of a durable actor, this one exists only in memory.
 //!
 //! The mailbox outlives each [`Instance`](crate::apps::live::Instance) of its actor. An actor stops when it has been
 //! idle for a while, unless a [`Keeper`] prevents that. When the partition moves, the queued messages are forwarded to
 //! the key's next owner.
 
+mod envelopes;
 mod guards;
+mod lending;
+mod queue;
 mod stop_turn;
 
 pub(super) use guards::{Holder, Keeper};
@@ -25,46 +27,52 @@ use super::target::Target;
 use super::topics::Topics;
 use crate::apps::flag::Flag;
 use crate::apps::ownership_term::OwnershipTerm;
+use crate::engine::EngineHandle;
+use envelopes::Envelopes;
+use lending::Lending;
 use parking_lot::{Mutex, MutexGuard};
 use std::borrow::Cow;
-use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll, Waker};
+use std::task::Waker;
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::sync::{Notify, Semaphore};
 
-/// An empty queue shrinks to this capacity, to free the memory of a backlog.
-const KEPT_CAPACITY: usize = 64;
-
+/// The fields that every message touches come first, so that they share few cache lines.
+#[repr(C)]
 pub(super) struct Mailbox {
     pub kind: Arc<Kind>,
-    pub target: Target,
     /// The period of this node's ownership of the partition to which the mailbox belongs.
     pub term: OwnershipTerm,
-    /// The steps of the handover, for which the key's next owner waits.
-    pub progress: Progress,
+    /// Wakes the key's task, whatever it is waiting for.
+    pub task: OnceLock<Waker>,
     /// True once the key's earlier owners have forwarded their messages, so that a sender need not wait for them.
     pub is_direct: AtomicBool,
-    /// One permit for each message that still fits into the queue. Senders wait for permits in order.
+    /// It is set under the lock of `incoming`.
+    is_closed: AtomicBool,
+    /// The number of [`Holder`]s. It changes only under the lock of the queue.
+    holders: AtomicU32,
+    incoming: Mutex<Incoming>,
+    /// Whoever needs both locks takes this one first.
+    queue: Mutex<Queue>,
+
+    pub outbox: Outbox,
+    pub target: Target,
+    /// The steps of the handover, for which the key's next owner waits.
+    pub progress: Progress,
+    /// With `Incoming::spare_room`, one permit for each message that still fits. Senders wait for permits in order.
     pub room: Semaphore,
     /// One permit for each further call that may reply late, that is, after its method has returned.
     pub later_room: Semaphore,
     pub topics: Topics,
-    pub outbox: Outbox,
     /// The commits of the current instance, until its writes are settled.
     pub commits: Mutex<Option<Arc<Commits>>>,
     /// The error of the last start hook, until a later one succeeds.
     pub start_error: Mutex<Option<Box<str>>>,
     /// The stop hook's permit to run, which bounds the hooks that run at once.
     pub stop_turn: StopTurn,
-    /// Wakes the key's task, whatever it is waiting for.
-    pub task: OnceLock<Waker>,
-    /// The number of [`Holder`]s. It changes only under the lock of the queue.
-    holders: AtomicU32,
     /// Is notified when the actor has stopped for its holders, and when the mailbox closes.
     stopped: Notify,
-    queue: Mutex<Queue>,
 }
 
 /// The progress of an actor's handover.
@@ -76,23 +84,38 @@ pub(super) struct Progress {
     pub stopped: Flag,
 }
 
+/// The part of a mailbox that its senders lock.
 #[derive(Default)]
+struct Incoming {
+    envelopes: Envelopes,
+    /// The permits that are kept here while no sender waits. Passing them through `room` would cost a further lock.
+    spare_room: usize,
+    /// The senders that wait for a permit of `room`.
+    waiting_senders: u32,
+    /// True if the key's task has found no message, so that the next sender must wake it.
+    is_awaited: bool,
+}
+
+/// The part of a mailbox that its task locks for each call. Others rarely do.
+#[derive(Default)]
+#[repr(C)]
 struct Queue {
-    envelopes: VecDeque<Envelope>,
-    /// True if the first envelope has already returned its permit to `room`.
-    has_first_returned_room: bool,
-    is_closed: bool,
-    /// Wakes the key's task when a message arrives.
-    waker: Option<Waker>,
+    /// The envelopes that come before the incoming ones.
+    batch: Envelopes,
+    /// The permits of `room` that belong to envelopes which have left the batch.
+    unreturned_room: usize,
     /// The number of [`Keeper`]s: subscriptions and late replies, which prevent an idle stop.
     keepers: u32,
-    /// The keepers that are subscriptions, which also start the actor.
-    subscribers: u32,
     /// True if a keeper has been dropped since `pop` last found the queue empty.
     was_released: bool,
+    /// True if the first envelope has already returned its permit to `room`.
+    has_first_returned_room: bool,
     status: Status,
     /// The asks that the running call waits for, and those that wait for it. They reveal a deadlock.
     waits: Waits,
+    lending: Lending,
+    /// The keepers that are subscriptions, which also start the actor.
+    subscribers: u32,
     /// The time at which the current instance started.
     started_at: Option<Duration>,
 }
@@ -127,7 +150,7 @@ impl Status {
 
 /// The result of [`Mailbox::pop`].
 pub(super) enum Popped {
-    Envelope(Envelope),
+    Envelope(Box<Envelope>),
     /// The first message may not start now.
     Blocked,
     Empty {
@@ -148,9 +171,9 @@ pub(super) enum Demand {
 }
 
 impl Mailbox {
-    pub fn new(kind: Arc<Kind>, key: Arc<str>, term: OwnershipTerm) -> Arc<Self> {
+    pub fn new(kind: Arc<Kind>, target: Target, term: OwnershipTerm) -> Arc<Self> {
         Arc::new(Self {
-            target: Target { kind: kind.name.clone(), key },
+            target,
             term,
             progress: Progress::default(),
             is_direct: AtomicBool::new(false),
@@ -162,130 +185,36 @@ impl Mailbox {
             start_error: Mutex::default(),
             stop_turn: StopTurn::default(),
             task: OnceLock::new(),
+            is_closed: AtomicBool::new(false),
             holders: AtomicU32::new(0),
             stopped: Notify::new(),
-            queue: Mutex::new(Queue { envelopes: VecDeque::with_capacity(1), ..Queue::default() }),
+            queue: Mutex::default(),
+            incoming: Mutex::default(),
             kind,
         })
     }
 
     /// Returns a closed mailbox with these tells, so that this node can run them after the key has moved.
     pub fn extended(&self, tells: Vec<Envelope>) -> Arc<Self> {
-        let mailbox = Self::new(self.kind.clone(), self.target.key.clone(), self.term.extended());
+        let mailbox = Self::new(self.kind.clone(), self.target.clone(), self.term.extended());
         drop(self.task.get().map(|task| mailbox.task.set(task.clone())));
-        *mailbox.queue() = Queue { envelopes: tells.into(), is_closed: true, ..Queue::default() };
+        mailbox.incoming.lock().envelopes = tells.into();
+        mailbox.is_closed.store(true, Ordering::Release);
         mailbox
     }
 
+    #[inline]
     fn queue(&self) -> MutexGuard<'_, Queue> {
         self.queue.lock()
     }
 
-    pub fn is_closed(&self) -> bool {
-        self.queue().is_closed
-    }
-
-    /// Queues an envelope, and uses up its `room` permit.
-    ///
-    /// Returns the message instead if the mailbox is closed, or if it is an ask that would deadlock (`chain.rs`).
+    /// Returns true if a sender may queue this message without looking for the key's owner, or waiting for an earlier
+    /// one. It also converts the message to the actor's types. `now` is the coarse time.
     #[inline]
-    pub fn push(&self, room: SemaphorePermit<'_>, mut envelope: Envelope) -> Result<(), Message> {
-        let mut queue = self.queue();
-        if queue.is_closed || queue.waits.cycle(&self.target, self.term.epoch, &envelope.message.chain).is_some() {
-            return Err(envelope.message);
-        }
-        room.forget();
-        envelope.receipt.permit.accept();
-        queue.envelopes.push_back(envelope);
-        wake(queue);
-        Ok(())
-    }
-
-    /// Takes the first envelope if `may_start` is true, or if it is an ask whose caller has given up.
-    ///
-    /// If the queue is empty, the next push wakes the task.
-    #[inline]
-    pub fn pop(&self, context: &Context<'_>, may_start: bool) -> Popped {
-        let mut queue = self.queue();
-        if let Some(mut envelope) = self.pop_if(&mut queue, |first| may_start || first.receipt.is_abandoned()) {
-            queue.status = Status::running(envelope.message.method.clone());
-            queue.waits.chain = std::mem::take(&mut envelope.message.chain);
-            return Popped::Envelope(envelope);
-        }
-
-        queue.status = Status::Between;
-        if !queue.envelopes.is_empty() {
-            return Popped::Blocked;
-        }
-        queue.envelopes.shrink_to(KEPT_CAPACITY);
-        queue.waker.get_or_insert_with(|| context.waker().clone());
-        let was_released = std::mem::take(&mut queue.was_released);
-        Popped::Empty { is_closed: queue.is_closed, is_kept: queue.keepers > 0, was_released }
-    }
-
-    /// Takes the first envelope if `condition` accepts it, and returns its room to the senders.
-    #[inline]
-    fn pop_if(&self, queue: &mut Queue, condition: impl FnOnce(&mut Envelope) -> bool) -> Option<Envelope> {
-        let envelope = queue.envelopes.pop_front_if(condition)?;
-        if !std::mem::take(&mut queue.has_first_returned_room) {
-            self.room.add_permits(1);
-        }
-        Some(envelope)
-    }
-
-    /// Takes the first envelope, which fails because its actor cannot start.
-    pub fn take_first(&self) -> Option<Envelope> {
-        self.pop_if(&mut self.queue(), |_| true)
-    }
-
-    /// Waits for a message, and returns whether it is an ask or a tell. Drops the asks whose callers have given up.
-    ///
-    /// The message stays queued while the actor starts, so that a handover can still forward it first. But it returns
-    /// its permit to `room` now, so it no longer counts toward the mailbox's capacity.
-    pub fn poll_first(&self, context: &Context<'_>) -> Poll<Demand> {
-        loop {
-            let mut queue = self.queue();
-            if let Some(abandoned) = self.pop_if(&mut queue, |first| first.receipt.is_abandoned()) {
-                drop(queue);
-                abandoned.receipt.permit.settle();
-                continue;
-            }
-
-            let Some(first) = queue.envelopes.front() else {
-                queue.waker.get_or_insert_with(|| context.waker().clone());
-                return Poll::Pending;
-            };
-            let demand = if first.receipt.reply_to.is_some() { Demand::Ask } else { Demand::Tell };
-            // Whoever waits for this message also waits for the start hook.
-            queue.waits.chain = first.message.chain.clone();
-            if !std::mem::replace(&mut queue.has_first_returned_room, true) {
-                self.room.add_permits(1);
-            }
-            return Poll::Ready(demand);
-        }
-    }
-
-    /// Closes the mailbox if nobody wants its actor, and returns true in that case.
-    pub fn retire(&self, ignores_subscribers: bool) -> bool {
-        let mut queue = self.queue();
-        let is_unwanted =
-            queue.envelopes.is_empty() && !self.is_held() && (ignores_subscribers || queue.subscribers == 0);
-        queue.is_closed |= is_unwanted;
-        is_unwanted
-    }
-
-    /// Closes the mailbox. Returns asks to their callers, and collects the tells in their order.
-    pub fn close(self: &Arc<Self>) -> Vec<Envelope> {
-        let envelopes = {
-            let mut queue = self.queue();
-            queue.is_closed = true;
-            std::mem::take(&mut queue.envelopes)
-        };
-        self.room.close();
-        self.later_room.close();
-        self.stopped.notify_waiters();
-        self.kind.forget(self);
-        envelopes.into_iter().filter_map(Envelope::return_ask).collect()
+    pub fn admits_directly(&self, engine: &EngineHandle, message: &mut Message, now: Duration) -> bool {
+        let is_ending = self.kind.activity.phases.closed.is_set() || engine.env.terms.node_ended.is_set();
+        let is_open = !is_ending && self.is_direct.load(Ordering::Acquire) && self.term.holds_at(now);
+        is_open && self.kind.definition.prepare(message).is_ok()
     }
 
     pub fn set_status(&self, status: Status) {
@@ -302,7 +231,7 @@ impl Mailbox {
     /// Reads or changes the status. The second argument is the number of queued messages.
     pub fn inspect<T>(&self, read: impl FnOnce(&mut Status, usize) -> T) -> T {
         let mut queue = self.queue();
-        let queued = queue.envelopes.len();
+        let queued = queue.batch.len() + self.incoming.lock().envelopes.len();
         read(&mut queue.status, queued)
     }
 
@@ -319,7 +248,11 @@ impl Mailbox {
     }
 
     /// Names the cycle of asks that this message would close, if any.
+    #[inline]
     pub fn cycle(&self, message: &Message) -> Option<String> {
+        if message.chain.is_empty() {
+            return None;
+        }
         self.queue().waits.cycle(&self.target, self.term.epoch, &message.chain)
     }
 
@@ -341,14 +274,5 @@ impl Mailbox {
         } else {
             self.is_held().then_some(StopReason::Operator)
         }
-    }
-}
-
-/// Releases the lock, and then wakes the key's task if it is waiting.
-fn wake(mut queue: MutexGuard<'_, Queue>) {
-    let waker = queue.waker.take();
-    drop(queue);
-    if let Some(waker) = waker {
-        waker.wake();
     }
 }

@@ -22,10 +22,14 @@ const PATIENCE: Duration = Duration::from_mins(2);
 type Runs = Arc<AtomicUsize>;
 
 #[expect(clippy::disallowed_methods, reason = "blocking is the subject of these tests")]
-fn block(Payload(time): Payload<Duration>, runs: Data<Runs>) -> std::future::Ready<()> {
-    runs.fetch_add(1, Ordering::SeqCst);
+fn block_for(time: Duration) {
     // tidy: sleep because it stands for a blocking call
     std::thread::sleep(time);
+}
+
+fn block(Payload(time): Payload<Duration>, runs: Data<Runs>) -> std::future::Ready<()> {
+    runs.fetch_add(1, Ordering::SeqCst);
+    block_for(time);
     std::future::ready(())
 }
 
@@ -247,6 +251,31 @@ fn ask_beside_blocking_tasks(kind: &'static str, count: usize, time: Duration, l
         }
         assert!(on("blocked") > 0 && on("blocked") + on("free") == threads.len(), "{threads:?}");
         assert_eq!(runs.load(Ordering::SeqCst), count);
+    });
+}
+
+/// The connection of live actors runs on the application's threads, and must still answer its pings.
+#[test]
+fn live_actors_respond_after_all_their_threads_were_blocked_for_longer_than_a_ping_waits() {
+    let postgres = Postgres::start(&PostgresConfig::default()).unwrap();
+    let (blocked_application, free_application) = (application("blocked"), application("free"));
+    let blocked = blocked_application.block_on(join(postgres.url()));
+    let others = [(); 2].map(|()| free_application.block_on(join(postgres.url())));
+
+    free_application.block_on(async {
+        tokio::time::timeout(PATIENCE, until_balanced([&blocked, &others[0], &others[1]])).await.unwrap();
+        let both_blocked = Arc::new(std::sync::Barrier::new(3));
+        for both_blocked in [both_blocked.clone(), both_blocked.clone()] {
+            blocked_application.spawn(async move {
+                both_blocked.wait();
+                block_for(14 * SECOND);
+            });
+        }
+        both_blocked.wait();
+
+        let ask = |key: usize| others[0].client().live(Locate::at(key.to_string())).ask(THREAD, ()).timeout(PATIENCE);
+        let threads = futures::future::try_join_all((0..30).map(ask)).await.unwrap();
+        assert!(threads.iter().any(|thread| thread == "blocked"), "{threads:?}");
     });
 }
 

@@ -6,6 +6,7 @@ use leasehold::{HookError, Live, LiveActor, LiveContext, Method, Node, NodeBuild
 use leasehold::{PostgresOptions, RedisOptions, cluster};
 use leasehold_services::{Flavour, Postgres, PostgresConfig, Redis, RedisConfig};
 use std::future::{Ready, ready};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{interval, timeout};
 
@@ -15,6 +16,10 @@ const PATIENCE: Duration = Duration::from_mins(2);
 struct Counter(u32);
 
 const NEXT: Method<Counter, (), u32> = Method::new("next");
+/// Tells a key `NEXT` ten times.
+const FORWARD: Method<Counter, String> = Method::new("forward");
+/// Asks a key `NEXT`.
+const ASK_NEXT: Method<Counter, String, u32> = Method::new("ask_next");
 const COUNTS: Topic<Counter, u32> = Topic::new("counts");
 
 impl LiveActor for Counter {
@@ -29,6 +34,14 @@ fn next(me: &mut Live<Counter>, (): ()) -> Ready<Result<u32, HookError>> {
     me.0 += 1;
     me.publish(COUNTS, me.0);
     ready(Ok(me.0))
+}
+
+fn forward(me: &mut Live<Counter>, to: String) -> Ready<Result<(), HookError>> {
+    ready((0..10).try_for_each(|_| me.tell(Counter::at(&to), NEXT, ())).map_err(Into::into))
+}
+
+async fn ask_next(me: &mut Live<Counter>, to: String) -> Result<u32, HookError> {
+    Ok(me.client().live(Counter::at(to)).ask(NEXT, ()).await?)
 }
 
 async fn until(condition: impl AsyncFn() -> bool) {
@@ -63,7 +76,12 @@ impl Nodes {
                 builder = builder.cluster(cluster::listen("127.0.0.1:0".parse().unwrap(), None).await.unwrap());
             }
             let node = builder.open().await.unwrap();
-            node.live_actor::<Counter>().method(NEXT, next).start().unwrap();
+            node.live_actor::<Counter>()
+                .method(NEXT, next)
+                .method(FORWARD, forward)
+                .method(ASK_NEXT, ask_next)
+                .start()
+                .unwrap();
             nodes.push(node);
         }
 
@@ -173,6 +191,36 @@ async fn ten_restarts_of_the_store_keep_the_memory_of_all_actors_on_three_nodes_
         crashed.engine().crash().await;
         let _store = nodes.restart(store).await;
         assert_eq!(nodes.survivors().await, ACTORS - on_crashed);
+        nodes.shut_down().await;
+    };
+    tokio::join!(run(Store::postgres()), run(Store::valkey()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn actors_that_tell_each_other_lose_no_message_and_fail_no_ask_through_restarts_of_the_store() {
+    let run = async |mut store: Store| {
+        let (nodes, is_over) = (Nodes::start(3, &store).await, AtomicBool::new(false));
+        let send = async |pair: usize| {
+            let client = nodes.nodes[pair % 3].client();
+            let (sender, to) = (client.live(Counter::at(format!("from-{pair}"))), format!("to-{pair}"));
+            let (mut pace, mut told) = (interval(Duration::from_millis(50)), 0);
+            while !is_over.load(Ordering::Relaxed) {
+                pace.tick().await;
+                sender.ask(FORWARD, to.clone()).timeout(PATIENCE).await.unwrap();
+                told += 10;
+            }
+
+            // The sender's own ask follows its tells.
+            assert_eq!(sender.ask(ASK_NEXT, to).timeout(PATIENCE).await, Ok(told + 1), "pair {pair}");
+        };
+        let restarts = async {
+            for _ in 0..3 {
+                store = nodes.restart(store).await;
+            }
+            is_over.store(true, Ordering::Relaxed);
+            store
+        };
+        let (_, _store) = tokio::join!(join_all((0..12).map(send)), restarts);
         nodes.shut_down().await;
     };
     tokio::join!(run(Store::postgres()), run(Store::valkey()));

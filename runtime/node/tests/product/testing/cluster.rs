@@ -141,6 +141,16 @@ async fn every_call_of_the_clusters_client_is_encoded() {
     assert_eq!(echo(&cluster).await.unwrap(), Ticket { seat: 7, is_checked: false });
 }
 
+#[tokio::test]
+async fn the_timers_of_two_actors_fire_across_each_others_skips() {
+    let cluster = TestCluster::start(1, set_up).await;
+    for (name, hours) in [("ann", 2), ("bob", 5)] {
+        cluster.client().live(Player::at(name)).ask(TICK_EVERY, Duration::from_hours(hours)).await.unwrap();
+    }
+    cluster.advance(Duration::from_hours(11)).await;
+    assert_eq!((profile(&cluster, "ann").await.ticks, profile(&cluster, "bob").await.ticks), (5, 2));
+}
+
 /// Passes a message through all players, and checks that `settle` has waited for the last.
 async fn settle_after_a_relay(node: &TestNode) {
     let names = names();

@@ -19,6 +19,7 @@ use crate::apps::live::running::{Running, Served};
 use crate::apps::live::target::Target;
 use crate::shared::meters::table::Metric;
 use leasehold_fleet::panic_message;
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -63,7 +64,8 @@ impl Supervisor {
                 served = running.serve(&self.engine, &self.mailbox) => served,
                 reason = self.out_of_time() => Served::Stop(reason),
             };
-            running.end_batch(&self.engine, &self.mailbox);
+            let served = poll_fn(|_| running.poll_take_back(&self.mailbox)).await.unwrap_or(served);
+            self.mailbox.return_room();
 
             let has_worked = running.has_worked && !matches!(served, Served::Stop(StopReason::WriteRefused));
             let has_crashed = matches!(served, Served::Panicked(..) | Served::Stop(StopReason::WriteRefused));
@@ -178,13 +180,13 @@ impl Supervisor {
         let panicked = |panic| format!("it panicked: {panic}");
         let timed_out = || "it timed out".to_owned();
         mailbox.set_status(Status::Between);
-        guarded(target.span(None), async { running.instance.inputs().end(reason) }).await.map_err(panicked)?;
+        guarded(target.span(None), async { running.instance().inputs().end(reason) }).await.map_err(panicked)?;
         self.phases().aborted.unless(StopTurn::take(mailbox)).await.ok_or_else(timed_out)?;
 
         mailbox.begin_call("on_stop".into());
         let began = self.clock().monotonic();
         let concurrent = kind.options.stop_hooks - kind.stop_turns.available_permits();
-        let hook = async { running.instance.stop().await.map_err(|error| describe(&error)) };
+        let hook = async { running.instance().stop().await.map_err(|error| describe(&error)) };
         let ended = tokio::select! {
             biased;
             ended = guarded(target.span(None), hook) => ended.map_err(panicked),

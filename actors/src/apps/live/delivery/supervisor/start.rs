@@ -22,6 +22,7 @@ use crate::shared::meters::table::Metric;
 use crate::supervision::Role;
 use std::future::poll_fn;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 
 impl Supervisor {
     /// Starts an instance once somebody wants one. Returns `None` if this mailbox will have no further instance.
@@ -111,7 +112,7 @@ impl Supervisor {
         let demand = tokio::select! {
             biased;
             () = when(|| mailbox.is_held()) => None,
-            message = poll_fn(|context| mailbox.poll_first(context)) => Some(message),
+            message = poll_fn(|_| mailbox.first_demand().map_or(Poll::Pending, Poll::Ready)) => Some(message),
             () = subscriber => Some(Demand::Subscriber).filter(|_| mailbox.has_subscriber() && !self.is_closing()),
             () = nobody => None,
         };
@@ -139,7 +140,7 @@ impl Supervisor {
                 Ok(()) => {
                     restarts.failing_since = None;
                     *mailbox.start_error.lock() = None;
-                    return Some(Running::new(instance, self.clock().monotonic()));
+                    return Some(Running::new(instance, mailbox, self.clock().monotonic()));
                 }
                 Err(error) => Some(error),
             },

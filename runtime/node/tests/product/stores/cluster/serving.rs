@@ -41,11 +41,11 @@ async fn over_tls_work_submitted_at_one_node_reaches_a_worker_at_the_other() {
         }
     }
     assert_eq!((a.status("/healthz").await, b.status("/healthz").await), (200, 200));
-    assert!(plain.done(&["cluster", "why"]).await.contains("it uses TLS and this node does not"));
+    assert!(plain.done(&["cluster", "why"]).await.contains("only one of the two nodes has a certificate"));
 
     assert_found(&store.diagnosis("cluster", &[]).await, "ok", "members: 2");
     let open = plain.with("CLUSTER__LISTEN", ":7421");
-    assert_found(&open.diagnosis("cluster listener", &[]).await, "warning", "has no TLS");
+    assert_found(&open.diagnosis("cluster listener", &[]).await, "ok", "with TLS and the node's own keys");
     let worker = json!({"worker_id": "w", "worker_instance_id": "w1", "lanes": ["l"], "liveness_ttl_ms": 60_000});
     b.client.post("/v1/workers", &worker).await.unwrap();
     let report = store.run(&["doctor", "--url", a.client.url()]).await.data;

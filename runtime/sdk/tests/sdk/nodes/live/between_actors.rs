@@ -1,6 +1,6 @@
 //! Messages from one actor to another: the outbox, and cycles of asks.
 
-use super::{ACT, Done, NOTE, PUSH, Probe, SECOND, STOP, done, key_on, probe, serve_with};
+use super::{ACT, Done, NOTE, PUSH, Probe, SECOND, STOP, WORK, World, done, key_on, probe, serve_with};
 use crate::engine::log::Log;
 use crate::nodes::lifecycle::shut_down;
 use crate::nodes::rig::{Rig, pass};
@@ -10,12 +10,23 @@ use tokio::time::Instant;
 
 /// Tells the key to push each item.
 const SEND: Method<Probe, (String, Vec<u32>)> = Method::new("send");
+/// Tells the key to note so many numbers.
+const SEND_NOTES: Method<Probe, (String, u32)> = Method::new("send_notes");
 /// Asks the first key to ask the others in turn.
 const RELAY: Method<Probe, Vec<String>> = Method::new("relay");
 
 fn send(me: &mut Live<Probe>, (to, items): (String, Vec<u32>)) -> Done {
     let sent = items.into_iter().try_for_each(|item| me.tell(Probe::at(&to), PUSH, item));
     std::future::ready(sent.map_err(Into::into))
+}
+
+fn send_notes(me: &mut Live<Probe>, (to, count): (String, u32)) -> Done {
+    let sent = (0..count).try_for_each(|number| me.tell(Probe::at(&to), NOTE, number.to_string()));
+    std::future::ready(sent.map_err(Into::into))
+}
+
+fn notes(world: &World) -> Vec<u32> {
+    world.take().iter().filter_map(|event| event.parse().ok()).collect()
 }
 
 async fn relay(me: &mut Live<Probe>, keys: Vec<String>) -> Result<(), HookError> {
@@ -56,6 +67,54 @@ async fn a_later_ask_follows_the_tells_to_its_address() {
     let _world = serve_with(&rig, |builder| builder.method(BOTH, tell_and_ask));
     let [from, to] = [0, 1].map(|node| key_on(&rig.nodes[node], "key"));
     assert_eq!(probe(&rig.nodes[0], &from).ask(BOTH, to).await.unwrap(), (0..=50).collect::<Vec<_>>());
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_tells_share_a_round_trip_between_nodes() {
+    let rig = Rig::start(2).await;
+    let world = serve_with(&rig, |builder| builder.method(SEND_NOTES, send_notes));
+    let [from, to] = [0, 1].map(|node| key_on(&rig.nodes[node], "key"));
+    rig.pipes.delay(&rig.nodes[0].address, &rig.nodes[1].address, 100);
+
+    probe(&rig.nodes[0], &from).ask(SEND_NOTES, (to, 500)).await.unwrap();
+    pass(2 * SECOND).await;
+    assert_eq!(notes(&world), (0..500).collect::<Vec<_>>());
+}
+
+#[tokio::test(start_paused = true)]
+async fn tells_keep_their_order_past_a_full_mailbox_and_a_move() {
+    for moves in [false, true] {
+        let (rig, mut options) = (Rig::start(3).await, ActorOptions::default());
+        options.mailbox = 7;
+        let world = serve_with(&rig, |builder| builder.options(options).method(SEND_NOTES, send_notes));
+        let [from, to] = [0, 1].map(|node| key_on(&rig.nodes[node], "key"));
+        probe(&rig.nodes[1], &to).tell(WORK, 3).await.unwrap();
+
+        probe(&rig.nodes[0], &from).ask(SEND_NOTES, (to, 500)).await.unwrap();
+        pass(SECOND).await;
+        if moves {
+            rig.leave(1).await;
+        }
+        pass(20 * SECOND).await;
+        assert_eq!(notes(&world), (0..500).collect::<Vec<_>>(), "{moves}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tells_that_expire_take_no_later_ones_with_them() {
+    let (rig, mut options) = (Rig::start(2).await, ActorOptions::default());
+    options.mailbox = 1;
+    let world = serve_with(&rig, |builder| builder.options(options).method(SEND_NOTES, send_notes).method(SEND, send));
+    let [from, to] = [0, 1].map(|node| key_on(&rig.nodes[node], "key"));
+    let (sender, receiver) = (probe(&rig.nodes[0], &from), probe(&rig.nodes[1], &to));
+    receiver.tell(WORK, 40).await.unwrap();
+    receiver.tell(WORK, 0).await.unwrap();
+
+    sender.ask(SEND, (to.clone(), (0..10).collect())).await.unwrap();
+    pass(25 * SECOND).await;
+    sender.ask(SEND_NOTES, (to, 20)).await.unwrap();
+    pass(30 * SECOND).await;
+    assert_eq!(notes(&world), (0..20).collect::<Vec<_>>());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 //! One actor gets more messages than it can handle.
 
-use super::{NOTE, PUSH, SECOND, WORK, probe, serve, serve_with};
+use super::{NOTE, PUSH, SECOND, STOP, WORK, probe, serve, serve_with};
 use crate::nodes::rig::{Rig, pass};
 use leasehold_sdk::ActorOptions;
 use tokio::task::JoinSet;
@@ -24,6 +24,17 @@ async fn senders_that_wait_for_one_mailbox_leave_room_for_other_actors() {
     let errors: Vec<_> = senders.join_all().await.into_iter().filter_map(Result::err).collect();
     assert_eq!(errors.len(), 96);
     assert!(errors.iter().all(|error| error.to_string().contains("actor_mailbox")), "{errors:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_stops_its_actor_leaves_its_room_to_the_next() {
+    let (rig, mut options) = (Rig::start(1).await, ActorOptions::default());
+    options.mailbox = 1;
+    let _world = serve_with(&rig, |builder| builder.options(options));
+    let actor = probe(&rig.nodes[0], "key");
+    actor.ask(PUSH, 1).await.unwrap();
+    actor.ask(STOP, ()).await.unwrap();
+    assert_eq!(actor.ask(PUSH, 2).await, Ok(vec![2]));
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,7 +17,8 @@ async fn a_timer_ticks_at_its_rate_after_three_panics_and_leaves_no_task_behind(
     let world = serve(&rig);
     let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
     pass(SECOND / 2).await;
-    let before = tasks();
+    // A partition's first actor starts one task, which wakes all its actors when it moves.
+    let before = tasks() + 1;
 
     let probe = probe(&rig.nodes[0], "ticking");
     for _ in 0..3 {

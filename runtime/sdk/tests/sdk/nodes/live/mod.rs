@@ -6,6 +6,7 @@ mod commits;
 mod floods;
 mod inputs;
 mod outages;
+mod pure;
 mod stops;
 mod stored;
 mod subscriptions;

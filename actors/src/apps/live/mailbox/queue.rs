@@ -1,0 +1,214 @@
+//! Passes envelopes from the senders to the actor's task.
+//!
+//! A sender takes a permit from `room`, and appends to `incoming`. The task takes all incoming envelopes at once, as
+//! its *batch*, so it meets the senders at their lock only once for many messages. It also returns the permits
+//! together: before it takes the next batch, and whenever it waits.
+
+use super::{Demand, Incoming, Mailbox, Popped, Queue, Status};
+use crate::apps::live::envelope::Envelope;
+use crate::apps::live::payload::Message;
+use parking_lot::MutexGuard;
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::sync::SemaphorePermit;
+
+/// Counts a sender that waits for room, until it is dropped.
+pub(in crate::apps::live) struct WaitingSender<'a>(&'a Mailbox);
+
+impl Drop for WaitingSender<'_> {
+    fn drop(&mut self) {
+        self.0.incoming.lock().waiting_senders -= 1;
+    }
+}
+
+impl Mailbox {
+    #[inline]
+    pub fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::Acquire)
+    }
+
+    /// Returns `None` if a message fits now. Otherwise the caller must keep the result while it waits for `room`.
+    pub fn begin_wait_for_room(&self) -> Option<WaitingSender<'_>> {
+        let mut incoming = self.incoming.lock();
+        let is_full = incoming.spare_room == 0 && self.room.available_permits() == 0;
+        incoming.waiting_senders += u32::from(is_full);
+        is_full.then(|| WaitingSender(self))
+    }
+
+    /// Queues an envelope, and returns the number of incoming envelopes. `room` is the sender's permit if it has waited.
+    ///
+    /// Returns the message instead if the mailbox is closed or full, or if it is an ask that would deadlock (`chain.rs`).
+    #[inline]
+    pub fn push(&self, room: Option<SemaphorePermit<'_>>, mut envelope: Envelope) -> Result<usize, Message> {
+        let is_cycle = self.cycle(&envelope.message).is_some();
+        let mut incoming = self.incoming.lock();
+        if is_cycle || self.is_closed() {
+            return Err(envelope.message);
+        }
+        if room.is_none() && incoming.spare_room > 0 {
+            incoming.spare_room -= 1;
+        } else {
+            let Some(room) = room.or_else(|| self.room.try_acquire().ok()) else { return Err(envelope.message) };
+            room.forget();
+        }
+
+        envelope.receipt.permit.accept();
+        incoming.envelopes.push_back(envelope);
+        let (count, wakes_task) = (incoming.envelopes.len(), mem::take(&mut incoming.is_awaited));
+        drop(incoming);
+        if wakes_task {
+            self.wake();
+        }
+        Ok(count)
+    }
+
+    /// Takes the first envelope that somebody still wants, if `may_start` is true. Drops the asks before it whose
+    /// callers have given up.
+    ///
+    /// If the queue is empty, the next push wakes the task.
+    #[inline]
+    pub fn pop(&self, may_start: bool) -> Popped {
+        let mut queue = loop {
+            let mut queue = self.queue();
+            let is_closed = self.refill(&mut queue);
+            let Some(first) = queue.batch.front() else {
+                queue.status = Status::Between;
+                let was_released = mem::take(&mut queue.was_released);
+                return Popped::Empty { is_closed, is_kept: queue.keepers > 0, was_released };
+            };
+            if !first.receipt.is_abandoned() {
+                break queue;
+            }
+            settle_first(queue);
+        };
+
+        let Some(mut envelope) = may_start.then(|| queue.pop_front()).flatten() else {
+            queue.status = Status::Between;
+            self.release_room(&mut queue);
+            return Popped::Blocked;
+        };
+        queue.status = Status::running(envelope.message.method.clone());
+        queue.waits.chain = mem::take(&mut envelope.message.chain);
+        Popped::Envelope(envelope)
+    }
+
+    /// Takes the next batch if the last one is used up. Returns true if it has found the mailbox closed.
+    #[inline]
+    fn refill(&self, queue: &mut Queue) -> bool {
+        if !queue.batch.is_empty() {
+            return false;
+        }
+
+        let mut incoming = self.incoming.lock();
+        self.pass_on_room(queue, &mut incoming);
+        incoming.is_awaited = incoming.envelopes.is_empty();
+        if !incoming.is_awaited {
+            mem::swap(&mut queue.batch, &mut incoming.envelopes);
+        }
+        self.is_closed()
+    }
+
+    /// Returns the permits of the envelopes that the task has taken. It calls this before it waits.
+    pub fn return_room(&self) {
+        self.release_room(&mut self.queue());
+    }
+
+    #[inline]
+    fn release_room(&self, queue: &mut Queue) {
+        if queue.unreturned_room > 0 {
+            self.pass_on_room(queue, &mut self.incoming.lock());
+        }
+    }
+
+    #[inline]
+    fn pass_on_room(&self, queue: &mut Queue, incoming: &mut Incoming) {
+        let permits = mem::take(&mut queue.unreturned_room);
+        if incoming.waiting_senders == 0 {
+            incoming.spare_room += permits;
+        } else {
+            self.room.add_permits(permits);
+        }
+    }
+
+    /// Takes the envelope that [`Self::first_demand`] has seen, which fails because its actor cannot start.
+    pub fn take_first(&self) -> Option<Box<Envelope>> {
+        self.queue().pop_front()
+    }
+
+    /// Returns whether the first message is an ask or a tell. Drops the asks whose callers have given up. If there is no
+    /// message, the next push wakes the task.
+    ///
+    /// The message stays queued while the actor starts, so that a handover can still forward it first. But it returns
+    /// its permit to `room` now, so it no longer counts toward the mailbox's capacity.
+    pub fn first_demand(&self) -> Option<Demand> {
+        loop {
+            let mut queue = self.queue();
+            self.refill(&mut queue);
+            let first = queue.batch.front()?;
+            if first.receipt.is_abandoned() {
+                settle_first(queue);
+                continue;
+            }
+
+            let demand = if first.receipt.reply_to.is_some() { Demand::Ask } else { Demand::Tell };
+            // Whoever waits for this message also waits for the start hook.
+            queue.waits.chain = first.message.chain.clone();
+            queue.unreturned_room += usize::from(!mem::replace(&mut queue.has_first_returned_room, true));
+            self.release_room(&mut queue);
+            return Some(demand);
+        }
+    }
+
+    /// Closes the mailbox if nobody wants its actor, and returns true in that case.
+    pub fn retire(&self, ignores_subscribers: bool) -> bool {
+        let queue = self.queue();
+        let incoming = self.incoming.lock();
+        let is_empty = queue.batch.is_empty() && incoming.envelopes.is_empty();
+        let is_unwanted = is_empty && !self.is_held() && (ignores_subscribers || queue.subscribers == 0);
+        self.is_closed.fetch_or(is_unwanted, Ordering::Release);
+        is_unwanted
+    }
+
+    /// Closes the mailbox. Returns asks to their callers, and collects the tells in their order.
+    pub fn close(self: &Arc<Self>) -> Vec<Envelope> {
+        let envelopes = {
+            let mut queue = self.queue();
+            let mut incoming = self.incoming.lock();
+            self.is_closed.store(true, Ordering::Release);
+            queue.batch.take_all().chain(incoming.envelopes.take_all())
+        };
+        self.room.close();
+        self.later_room.close();
+        self.stopped.notify_waiters();
+        self.kind.activity.forget(self);
+        envelopes.filter_map(Envelope::return_ask).collect()
+    }
+
+    /// Frees the memory of an earlier backlog, if the mailbox is empty now.
+    pub fn shrink(&self) {
+        let mut queue = self.queue();
+        let mut incoming = self.incoming.lock();
+        if queue.batch.is_empty() && incoming.envelopes.is_empty() {
+            (queue.batch, incoming.envelopes) = Default::default();
+        }
+    }
+}
+
+impl Queue {
+    #[inline]
+    fn pop_front(&mut self) -> Option<Box<Envelope>> {
+        let envelope = self.batch.pop_front()?;
+        self.unreturned_room += usize::from(!mem::take(&mut self.has_first_returned_room));
+        Some(envelope)
+    }
+}
+
+/// Drops the first envelope as handled. The lock is released first, because that drops a value of the application.
+fn settle_first(mut queue: MutexGuard<'_, Queue>) {
+    let abandoned = queue.pop_front();
+    drop(queue);
+    if let Some(abandoned) = abandoned {
+        abandoned.receipt.permit.settle();
+    }
+}
