@@ -32,7 +32,7 @@ const OFFLINE: &str = "offline.sh";
 /// Starts a script as the first process of new namespaces. All processes in them end with it.
 const UNSHARE: &str = "/usr/bin/unshare --map-root-user --net --pid --kill-child -- /bin/sh";
 
-const FILES: [(&str, &str); 34] = [
+const FILES: [(&str, &str); 36] = [
     ("package.json", PACKAGES),
     ("graphile/Cargo.toml", GRAPHILE_MANIFEST),
     ("graphile/src/main.rs", include_str!("../../peers/graphile/src/main.rs")),
@@ -42,10 +42,12 @@ const FILES: [(&str, &str); 34] = [
     ("rust/src/bin/restate.rs", include_str!("../../peers/rust/src/bin/restate.rs")),
     ("actors/Cargo.toml", ACTORS_MANIFEST),
     ("actors/src/lib.rs", include_str!("../../peers/actors/src/lib.rs")),
+    ("actors/src/loads.rs", include_str!("../../peers/actors/src/loads.rs")),
     ("actors/src/bin/ractor-cluster.rs", include_str!("../../peers/actors/src/bin/ractor-cluster.rs")),
     ("actors/src/bin/local/main.rs", include_str!("../../peers/actors/src/bin/local/main.rs")),
     ("actors/src/bin/local/bare_task.rs", include_str!("../../peers/actors/src/bin/local/bare_task.rs")),
     ("actors/src/bin/local/ours.rs", include_str!("../../peers/actors/src/bin/local/ours.rs")),
+    ("actors/src/bin/local/ours_in_cluster.rs", include_str!("../../peers/actors/src/bin/local/ours_in_cluster.rs")),
     ("actors/src/bin/local/topic.rs", include_str!("../../peers/actors/src/bin/local/topic.rs")),
     ("actors/src/bin/local/with_actix.rs", include_str!("../../peers/actors/src/bin/local/with_actix.rs")),
     ("actors/src/bin/local/with_kameo.rs", include_str!("../../peers/actors/src/bin/local/with_kameo.rs")),

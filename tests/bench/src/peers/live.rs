@@ -18,33 +18,69 @@ const URL: &str = "URL";
 /// The name of a side, its executable and its arguments.
 type Run = (&'static str, &'static str, &'static [&'static str]);
 
-/// The runs of each round, in their order.
-const RUNS: [Run; 11] = [
+const ONE_THREAD: &str = "--one-thread";
+
+/// The runs of each round, in their order. A side whose name ends with "1" has one thread.
+const RUNS: [Run; 25] = [
     ("Leasehold", ACTORS, &["leasehold"]),
     ("ractor", ACTORS, &["ractor"]),
+    ("Leasehold pure", ACTORS, &["leasehold", "pure"]),
     ("kameo", ACTORS, &["kameo"]),
-    ("actix", ACTORS, &["actix"]),
     ("Tokio", ACTORS, &["task"]),
     ("Leasehold", ACTORS, &["leasehold", "remote", URL]),
     ("ractor", RACTOR_CLUSTER, &[]),
+    ("Leasehold", ACTORS, &["leasehold", "outbox", URL]),
+    ("Leasehold 1", ACTORS, &[ONE_THREAD, "leasehold"]),
+    ("ractor 1", ACTORS, &[ONE_THREAD, "ractor"]),
+    ("Leasehold pure 1", ACTORS, &[ONE_THREAD, "leasehold", "pure"]),
+    ("kameo 1", ACTORS, &[ONE_THREAD, "kameo"]),
+    ("actix 1", ACTORS, &["actix"]),
+    ("Leasehold", ACTORS, &["leasehold", "new"]),
+    ("ractor", ACTORS, &["ractor", "new"]),
+    ("kameo", ACTORS, &["kameo", "new"]),
+    ("Tokio", ACTORS, &["task", "new"]),
+    ("Leasehold 1", ACTORS, &[ONE_THREAD, "leasehold", "new"]),
+    ("ractor 1", ACTORS, &[ONE_THREAD, "ractor", "new"]),
+    ("kameo 1", ACTORS, &[ONE_THREAD, "kameo", "new"]),
+    ("actix 1", ACTORS, &["actix", "new"]),
     ("Leasehold", ACTORS, &["leasehold", "topic"]),
     ("Tokio", ACTORS, &["broadcast"]),
     ("100,000", ACTORS, &["leasehold", "many", "100000"]),
     ("1,000,000", ACTORS, &["leasehold", "many", "1000000"]),
 ];
 
-/// It lasts longer than a lease, so it runs only once.
-const FLOOD: Run = ("Leasehold", ACTORS, &["leasehold", "flood", URL]);
+/// Each lasts longer than a lease, so they run only three times. They come first, on a machine that is still quiet.
+const FLOODS: [Run; 2] = [
+    ("Leasehold", ACTORS, &["leasehold", "flood", URL]),
+    ("Leasehold 1", ACTORS, &[ONE_THREAD, "leasehold", "flood", URL]),
+];
 
-/// The name and the title of each figure that peers have too.
-const ROWS: [(&str, &str); 7] = [
-    ("ask", "Asks per second, one caller"),
-    ("asks", "Asks per second, 64 callers and actors"),
-    ("tell", "Tells per second to one actor"),
-    ("new", "New actors per second"),
-    ("idle", "Bytes per idle actor"),
-    ("remote", "Asks per second between two nodes, 64 callers and actors"),
-    ("topic", "Items received per second by 1,000 subscribers"),
+/// The title of a row, the name of our figure, and that of the peers' figure.
+type Row = (&'static str, &'static str, &'static str);
+
+/// The asks, which also have a row for a pure method.
+const ASKS: [Row; 4] = [
+    ("Asks, one caller", "ask", "ask"),
+    ("Asks, 64 callers and actors", "asks", "asks"),
+    ("Asks by key, one caller", "key", "key"),
+    ("Asks by key, 64 callers", "keys", "keys"),
+];
+
+const OTHER_ROWS: [Row; 13] = [
+    ("Asks of a method that awaits, 64 callers", "awaiting", "awaiting"),
+    ("Asks with 1 KiB, 64 callers", "large", "large"),
+    ("Tells, one sender", "tell", "tell"),
+    ("Tells, 64 senders to one actor", "senders", "senders"),
+    ("Hops in a ring, one message", "hop", "hop"),
+    ("Hops in a ring, 64 messages", "hops", "hops"),
+    ("New actors", "new", "new"),
+    ("Bytes per idle actor", "idle", "idle"),
+    ("Asks between nodes, 64 callers", "remote", "remote"),
+    ("Asks between nodes with 1 KiB", "remote-large", "remote-large"),
+    ("Tells between nodes, through 64 handles", "remote-tells", "remote-tells"),
+    // An actor of ractor sends with the same call as any other task.
+    ("Tells between nodes, from 64 actors", "outbox", "remote-tells"),
+    ("Items received by 1,000 subscribers", "topic", "topic"),
 ];
 
 /// The values of all rounds, by side and figure.
@@ -59,7 +95,7 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let mut valkey = redis::Client::open(url.as_str())?.get_multiplexed_async_connection().await?;
 
     let mut results = Results::default();
-    for (side, executable, arguments) in RUNS.repeat(args.rounds.get()).into_iter().chain([FLOOD]) {
+    for (side, executable, arguments) in [FLOODS.repeat(3), RUNS.repeat(args.rounds.get())].concat() {
         let arguments = arguments.iter().map(|&word| if word == URL { url.clone() } else { word.to_owned() });
         let command: Vec<_> = std::iter::once(installed.path(executable)).chain(arguments).collect();
         let output = program::run(&command, 1).await?;
@@ -70,7 +106,9 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let version = |package| install::version(package).map(|version| format!("{package} {version}"));
     let versions = ["ractor", "ractor_cluster", "kameo", "actix"].into_iter().map(version);
     line(&format!("{}; {}", host::description()?, versions.collect::<BenchResult<Vec<_>>>()?.join(", ")));
-    line(&format!("\n{}\n\n{}", results.comparison(), results.limits()?));
+    line(&format!("\n{}", results.comparison("", &["ractor", "kameo", "Tokio"], &["ractor", "kameo"])));
+    line(&format!("\nOn one thread:\n\n{}", results.comparison(" 1", &["ractor", "kameo", "actix"], &["actix"])));
+    line(&format!("\n{}", results.limits()?));
     Ok(())
 }
 
@@ -90,26 +128,29 @@ impl Results {
         self.0.get(&(side.to_owned(), figure.to_owned())).map(|values| median(values))
     }
 
-    /// Returns the table of the peers. A ratio compares our median with the best of some sides, and above 1 is better.
-    fn comparison(&self) -> String {
-        let header = "| | Leasehold | ractor | kameo | actix | Tokio alone | Ratio to ractor and kameo | Ratio to actix |\n\
-                      |---|---:|---:|---:|---:|---:|---:|---:|";
-        let row = |(figure, title): (&str, &str)| {
-            let ratio = |peers: &[&str]| {
-                let ours = self.median("Leasehold", figure)?;
-                let theirs = peers.iter().filter_map(|peer| self.median(peer, figure));
-                theirs.map(|theirs| if figure == "idle" { theirs / ours } else { ours / theirs }).reduce(f64::min)
-            };
-            let values = ["Leasehold", "ractor", "kameo", "actix", "Tokio"].map(|side| self.median(side, figure));
-            let ratios = [ratio(&["ractor", "kameo"]), ratio(&["actix"])];
-            let cells: Vec<_> =
-                values.into_iter().chain(ratios).map(|cell| cell.map_or(String::new(), number)).collect();
-            format!("| {title} | {} |", cells.join(" | "))
+    /// Returns the table of the sides with this suffix. A ratio compares our median with the best of the `rivals`, and
+    /// above 1 is better.
+    fn comparison(&self, suffix: &str, peers: &[&str], rivals: &[&str]) -> String {
+        let median = |side: &str, figure| self.median(&format!("{side}{suffix}"), figure);
+        let row = |side: &str, remark: &str, (title, our_figure, figure): Row| {
+            let ours = median(side, our_figure)?;
+            let ratio = |theirs| if figure == "idle" { theirs / ours } else { ours / theirs };
+            let ratio = rivals.iter().filter_map(|rival| median(rival, figure)).map(ratio).reduce(f64::min);
+
+            let values = [Some(ours)].into_iter().chain(peers.iter().map(|peer| median(peer, figure))).chain([ratio]);
+            let cells: Vec<_> = values.map(|value| value.map_or(String::new(), number)).collect();
+            Some(format!("| {title}{remark} | {} |", cells.join(" | ")))
         };
-        format!("{header}\n{}", ROWS.map(row).join("\n"))
+
+        let titles = format!("| Per second | Leasehold | {} | Ratio to {} |", peers.join(" | "), rivals.join(" and "));
+        let mut lines = vec![titles, format!("|---|{}", "---:|".repeat(peers.len() + 2))];
+        lines.extend(ASKS.into_iter().filter_map(|ask| row("Leasehold", "", ask)));
+        lines.extend(ASKS.into_iter().filter_map(|ask| row("Leasehold pure", ", pure method", ask)));
+        lines.extend(OTHER_ROWS.into_iter().filter_map(|other| row("Leasehold", "", other)));
+        lines.join("\n")
     }
 
-    /// Returns the figures for many actors and for a flood.
+    /// Returns the figures for many actors, and the latencies beside other loads.
     fn limits(&self) -> BenchResult<String> {
         let get = |side, figure| self.median(side, figure).ok_or_else(|| format!("{side} has no figure {figure}"));
         let mut lines = vec!["| Actors | Memory | Start-up | Graceful shutdown |\n|---:|---:|---:|---:|".to_owned()];
@@ -118,8 +159,25 @@ impl Results {
             lines.push(format!("| {count} | {} MiB | {} s | {} s |", number(mib), number(start), number(stop)));
         }
 
-        let (p99, longest) = (number(get("Leasehold", "p99")?), number(get("Leasehold", "longest")?));
-        lines.push(format!("\nBeside a flooded actor, asks take {p99} ms at p99, and at most {longest} ms."));
+        lines.push(
+            "
+| p99 of another actor's asks | Alone | Beside the load |
+|---|---:|---:|"
+                .to_owned(),
+        );
+        for (title, side, quiet, disturbed) in [
+            ("A flood of empty methods", "Leasehold", "quiet", "flooded-0"),
+            ("A flood of 9 µs methods", "Leasehold", "quiet", "flooded-9"),
+            ("A flood of empty methods, one thread", "Leasehold 1", "quiet", "flooded-0"),
+            ("A flood of 9 µs methods, one thread", "Leasehold 1", "quiet", "flooded-9"),
+            ("Messages of 16 MiB and a full mailbox, between nodes", "Leasehold", "remote-quiet", "remote-disturbed"),
+        ] {
+            lines.push(format!(
+                "| {title} | {} ms | {} ms |",
+                number(get(side, quiet)?),
+                number(get(side, disturbed)?)
+            ));
+        }
         Ok(lines.join("\n"))
     }
 }
@@ -134,9 +192,9 @@ mod tests {
         for (side, asks, bytes) in [("Leasehold", 600, 100), ("ractor", 200, 800), ("kameo", 300, 400)] {
             results.add(side, &format!("figure ask {asks}\nfigure idle {bytes}\ndone\n")).unwrap();
         }
-        let table = results.comparison();
-        assert!(table.contains("one caller | 600 | 200 | 300 |  |  | 2.00 |  |"), "{table}");
-        assert!(table.contains("idle actor | 100 | 800 | 400 |  |  | 4.00 |  |"), "{table}");
+        let table = results.comparison("", &["ractor", "kameo", "Tokio"], &["ractor", "kameo"]);
+        assert!(table.contains("one caller | 600 | 200 | 300 |  | 2.00 |"), "{table}");
+        assert!(table.contains("idle actor | 100 | 800 | 400 |  | 4.00 |"), "{table}");
     }
 
     #[test]

@@ -1,8 +1,11 @@
-//! The loads that every actor library gets. Each checks every reply, and prints `figure NAME VALUE`.
+//! The interface through which every actor library gets the same [`loads`].
+
+pub mod loads;
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 pub type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
@@ -10,19 +13,25 @@ pub type Outcome<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 /// Every library's ask has this timeout, which is Leasehold's default.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The number of callers of a concurrent load. Each has its own actor.
+/// The number of callers of a concurrent load.
 pub const CALLERS: u64 = 64;
 
-const LOAD_TIME: Duration = Duration::from_millis(500);
-const NEW_ACTORS: u64 = 50_000;
+/// Gets a permit whenever a message has made its last hop.
+pub static ARRIVED: Semaphore = Semaphore::const_new(0);
 
-/// Every so many tells are followed by an ask, which keeps an unbounded mailbox from growing.
-const TELLS_IN_A_ROW: u64 = 499;
+/// The method that an ask calls. Each adds one to the actor's count, and returns the count.
+#[derive(Clone)]
+pub enum Ask {
+    Plain,
+    /// It first awaits `yield_now`.
+    Awaiting,
+    /// It takes a text, which must not be empty.
+    Text(String),
+}
 
 /// The address of an actor that counts its messages.
-pub trait Counter: Send + Sync + 'static {
-    /// Adds one, and returns the count.
-    fn ask(&self) -> impl Future<Output = Outcome<u64>> + Send;
+pub trait Counter: Clone + Send + Sync + 'static {
+    fn ask(&self, ask: Ask) -> impl Future<Output = Outcome<u64>> + Send;
 
     /// Adds one.
     fn tell(&self) -> impl Future<Output = Outcome<()>> + Send;
@@ -33,97 +42,32 @@ pub trait Counter: Send + Sync + 'static {
     }
 }
 
-/// Runs the loads within one process. `new` returns the address of a new actor.
-pub async fn measure<C, F>(new: impl Fn() -> F + Send + Sync + 'static) -> Outcome<()>
-where
-    C: Counter,
-    F: Future<Output = Outcome<C>> + Send,
-{
-    // The main thread is not one of Tokio's workers, so each of its calls would wait for another thread.
-    C::spawn(async move {
-        println!("figure ask {}", asks(vec![new().await?]).await?);
-        let mut counters = Vec::new();
-        for _ in 0..CALLERS {
-            counters.push(new().await?);
-        }
-        println!("figure asks {}", asks(counters).await?);
-        println!("figure tell {}", tells(new().await?).await?);
+/// A counter that passes messages on to another.
+pub trait Relay: Counter {
+    /// Sets the actor to which it passes them.
+    fn link(&self, next: &Self) -> impl Future<Output = Outcome<()>> + Send;
 
-        let started = start(NEW_ACTORS, &new).await?;
-        println!("figure new {}", NEW_ACTORS as f64 / started.seconds);
-        println!("figure idle {}", started.bytes / NEW_ACTORS);
-        Ok(())
-    })
-    .await?
+    /// Tells it to add one, and to pass the message on this many more times. The last actor signals [`ARRIVED`].
+    fn pass(&self, hops: u64) -> impl Future<Output = Outcome<()>> + Send;
 }
 
-/// Returns the rate of asks, with one caller for each actor.
-pub async fn asks<C: Counter>(counters: Vec<C>) -> Outcome<f64> {
-    let began = Instant::now();
-    let call = |counter: C| {
-        C::spawn(async move {
-            let mut count = 0;
-            while began.elapsed() < LOAD_TIME {
-                for _ in 0..100 {
-                    count += 1;
-                    check(counter.ask().await?, count)?;
-                }
-            }
-            Outcome::Ok(count)
-        })
-    };
+/// An actor library in one process.
+pub trait Library: Clone + Send + Sync + 'static {
+    type Counter: Relay;
 
-    let mut total = 0;
-    for caller in counters.into_iter().map(call).collect::<Vec<_>>() {
-        total += caller.await??;
-    }
-    Ok(total as f64 / began.elapsed().as_secs_f64())
+    /// Starts an actor.
+    fn start(&self) -> impl Future<Output = Outcome<Self::Counter>> + Send;
 }
 
-async fn tells(counter: impl Counter) -> Outcome<f64> {
-    let (began, mut count) = (Instant::now(), 0);
-    while began.elapsed() < LOAD_TIME {
-        for _ in 0..TELLS_IN_A_ROW {
-            counter.tell().await?;
-        }
-        count += TELLS_IN_A_ROW + 1;
-        check(counter.ask().await?, count)?;
-    }
-    Ok(count as f64 / began.elapsed().as_secs_f64())
-}
+/// A library that finds an actor by its name.
+pub trait Registry: Library {
+    fn start_named(&self, name: &str) -> impl Future<Output = Outcome<Self::Counter>> + Send;
 
-/// Actors that have each answered one ask.
-pub struct Started<C> {
-    pub seconds: f64,
-    /// The growth of the process's resident memory, which includes their addresses.
-    pub bytes: u64,
-    /// Most libraries stop an actor when its last address is dropped.
-    pub counters: Vec<C>,
-}
-
-/// Starts actors one after the other.
-pub async fn start<C: Counter, F>(count: u64, new: &(impl Fn() -> F + Sync)) -> Outcome<Started<C>>
-where
-    F: Future<Output = Outcome<C>> + Send,
-{
-    let (before, began) = (resident_bytes()?, Instant::now());
-    let mut counters = Vec::new();
-    for _ in 0..count {
-        let counter = new().await?;
-        check(counter.ask().await?, 1)?;
-        counters.push(counter);
-    }
-    Ok(Started { seconds: began.elapsed().as_secs_f64(), bytes: resident_bytes()? - before, counters })
+    fn find(&self, name: &str) -> Outcome<Self::Counter>;
 }
 
 pub fn check(actual: u64, expected: u64) -> Outcome<()> {
     if actual == expected { Ok(()) } else { Err(format!("got {actual} in place of {expected}").into()) }
-}
-
-fn resident_bytes() -> Outcome<u64> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let kib = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
-    Ok(kib.ok_or("/proc/self/status has no VmRSS")?.trim().parse::<u64>()? * 1024)
 }
 
 /// This program again, as the node that runs the actors. It is killed when this is dropped.

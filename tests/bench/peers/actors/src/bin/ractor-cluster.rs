@@ -1,6 +1,6 @@
-//! Measures asks between two nodes of ractor_cluster, each in its own process.
+//! Measures calls between two nodes of ractor_cluster, each in its own process.
 
-use actors::{CALLERS, Counter, OtherNode, Outcome, TIMEOUT};
+use actors::{Ask, CALLERS, Counter, OtherNode, Outcome, TIMEOUT, loads};
 use ractor::{Actor, ActorRef, RpcReplyPort, pg};
 use ractor_cluster::{NodeServer, NodeServerMessage, RactorClusterMessage};
 use std::net::{Ipv4Addr, TcpListener};
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 const GROUP: &str = "counters";
 
-/// One set warms up, and one is measured.
-const ACTORS: usize = 2 * CALLERS as usize;
+/// One set warms up, and each load has its own.
+const ACTORS: usize = 4 * CALLERS as usize;
 
 struct Count;
 
@@ -17,6 +17,8 @@ struct Count;
 enum Add {
     #[rpc]
     Ask(RpcReplyPort<u64>),
+    #[rpc]
+    AskText(String, RpcReplyPort<u64>),
     Tell,
 }
 
@@ -32,18 +34,22 @@ impl Actor for Count {
 
     async fn handle(&self, _: ActorRef<Add>, message: Add, count: &mut u64) -> Outcome<()> {
         *count += 1;
-        if let Add::Ask(port) = message {
-            port.send(*count)?;
+        match message {
+            Add::AskText(text, _) if text.is_empty() => return Err("the text is empty".into()),
+            Add::Ask(port) | Add::AskText(_, port) => port.send(*count)?,
+            Add::Tell => {}
         }
         Ok(())
     }
 }
 
+#[derive(Clone)]
 struct Address(ActorRef<Add>);
 
 impl Counter for Address {
-    async fn ask(&self) -> Outcome<u64> {
-        let reply = self.0.call(Add::Ask, Some(TIMEOUT)).await.map_err(|error| error.to_string())?;
+    async fn ask(&self, ask: Ask) -> Outcome<u64> {
+        let message = |port| if let Ask::Text(text) = ask { Add::AskText(text, port) } else { Add::Ask(port) };
+        let reply = self.0.call(message, Some(TIMEOUT)).await.map_err(|error| error.to_string())?;
         Ok(reply.success_or("no reply")?)
     }
 
@@ -66,8 +72,8 @@ async fn main() -> Outcome<()> {
     ractor_cluster::client_connect(&node, (Ipv4Addr::LOCALHOST, port.parse()?)).await?;
 
     let mut counters = remote_counters().await?;
-    actors::asks(counters.split_off(ACTORS / 2)).await?;
-    println!("figure remote {}\ndone", actors::asks(counters).await?);
+    loads::between_nodes(|| std::future::ready(Ok(counters.split_off(counters.len() - CALLERS as usize)))).await?;
+    println!("done");
     Ok(())
 }
 

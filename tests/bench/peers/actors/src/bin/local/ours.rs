@@ -1,33 +1,47 @@
-//! Leasehold's live actors, on SQLite in one node and on Valkey between two.
+//! Leasehold's live actors, and their loads in one node on SQLite.
 
 use crate::topic;
-use actors::{CALLERS, Counter, OtherNode, Outcome};
-use leasehold::embed::{ActorOptions, Subscriber};
-use leasehold::{HookError, Live, LiveActor, LiveContext, LiveHandle, Method, Node, RedisOptions, Topic, cluster};
-use std::future::{Ready, ready};
+use actors::loads::{self, TELLS_IN_A_ROW};
+use actors::{ARRIVED, Ask, Counter, Library, Outcome, Registry, Relay};
+use leasehold::embed::{ActorOptions, LiveActorBuilder, Subscriber};
+use leasehold::{Client, HookError, Live, LiveActor, LiveContext, LiveHandle, Method, Node, Topic};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tokio::task::JoinSet;
 
 const GRACE: Duration = Duration::from_secs(30);
-/// Longer than the node's lease.
-const FLOOD_TIME: Duration = Duration::from_secs(20);
 
 const ADD: Method<Count, (), u64> = Method::new("add");
-const PUBLISH: Method<Count, Range<u64>, ()> = Method::new("publish");
+const ADD_AWAITING: Method<Count, (), u64> = Method::new("add_awaiting");
+const ADD_TEXT: Method<Count, String, u64> = Method::new("add_text");
+const LINK: Method<Count, String> = Method::new("link");
+const PASS: Method<Count, u64> = Method::new("pass");
+const PUBLISH: Method<Count, Range<u64>> = Method::new("publish");
+/// Keeps the thread busy for so many microseconds, and adds one.
+pub const WORK: Method<Count, u64> = Method::new("work");
+/// Blocks the actor for so many milliseconds.
+pub const WAIT: Method<Count, u64> = Method::new("wait");
+/// Sends a burst of tells to the linked actor, and returns that actor's count.
+pub const BURST: Method<Count, (), u64> = Method::new("burst");
+pub const PROCESS: Method<Count, (), u32> = Method::new("process");
 const NUMBERS: Topic<Count, u64> = Topic::new("numbers");
 
+static KEYS: AtomicU64 = AtomicU64::new(0);
 static STOPPED: AtomicU64 = AtomicU64::new(0);
 
-struct Count(u64);
+#[derive(Default)]
+pub struct Count {
+    count: u64,
+    /// The key of the linked actor.
+    next: String,
+}
 
 impl LiveActor for Count {
     const NAME: &str = "count";
 
     async fn start(_: &mut LiveContext<Self>) -> Result<Self, HookError> {
-        Ok(Self(0))
+        Ok(Self::default())
     }
 
     async fn on_stop(_: &mut Live<Self>) -> Result<(), HookError> {
@@ -36,25 +50,122 @@ impl LiveActor for Count {
     }
 }
 
-async fn add(me: &mut Live<Count>, (): ()) -> Result<u64, HookError> {
-    me.0 += 1;
-    Ok(me.0)
+fn add_pure(me: &mut Live<Count>, (): ()) -> Outcome<u64> {
+    me.count += 1;
+    Ok(me.count)
 }
 
-async fn publish(me: &mut Live<Count>, items: Range<u64>) -> Result<(), HookError> {
+async fn add(me: &mut Live<Count>, (): ()) -> Outcome<u64> {
+    add_pure(me, ())
+}
+
+async fn add_awaiting(me: &mut Live<Count>, (): ()) -> Outcome<u64> {
+    tokio::task::yield_now().await;
+    add_pure(me, ())
+}
+
+async fn add_text(me: &mut Live<Count>, text: String) -> Outcome<u64> {
+    me.count += u64::from(!text.is_empty());
+    Ok(me.count)
+}
+
+async fn link(me: &mut Live<Count>, next: String) -> Outcome<()> {
+    me.next = next;
+    Ok(())
+}
+
+async fn pass(me: &mut Live<Count>, hops: u64) -> Outcome<()> {
+    me.count += 1;
+    match hops {
+        0 => ARRIVED.add_permits(1),
+        _ => me.tell(Count::at(&me.next), PASS, hops - 1)?,
+    }
+    Ok(())
+}
+
+async fn publish(me: &mut Live<Count>, items: Range<u64>) -> Outcome<()> {
     items.for_each(|item| me.publish(NUMBERS, item));
     Ok(())
 }
 
-struct Address(LiveHandle<Count>);
+async fn work(me: &mut Live<Count>, micros: u64) -> Outcome<()> {
+    let end = Instant::now() + Duration::from_micros(micros);
+    while Instant::now() < end {}
+    me.count += 1;
+    Ok(())
+}
+
+async fn wait(_: &mut Live<Count>, millis: u64) -> Outcome<()> {
+    // tidy: sleep because the load needs an actor that takes no messages for a while
+    tokio::time::sleep(Duration::from_millis(millis)).await;
+    Ok(())
+}
+
+async fn burst(me: &mut Live<Count>, (): ()) -> Outcome<u64> {
+    for _ in 0..TELLS_IN_A_ROW {
+        me.tell(Count::at(&me.next), ADD, ())?;
+    }
+    Ok(me.client().live(Count::at(&me.next)).ask(ADD, ()).await?)
+}
+
+async fn process(_: &mut Live<Count>, (): ()) -> Outcome<u32> {
+    Ok(std::process::id())
+}
+
+/// Registers the actor with ordinary methods.
+pub fn register(builder: LiveActorBuilder<Count>) -> Outcome<()> {
+    let builder = builder.method(ADD, add).method(ADD_AWAITING, add_awaiting).method(ADD_TEXT, add_text);
+    let builder = builder.method(LINK, link).method(PASS, pass).method(PUBLISH, publish);
+    Ok(builder.method(WORK, work).method(WAIT, wait).method(BURST, burst).method(PROCESS, process).start()?)
+}
+
+#[derive(Clone)]
+pub struct Address(pub LiveHandle<Count>);
 
 impl Counter for Address {
-    async fn ask(&self) -> Outcome<u64> {
-        Ok(self.0.ask(ADD, ()).await?)
+    async fn ask(&self, ask: Ask) -> Outcome<u64> {
+        let call = match ask {
+            Ask::Plain => self.0.ask(ADD, ()),
+            Ask::Awaiting => self.0.ask(ADD_AWAITING, ()),
+            Ask::Text(text) => self.0.ask(ADD_TEXT, text),
+        };
+        Ok(call.await?)
     }
 
     async fn tell(&self) -> Outcome<()> {
         Ok(self.0.tell(ADD, ()).await?)
+    }
+}
+
+impl Relay for Address {
+    async fn link(&self, next: &Self) -> Outcome<()> {
+        Ok(self.0.ask(LINK, next.0.address().key().to_owned()).await?)
+    }
+
+    async fn pass(&self, hops: u64) -> Outcome<()> {
+        Ok(self.0.tell(PASS, hops).await?)
+    }
+}
+
+#[derive(Clone)]
+pub struct Leasehold(pub Client);
+
+impl Library for Leasehold {
+    type Counter = Address;
+
+    /// Returns the handle of a new key. Its first message starts the actor.
+    async fn start(&self) -> Outcome<Address> {
+        Ok(Address(self.0.live(Count::at(KEYS.fetch_add(1, Ordering::Relaxed).to_string()))))
+    }
+}
+
+impl Registry for Leasehold {
+    async fn start_named(&self, name: &str) -> Outcome<Address> {
+        self.find(name)
+    }
+
+    fn find(&self, name: &str) -> Outcome<Address> {
+        Ok(Address(self.0.live(Count::at(name))))
     }
 }
 
@@ -64,118 +175,65 @@ impl topic::Subscriber for Subscriber<u64> {
     }
 }
 
-fn register(node: &Node, options: ActorOptions) -> Outcome<()> {
-    Ok(node.live_actor().options(options).method(ADD, add).method(PUBLISH, publish).start()?)
-}
-
-/// Returns a function that gives the address of a new key each time.
-fn new_keys(node: &Node) -> impl Fn() -> Ready<Outcome<Address>> + use<> {
-    let (client, keys) = (node.client(), AtomicU64::new(0));
-    move || ready(Ok(Address(client.live(Count::at(keys.fetch_add(1, Ordering::Relaxed).to_string())))))
-}
-
-async fn open_alone(options: ActorOptions) -> Outcome<(Node, TempDir)> {
+async fn open_alone() -> Outcome<(Node, TempDir)> {
     let folder = tempfile::tempdir()?;
-    let node = Node::builder().sqlite(folder.path().join("node.db")).open().await?;
-    register(&node, options)?;
-    Ok((node, folder))
+    Ok((Node::builder().sqlite(folder.path().join("node.db")).open().await?, folder))
+}
+
+/// Returns the default options, with room for this many actors.
+fn with_room_for(actors: usize) -> ActorOptions {
+    let mut options = ActorOptions::default();
+    options.actors_max = actors;
+    options
 }
 
 pub async fn in_one_node() -> Outcome<()> {
-    let (node, _folder) = open_alone(ActorOptions::default()).await?;
-    actors::measure(new_keys(&node)).await?;
+    let (node, _folder) = open_alone().await?;
+    register(node.live_actor())?;
+    crate::with_keys(Leasehold(node.client())).await?;
+    node.shutdown().await;
+    Ok(())
+}
+
+pub async fn new_actors() -> Outcome<()> {
+    let (node, _folder) = open_alone().await?;
+    register(node.live_actor())?;
+    loads::new_actors(&Leasehold(node.client())).await?;
+    node.shutdown().await;
+    Ok(())
+}
+
+pub async fn with_pure_methods() -> Outcome<()> {
+    let (node, _folder) = open_alone().await?;
+    node.live_actor().pure_method(ADD, add_pure).start()?;
+    loads::by_handle(&Leasehold(node.client())).await?;
+    loads::by_key(&Leasehold(node.client())).await?;
     node.shutdown().await;
     Ok(())
 }
 
 pub async fn topic() -> Outcome<()> {
-    let (node, _folder) = open_alone(ActorOptions::default()).await?;
-    let publisher = node.client().live(Count::at("publisher"));
+    let (node, _folder) = open_alone().await?;
+    register(node.live_actor())?;
+    let publisher = &node.client().live(Count::at("publisher"));
     let mut subscribers = Vec::new();
     for _ in 0..topic::SUBSCRIBERS {
         subscribers.push(publisher.subscribe(NUMBERS).await?);
     }
-    topic::measure(subscribers, async |items| Ok(publisher.tell(PUBLISH, items).await?)).await?;
+    topic::measure(subscribers, |items| async move { Ok(publisher.tell(PUBLISH, items).await?) }).await?;
     node.shutdown().await;
     Ok(())
 }
 
 /// Starts more actors than the default limit allows, and shuts their node down.
 pub async fn many(count: u64) -> Outcome<()> {
-    let mut options = ActorOptions::default();
-    options.actors_max = count.try_into()?;
-    let (node, _folder) = open_alone(options).await?;
-    let new = new_keys(&node);
-    let started = tokio::spawn(async move { actors::start(count, &new).await }).await??;
+    let (node, _folder) = open_alone().await?;
+    register(node.live_actor().options(with_room_for(count.try_into()?)))?;
+    let started = loads::start_and_ask(&Leasehold(node.client()), count).await?;
     println!("figure start {}\nfigure memory {}", started.seconds, started.bytes);
 
     let began = Instant::now();
     node.shutdown_gracefully(GRACE).await;
     println!("figure stop {}", began.elapsed().as_secs_f64());
     actors::check(STOPPED.load(Ordering::Relaxed), count)
-}
-
-async fn join(url: &str, weight: f64) -> Outcome<Node> {
-    let mut options = cluster::listen("127.0.0.1:0".parse()?, None).await?;
-    options.weight = weight;
-    let node = Node::builder().redis(RedisOptions::new(url)).cluster(options).open().await?;
-    register(&node, ActorOptions::default())?;
-    Ok(node)
-}
-
-pub async fn serve(url: &str) -> Outcome<()> {
-    let _node = join(url, 1.0).await?;
-    OtherNode::serve("ready").await
-}
-
-/// Asks from a node of weight 0, which owns no key.
-pub async fn between_nodes(url: &str) -> Outcome<()> {
-    let _other = OtherNode::start(&["leasehold", "serve", url])?;
-    let node = join(url, 0.0).await?;
-    let new = new_keys(&node);
-    let counters = || (0..CALLERS).map(|_| new().into_inner()).collect::<Outcome<Vec<_>>>();
-
-    // The first run waits for the connection.
-    actors::asks(counters()?).await?;
-    println!("figure remote {}", actors::asks(counters()?).await?);
-    node.shutdown().await;
-    Ok(())
-}
-
-/// Floods one actor, and prints the latency of another in milliseconds. No call starts without the node's lease, so
-/// a late renewal would show in the longest one.
-pub async fn flood(url: &str) -> Outcome<()> {
-    let node = join(url, 1.0).await?;
-    let client = node.client();
-    let (flooded, other) = (client.live(Count::at("flooded")), client.live(Count::at("other")));
-    other.ask(ADD, ()).await?;
-
-    let began = Instant::now();
-    let mut senders = JoinSet::<Outcome<u64>>::new();
-    for _ in 0..CALLERS {
-        let flooded = flooded.clone();
-        senders.spawn(async move {
-            let mut sent = 0;
-            while began.elapsed() < FLOOD_TIME {
-                flooded.tell(ADD, ()).await?;
-                sent += 1;
-            }
-            Ok(sent)
-        });
-    }
-
-    let (mut latencies, mut ticks) = (Vec::new(), tokio::time::interval(Duration::from_millis(5)));
-    while began.elapsed() < FLOOD_TIME {
-        ticks.tick().await;
-        let asked = Instant::now();
-        other.ask(ADD, ()).await?;
-        latencies.push(asked.elapsed().as_secs_f64() * 1000.0);
-    }
-    let sent = senders.join_all().await.into_iter().sum::<Outcome<u64>>()?;
-    actors::check(flooded.ask(ADD, ()).await?, sent + 1)?;
-
-    latencies.sort_by(f64::total_cmp);
-    println!("figure p99 {}\nfigure longest {}", latencies[latencies.len() * 99 / 100], latencies[latencies.len() - 1]);
-    node.shutdown().await;
-    Ok(())
 }

@@ -16,9 +16,9 @@ pub trait Subscriber: Send + 'static {
     fn next(&mut self) -> impl Future<Output = Outcome<u64>> + Send;
 }
 
-pub async fn measure(
+pub async fn measure<F: Future<Output = Outcome<()>>>(
     subscribers: Vec<impl Subscriber>,
-    publish: impl AsyncFn(Range<u64>) -> Outcome<()>,
+    publish: impl Fn(Range<u64>) -> F,
 ) -> Outcome<()> {
     let bursts = || (0..BURSTS).map(|burst| burst * BURST..(burst + 1) * BURST);
     let burst_end = Arc::new(Barrier::new(subscribers.len() + 1));
@@ -57,5 +57,6 @@ impl Subscriber for broadcast::Receiver<u64> {
 pub async fn with_broadcast() -> Outcome<()> {
     let sender = broadcast::Sender::new(1024);
     let subscribers = (0..SUBSCRIBERS).map(|_| sender.subscribe()).collect();
-    measure(subscribers, async |mut items| Ok(items.try_for_each(|item| sender.send(item).map(drop))?)).await
+    let sender = &sender;
+    measure(subscribers, |mut items| async move { Ok(items.try_for_each(|item| sender.send(item).map(drop))?) }).await
 }
